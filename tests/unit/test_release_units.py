@@ -14,5 +14,6 @@ def test_the_units_take_the_cluster_from_their_name() -> None:
     assert "/etc/backstay/backstay.toml" in words
     assert "--state-dir" not in words, "it would replace `state_dir` of the configuration, which has the signing key"
     assert "backstay-%i.env" in service and "NoNewPrivileges=true" in service
+    assert "ProtectHome" not in service, "backups and `state_dir` may be below /home"
     for text in units.values():
         assert "backstay-cluster" not in text and "of cluster" not in text

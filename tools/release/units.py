@@ -29,6 +29,7 @@ _SERVICE = (
     (" \\\n    --state-dir \\\n    /var/lib/backstay\n", "\n"),  # the configuration may name another one
     ("/backstay-cluster.env\n", "/backstay-%i.env\n"),
     ("ProtectSystem=strict\n", "ProtectSystem=full\n"),  # the directories of the backups must stay writable
+    ("ProtectHome=read-only\n", ""),  # they, or `state_dir`, may be below /home or /root
 )
 _TIMER = (
     ("# Written by `backstay deploy systemd`.\n", _INSTALLED),

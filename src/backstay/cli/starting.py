@@ -35,7 +35,8 @@ def start_units(
     place = directory or root / UNITS
     install(units, place, LocalDisk())
     _save_variables(call, deployment, root / f"etc/backstay/{deployment.name}.env")
-    RunJournal(Path(deployment.state), deployment.cluster, LocalDisk()).request()
+    with call.reporting.waiting("waiting for the end of an active backup"):
+        RunJournal(Path(deployment.state), deployment.cluster, LocalDisk()).request()
     enabled = [name for name, text in units.items() if "[Install]" in text]
     printed = start(f"{deployment.name}.service", enabled, manager)
     call.show(

@@ -315,6 +315,17 @@ def test_only_one_command_stays_to_make_the_backups(tmp_path: Path) -> None:
         pass
 
 
+def test_a_run_that_began_earlier_does_not_remove_a_request(tmp_path: Path) -> None:
+    journal = RunJournal(tmp_path, "prod", LocalDisk())
+    asking = threading.Thread(target=journal.request)
+    with journal.alone():
+        asking.start()
+        asking.join(0.1)
+        journal.fulfil()
+    asking.join()
+    assert journal.is_requested
+
+
 def test_a_backup_may_be_requested_again_before_it_was_made(tmp_path: Path) -> None:
     journal = RunJournal(tmp_path, "prod", LocalDisk())
     for _ in range(2):

@@ -178,10 +178,14 @@ class RunJournal:
         return lock_file(self._directory / name, waits=waits)
 
     def request(self) -> None:
-        """Let the next run of the agent make backups, even if none is due. Raises the errors of writing."""
+        """Let the next run of the agent make backups, even if none is due. Raises the errors of writing.
+
+        Waits for an active run, which would remove the request at its end without having read it.
+        """
         with translated(self._directory):
             self._directory.mkdir(parents=True, exist_ok=True, mode=0o700)
-        rewrite(self._disk, self._directory / _REQUEST, b"", mode=0o600)  # an earlier request may still be there
+        with self.alone(waits=True):
+            rewrite(self._disk, self._directory / _REQUEST, b"", mode=0o600)  # an earlier request may still be there
 
     @property
     def is_requested(self) -> bool:
