@@ -124,14 +124,15 @@ def test_a_schedule_that_breaks_the_promise_of_the_tier_is_told(
     configuration: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert run(["deploy", "cronjob", "--schedule", "*/3 1 * * *", "--config", str(configuration)], {}) == 0
-    assert "23h3m can pass between two backups" in capsys.readouterr().err
+    said = capsys.readouterr().err
+    assert "can pass between two backups" in said and "starts at 01:00, 01:03, 01:06, 01:09, ..." in said
 
 
 @pytest.mark.parametrize(
     ("text", "said"),
     [
         ("0 0 3 * * *", "write `0 3 * * *`"),
-        ("0 25 * * *", "`25` is not a hour"),
+        ("0 25 * * *", "`25` is not a valid hour"),
         ("1h", "it needs five fields"),
         ("TZ=UTC 0 3 * * *", "spec.timeZone"),
     ],

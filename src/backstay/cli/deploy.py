@@ -19,6 +19,7 @@ from backstay.blobs.location import parse_location
 from backstay.cli.call import Call, own_command
 from backstay.cli.options.shared import Format, chosen_file, config_option
 from backstay.cli.render.manifests import manifest_name, manifest_text, manifests_heading
+from backstay.cli.reporting import Reporting
 from backstay.cli.serve.plan import program_of
 from backstay.config.configuration import Cluster
 from backstay.config.promise import promise_of
@@ -28,7 +29,7 @@ from backstay.deploy.kubernetes import cronjob_objects
 from backstay.deploy.pod import SYSTEM, ClusterWish
 from backstay.deploy.systemd import systemd_units
 from backstay.durable import LocalDisk, write_durable
-from backstay.formats.schedules import longest_pause, read_schedule
+from backstay.formats.schedules import first_times, longest_pause, read_schedule
 from backstay.formats.sizes import kubernetes_quantity
 from backstay.formats.text import decode_text
 from backstay.suggest import arguments, suggest
@@ -62,6 +63,7 @@ def _chosen_deployment(config: str, cluster: str, *, state: str, metrics: str) -
         metrics=_absolute(metrics, "--metrics-dir") if metrics else None,
         has_archive=chosen.tier.archive is not None,
         rpo=rpo,
+        interval=promise.interval,
     )
 
 
@@ -155,7 +157,7 @@ IMAGE = "backstay:latest"
     "--schedule",
     default="",
     metavar="CRON",
-    help="When to run, in the format of cron; by default computed from the tier of the cluster in backstay.toml.",
+    help="When to check whether a backup is due, in the format of cron; by default computed from the tier of the cluster.",
 )
 @click.option(
     "--state-dir",
@@ -244,11 +246,8 @@ def cronjob(
         identity_secret,
         openshift,
     )
-    if wish.schedule and (pause := longest_pause(wish.schedule)) > deployment.rpo:
-        call.reporting.warn(
-            f"with the schedule `{wish.schedule}`, {span_text(pause)} can pass between two backups, but the tier of the cluster "
-            f"promises to lose at most {span_text(deployment.rpo)}; without --schedule, the CronJob starts often enough"
-        )
+    if wish.schedule:
+        _tell_schedule(wish.schedule, deployment, call.reporting)
     if (alert := load(chosen_file(config)).alert).startswith("/"):
         call.reporting.warn(
             f"the pods can send alerts only if their image has the program `{alert.split()[0]}`; a mail or a web hook needs none"
@@ -278,6 +277,20 @@ def _schedule(text: str) -> str:
             why=str(problem),
             next_step="leave out --schedule: then the CronJob starts as often as the tier of the cluster needs it",
         ) from problem
+
+
+def _tell_schedule(schedule: str, deployment: Deployment, reporting: Reporting) -> None:
+    """Say what a schedule means: many read `*/35` as every 35 minutes, or expect a backup at every start."""
+    if times := first_times(schedule):
+        reporting.note(
+            f"the CronJob starts at {times} in the time zone of the controller manager, which is usually UTC. It makes a backup "
+            f"only if the last one is at least {span_text(deployment.interval)} old; `every` in the tier changes this time"
+        )
+    if (pause := longest_pause(schedule, deployment.interval)) > deployment.rpo:
+        reporting.warn(
+            f"with the schedule `{schedule}`, {span_text(pause)} can pass between two backups, but the tier of the cluster "
+            f"promises to lose at most {span_text(deployment.rpo)}; without --schedule, the CronJob starts often enough"
+        )
 
 
 def _quantity(text: str, option: str) -> str:

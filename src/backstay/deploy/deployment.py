@@ -25,7 +25,7 @@ class Deployment:
     `pki`: certificates and key for etcd. `authorities`: the CA certificates of storages. `places`: the directories of copies.
     `credentials`: the schemes of copies that need credentials (`s3`, `az`, `gs`, `sftp`). `companions`: files to store with each
     backup, as paths or layouts. `longest`: the time after which a run is stopped. `has_archive`: a second process stores every
-    change, and never ends. `rpo`: how much the tier allows to lose.
+    change, and never ends. `rpo`: how much the tier allows to lose. `interval`: a backup is due this long after the last one.
     """
 
     cluster: str
@@ -42,6 +42,7 @@ class Deployment:
     metrics: PurePosixPath | None = None
     has_archive: bool = False
     rpo: timedelta = timedelta(hours=1)
+    interval: timedelta = timedelta(0)
 
     @property
     def name(self) -> str:

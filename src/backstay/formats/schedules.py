@@ -14,6 +14,8 @@ _PART = re.compile(r"(\*|\?|([0-9]+|[a-z]+)(-([0-9]+|[a-z]+))?)(/[1-9][0-9]{0,3}
 _EVERY = re.compile(r"@every (?=[0-9]*[1-9])(?:([0-9]{1,4})h)?(?:([0-9]{1,4})m)?")
 _CLOCK = re.compile(r"(\*-\*-\* )?[0-9]{1,2}:[0-9]{2}(:[0-9]{2})?")
 """A time of each day, as systemd and many other programs write it."""
+_HALF_DAY = re.compile(r"[0-9]{1,2}(:[0-9]{2})? ?[ap]m", re.IGNORECASE)
+_SHOWN = 4
 
 
 _SPELT = {
@@ -31,7 +33,7 @@ _LOOKED_AT = 200
 
 
 def read_schedule(text: str) -> str:
-    """`text` without surrounding quotes and blanks. Raises `ValueError` with the reason if Kubernetes would refuse it."""
+    """`text` in the form that Kubernetes accepts. Raises `ValueError` with the reason if there is no such form."""
     plain = text.strip().strip("\"'").strip()
     fields = plain.split()
     if _EVERY.fullmatch(plain):
@@ -51,7 +53,10 @@ def read_schedule(text: str) -> str:
     for field, (name, least, most) in zip(fields, _FIELDS, strict=True):
         for part in field.split(","):
             if not _PART.fullmatch(part) or not _is_span(part, name, least, most):
-                raise ValueError(f"`{part}` is not a {name}: numbers from {least} to {most} are allowed")
+                raise ValueError(f"`{part}` is not a valid {name}: numbers from {least} to {most} are allowed")
+    if "7" in fields[4]:  # cron has 0 and 7 for Sunday, Kubernetes only 0
+        weekdays = sorted({each % 7 for each in _numbers(fields[4], *_FIELDS[4])})
+        return " ".join((*fields[:4], ",".join(map(str, weekdays))))
     return plain
 
 
@@ -61,7 +66,7 @@ def interval_of(text: str) -> str:
     `text` has the form of cron or of a systemd timer.
     """
     plain = text.strip()
-    if _CLOCK.fullmatch(plain):
+    if is_time_of_day(plain):
         return "1d"
     if plain.startswith("@every "):
         plain = plain.removeprefix("@every ").strip()
@@ -77,25 +82,43 @@ def interval_of(text: str) -> str:
     return next(f"{minutes // size}{unit}" for unit, size in (("d", 1440), ("h", 60), ("m", 1)) if minutes % size == 0)
 
 
-def longest_pause(schedule: str) -> timedelta:
-    """The longest time between two starts within a year. `schedule` is a result of `read_schedule`."""
+def longest_pause(schedule: str, interval: timedelta = timedelta(0)) -> timedelta:
+    """The longest time between two backups. `schedule` is a result of `read_schedule`.
+
+    A start makes a backup only if the last one is at least `interval` old.
+    """
     if every := _EVERY.fullmatch(schedule):
-        return timedelta(hours=int(every[1] or 0), minutes=int(every[2] or 0))
-    starts = list(_starts(schedule))
-    if not starts:
-        return timedelta(days=366)
-    return max(
-        later - earlier for earlier, later in zip(starts, [*starts[1:], starts[0] + timedelta(days=366)], strict=True)
-    )
+        step = timedelta(hours=int(every[1] or 0), minutes=int(every[2] or 0))
+        return step * max(1, -(-interval // step))
+    backups: list[timedelta] = []
+    for start in _starts(schedule):
+        if not backups or start - backups[-1] >= interval:
+            backups.append(start)
+    return max((later - earlier for earlier, later in pairwise(backups)), default=timedelta(days=366))
+
+
+def first_times(schedule: str) -> str:
+    """The first starts of a day, such as `00:00, 00:35, 01:00, ...`; empty if the schedule has no fixed times."""
+    if _EVERY.fullmatch(schedule):
+        return ""
+    fields = _SPELT.get(schedule, schedule).split()
+    minutes, hours = (sorted(_numbers(fields[at], *_FIELDS[at])) for at in (0, 1))
+    times = [f"{hour:02}:{minute:02}" for hour in hours for minute in minutes]
+    return ", ".join(times if len(times) <= _SHOWN else (*times[:_SHOWN], "..."))
+
+
+def is_time_of_day(text: str) -> bool:
+    """Whether `text` is a time of each day or a span of such times: `03:00`, `3am`, `03:00-05:00`."""
+    return all(_CLOCK.fullmatch(each) or _HALF_DAY.fullmatch(each) for each in re.split(r"(?<=\w) ?- ?", text.strip()))
 
 
 def _starts(schedule: str) -> Iterator[timedelta]:
-    """The starts within a year, as times since its beginning."""
+    """The starts within thirteen months, so that they include the turn of a year. Each is a time since the first day."""
     fields = _SPELT.get(schedule, schedule).split()
     minutes, hours, days, months, weekdays = (_numbers(text, *each) for text, each in zip(fields, _FIELDS, strict=True))
     weekdays = {each % 7 for each in weekdays}
     times = [timedelta(hours=hour, minutes=minute) for hour in sorted(hours) for minute in sorted(minutes)]
-    for number in range(366):
+    for number in range(397):
         day = date(2024, 1, 1) + timedelta(days=number)
         by_day, by_weekday = day.day in days, day.isoweekday() % 7 in weekdays
         # If both fields are restricted, cron starts on days that match one of them.

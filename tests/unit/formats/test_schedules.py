@@ -19,6 +19,7 @@ from backstay.formats.schedules import interval_of, longest_pause, read_schedule
         ("0 3 * * mon-fri", timedelta(days=3)),
         ("30 6,18 * * *", timedelta(hours=12)),
         ("0 0 1,15 * sun", timedelta(days=7)),
+        ("20 2 * * 0", timedelta(days=7)),
         ("5/20 * * * *", timedelta(minutes=20)),
     ],
 )
@@ -29,10 +30,10 @@ def test_the_longest_pause_is_that_of_cron(schedule: str, pause: timedelta) -> N
 @pytest.mark.parametrize(
     ("schedule", "said"),
     [
-        ("H 2 * * *", "`H` is not a minute"),
-        ("0 mon * * *", "`mon` is not a hour"),
-        ("0 2 * * fri-mon", "`fri-mon` is not a weekday"),
-        ("0 2 * * mon2", "`mon2` is not a weekday"),
+        ("H 2 * * *", "`H` is not a valid minute"),
+        ("0 mon * * *", "`mon` is not a valid hour"),
+        ("0 2 * * fri-mon", "`fri-mon` is not a valid weekday"),
+        ("0 2 * * mon2", "`mon2` is not a valid weekday"),
         ("0 4 * * ? *", "write `0 4 * * ?`"),
         ("0 0 4 * * *", "write `0 4 * * *`"),
     ],
@@ -54,6 +55,8 @@ def test_what_kubernetes_refuses_is_refused_with_a_reason(schedule: str, said: s
         ("@daily", "1d"),
         ("@every 6h", "6h"),
         ("02:00", "1d"),
+        ("03:00-05:00", "1d"),
+        ("3am", "1d"),
         ("*-*-* 02:00:00", "1d"),
         ("0 0 30 2 *", ""),
         ("7 Tage", ""),
@@ -62,3 +65,13 @@ def test_what_kubernetes_refuses_is_refused_with_a_reason(schedule: str, said: s
 )
 def test_a_schedule_has_a_usual_interval(text: str, interval: str) -> None:
     assert interval_of(text) == interval
+
+
+def test_a_start_before_a_backup_is_due_makes_none() -> None:
+    assert longest_pause("@every 45m", timedelta(minutes=53)) == timedelta(minutes=90)
+    assert longest_pause("0 5,17 * * *", timedelta(hours=23)) == timedelta(days=1)
+
+
+@pytest.mark.parametrize(("typed", "weekdays"), [("7", "0"), ("5-7", "0,5,6"), ("1,7", "0,1")])
+def test_sunday_is_written_as_kubernetes_needs_it(typed: str, weekdays: str) -> None:
+    assert read_schedule(f"0 2 * * {typed}") == f"0 2 * * {weekdays}"
