@@ -18,6 +18,7 @@ import pytest
 from backstay import errors
 from backstay.blobs import Answer, BlobStore, Content, open_store, read_all
 from backstay.blobs.local import LocalStore
+from backstay.blobs.location import create_sftp_directory, parse_location
 from backstay.blobs.probe import probe
 from backstay.blobs.s3.locks import MODES
 from backstay.blobs.sftp.store import SftpStore
@@ -379,6 +380,16 @@ def test_sftp_says_what_is_wrong_with_keys_directories_and_addresses(sftp_server
     assert first_call(sftp_server.location(directory / "absent")) == "storage-absent"
     (port,) = free_ports(1)
     assert first_call(location.replace(str(sftp_server.port), str(port), 1)) == "storage-unreachable"
+
+
+def test_sftp_creates_the_directory_of_a_new_repository_but_not_its_parent(sftp_server: SftpServer) -> None:
+    def create(path: Path) -> bool:
+        return create_sftp_directory(parse_location(sftp_server.location(path)), sftp_server.environment)
+
+    directory = sftp_server.directory("new") / "etcd"
+    assert code(lambda: create(directory / "deeper")) == "storage-absent"
+    assert create(directory) and directory.is_dir()
+    assert not create(directory)
 
 
 def test_sftp_leaves_no_hidden_name_after_a_stream_that_broke(sftp_server: SftpServer) -> None:

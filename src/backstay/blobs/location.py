@@ -21,6 +21,7 @@ import os
 import pwd
 import re
 from collections.abc import Mapping
+from contextlib import closing
 from dataclasses import field
 from pathlib import Path
 from urllib.parse import parse_qsl, unquote, urlsplit
@@ -259,7 +260,24 @@ def _open_gcs(where: Location, environment: Mapping[str, str]) -> BlobStore:
     return GcsBlobStore(gcs_options(where.host, where.path, where.parameters, environment))
 
 
-def _open_sftp(where: Location, environment: Mapping[str, str]) -> BlobStore:
+def create_sftp_directory(where: Location, environment: Mapping[str, str]) -> bool:
+    """Create the directory at `where`, but never its parent. Returns False if it exists. Raises the errors of storages."""
+
+    def connect(*, creates: bool) -> None:
+        with closing(_open_sftp(where, tidied(environment), creates=creates)) as store:
+            store.list("nothing/")
+
+    try:
+        connect(creates=False)
+    except errors.BackstayError as problem:
+        if problem.kind is not errors.STORAGE_ABSENT:
+            raise
+        connect(creates=True)
+        return True
+    return False
+
+
+def _open_sftp(where: Location, environment: Mapping[str, str], *, creates: bool = False) -> BlobStore:
     try:
         from backstay.blobs.sftp.connection import SftpOptions
         from backstay.blobs.sftp.store import SftpStore
@@ -286,6 +304,7 @@ def _open_sftp(where: Location, environment: Mapping[str, str]) -> BlobStore:
             passphrase=environment.get("BACKSTAY_SFTP_KEY_PASSPHRASE", ""),
             password=environment.get("BACKSTAY_SFTP_PASSWORD", ""),
             agent=environment.get("SSH_AUTH_SOCK", ""),
+            creates=creates,
         )
     )
 

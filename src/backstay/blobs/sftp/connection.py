@@ -46,6 +46,7 @@ class SftpOptions:
     passphrase: str = field(default="", repr=False)
     password: str = field(default="", repr=False)
     agent: str = ""
+    creates: bool = False  # whether to create `directory` if only its parent exists
 
 
 class _Session(NamedTuple):
@@ -200,16 +201,33 @@ class SftpConnection:
         try:
             client = await connection.start_sftp_client()
             if not await client.isdir(self._root):
-                raise errors.STORAGE_ABSENT.error(
-                    f"the directory `{self._root}` does not exist on the SFTP server",
-                    where=self.location,
-                    next_step="create the directory, or correct its path: `sftp` shows the paths of the server. On a NAS, "
-                    "they begin with the shared folder, without /volume1",
-                )
+                await self._create_root(client)
         except BaseException:
             connection.abort()
             raise
         return _Session(connection, client)
+
+    async def _create_root(self, client: asyncssh.SFTPClient) -> None:
+        """Create the missing directory if the options allow it. Otherwise raises `STORAGE_ABSENT`."""
+        why = ""
+        if self.options.creates:
+            try:
+                await client.mkdir(self._root, asyncssh.SFTPAttrs(permissions=0o700))
+            except NOTHING_THERE:
+                why = (
+                    f"backstay creates only the last directory, but `{PurePosixPath(self._root).parent}` is missing too"
+                )
+            except (*_DENIED, asyncssh.SFTPFailure) as problem:
+                why = f"the user {self.options.user} cannot create it: {problem.reason}"
+            else:
+                return
+        raise errors.STORAGE_ABSENT.error(
+            f"the directory `{self._root}` does not exist on the SFTP server",
+            where=self.location,
+            why=why,
+            next_step="create the directory, or correct its path: `sftp` shows the paths of the server. A path below the home "
+            "directory begins with /~/. On a NAS, paths begin with the shared folder, without /volume1",
+        )
 
     def _keys(self) -> Sequence[asyncssh.SSHKey]:
         keys = []

@@ -14,7 +14,7 @@ import click
 from backstay import errors
 from backstay.assembly.repositories import Access, opened_store, state_of
 from backstay.blobs.directories import not_mounted
-from backstay.blobs.location import parse_location
+from backstay.blobs.location import create_sftp_directory, parse_location
 from backstay.cli.options.repository import RepositoryCall, repository_command
 from backstay.cli.options.shared import Format, switch_option
 from backstay.cli.render.plain import Plain
@@ -32,7 +32,7 @@ def make_repository(
     location: str, wish: FoundingWish, access: Access, reporting: Reporting, keep: Callable[[Founded, str], None]
 ) -> Founded:
     """Create a repository. `keep` must save the new keys and the recovery kit. If `keep` fails, no repository is created."""
-    _make_place(location, reporting)
+    _make_place(location, access, reporting)
     with opened_store(location, access) as store:
 
         def keep_all(made: Founded) -> None:
@@ -59,9 +59,11 @@ def identity_text(made: Founded, identity: AgeIdentity) -> bytes:
     return f"{head}{identity.secret}\n".encode()
 
 
-def _make_place(location: str, reporting: Reporting) -> None:
+def _make_place(location: str, access: Access, reporting: Reporting) -> None:
     """Create the directory `location`, but never its parent: if the parent is missing too, a disk is probably not mounted."""
     place = parse_location(location)
+    if place.scheme == "sftp" and create_sftp_directory(place, access.environment):
+        reporting.note(f"created the directory {place}")
     path = Path(place.path)
     if place.scheme == "file" and (point := unmounted(path)):
         why, step = not_mounted(point)
