@@ -161,10 +161,34 @@ def _use_default_endpoint(
             why=f"a server on this host listens at {', '.join(elsewhere)} instead",
             next_step=f"if that server is your etcd, add `{suggest('--endpoints {}', elsewhere[0])}`",
         )
+    why, step = _without_etcd(discovery)
     raise errors.NO_ETCD_FOUND.error(
         "you specified no etcd, and this host has none",
-        why=passed_over or f"no etcd is installed here, and nothing answers at {options.endpoints[0]}",
+        why=passed_over or why or f"no etcd is installed here, and nothing answers at {options.endpoints[0]}",
+        next_step="" if passed_over else step,
         details=f"looked for etcd in {', '.join(discovery.looked_at)}",
+    )
+
+
+def _without_etcd(discovery: Discovery) -> tuple[str, str]:
+    """Why the k3s or RKE2 server of this host has no etcd, and the next step; both are empty on other hosts."""
+    server = discovery.server
+    if server is None:
+        return "", ""
+    restart = suggest("sudo systemctl restart {}", server.unit)
+    if server.has_etcd:
+        log = suggest("journalctl -u {}", server.unit)
+        return (
+            f"{server.program} is configured for etcd, but has not started with this configuration yet",
+            f"run `{restart}`; if it fails, `{log}` shows why",
+        )
+    why = f"this {server.program} server keeps Kubernetes' objects in {server.datastore}"
+    if server.database is None:
+        return why, "make the backups on the hosts of that database"
+    return (
+        f"{why} ({server.database}), and backstay saves only etcd",
+        f"add the line `cluster-init: true` to {server.configuration} and run `{restart}`: k3s then moves the objects "
+        f"into etcd, which cannot be undone. To stay with SQLite, stop k3s and copy `db` and `token` from {server.directory}",
     )
 
 

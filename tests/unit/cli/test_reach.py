@@ -83,6 +83,17 @@ def test_where_nothing_is_found_and_nobody_listens_the_places_are_named(host: Ho
     assert "installation-unreadable" in caught.value.why
 
 
+@pytest.mark.parametrize(
+    ("configured", "why", "step"),
+    [("", "in SQLite", "`cluster-init: true`"), ("cluster-init: true", "has not started", "restart k3s.service")],
+)
+def test_a_k3s_without_etcd_is_named(host: Host, configured: str, why: str, step: str) -> None:
+    host.write({"var/lib/rancher/k3s/server/db/state.db": "", "etc/rancher/k3s/config.yaml": configured})
+    with pytest.raises(errors.BackstayError) as caught:
+        reach(settings(), root=host.root, listens=nobody)
+    assert why in caught.value.why and step in caught.value.next_step
+
+
 def test_a_key_that_cannot_be_read_ends_it_unless_another_is_given(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
     host.kubeadm()
     denied = PermissionError(13, "Permission denied")
