@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 
 import pytest
 
 from backstay.cli.main import run
+from backstay.config.reading import read
+from backstay.crypto.slots import identity_of
 
 SLIPS = (
     ("run --config absent.toml --cluster eu --cluster us", "only the last one counts"),
@@ -17,6 +20,9 @@ SLIPS = (
     ("config init --schedule daily", "Did you mean `--tier`?"),
     ("config init --email ops@example.org", "Did you mean `--alert`?"),
     ("deploy cronjob --every 1h", "Did you mean `--schedule`?"),
+    ("retention plan near --keep-daily 4", "Did you mean `--keep`? It takes EVERY:FOR. Keep one backup per"),
+    ("retention plan near --keep 4", "write 1d:4d to keep 4 daily backups"),
+    ("retention plan near --keep 6mo:1w,1y:1mo", "write 1w:6mo"),
     ("restart", "Did you mean `backstay deploy systemd --start`?"),
     ("stop", "systemctl disable --now backstay-CLUSTER.timer"),
     ("expire", "Did you mean `backstay retention plan`?"),
@@ -44,3 +50,23 @@ def test_a_program_for_alerts_is_named_if_pods_may_lack_it(tmp_path: Path, capsy
         file.write_text(f'alert = "{alert}"\n{text}')
         assert run(["deploy", "cronjob", "--config", str(file)], {}) == 0
         assert ("the program `/usr/local/bin/page`" in capsys.readouterr().err) is is_named
+
+
+@pytest.mark.parametrize("line", ['every = "0 5,17 * * *"', 'cron = "20 2 * * 0"', 'between = "03:00-05:00"'])
+def test_the_period_that_is_suggested_for_a_schedule_is_accepted(
+    line: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    file, tier = tmp_path / "backstay.toml", '[tiers.own]\nlike = "production"\n'
+    file.write_text(tier + line)
+    assert run(["config", "check", str(file)], {}) == 2
+    printed = capsys.readouterr()
+    (period,) = re.findall(r'"(\d+[hd])"', printed.out + printed.err)
+    tiers = read(f'{tier}every = "{period}"'.encode()).require(str(file)).tiers
+    assert str(tiers["own"].rpo) == period
+
+
+def test_a_secret_key_among_the_arguments_is_not_repeated(capsys: pytest.CaptureFixture[str]) -> None:
+    key = identity_of(bytes(32)).secret
+    assert run(["restore", "near", "--identity", "#", "opens", "the", "repository", key], {}) == 2
+    said = capsys.readouterr().err
+    assert key not in said and "name of its file" in said

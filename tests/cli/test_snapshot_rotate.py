@@ -45,6 +45,9 @@ def test_a_length_that_can_be_a_minute_or_a_month_removes_nothing(
     assert run([*arguments, "1m"], {}) == 0
     assert (tmp_path / OLD).exists()
     assert "until you write `--keep 1min` or `--keep 1mo`" in capsys.readouterr().err
+    assert run([*arguments, "0"], {}) == 0
+    assert (tmp_path / OLD).exists()
+    assert "--keep 0 can mean all backups or none" in capsys.readouterr().err
     assert run([*arguments, "1min"], {}) == 0
     assert not (tmp_path / OLD).exists()
 

@@ -87,6 +87,7 @@ TIERS = [
     'tier = "development"',
     'tier = "staging"',
     'tier = "critical"',
+    'tier = "own"\n[tiers.own]\nlike = "production"\nevery = "12h"',
     'tier = "own"\n[tiers.own]\nlike = "staging"\nevery = "45m"',
     'tier = "own"\n[tiers.own]\nevery = "4h"\nrpo = "4h"\nkeep = "7d"\nrto = "1h"',
     'tier = "own"\n[tiers.own]\nlike = "development"\nevery = "2h"\nrpo = "3h"',
@@ -183,6 +184,7 @@ def test_monitoring_is_an_option_and_has_the_projects_rules_and_board(package: P
         ({"configuration": KUBEADM.replace("production", "prod")}, 'the tier "prod" is neither built in'),
         ({"configuration": RANCHER}, "set `cluster` to one of the clusters in `configuration`: Payments_FRA, other"),
         ({"configuration": KUBEADM, "cluster": "paymants"}, "the clusters in `configuration` are: payments"),
+        ({"configuration": KUBEADM, "schedule": "0 2 * * 7"}, "write 0 for Sunday"),
         ({}, "set `configuration`"),
     ],
 )  # fmt: skip

@@ -86,6 +86,7 @@ Each definition returns JSON.
 {{- $base := get .known.tiers ($tier.like | default "") | default dict -}}
 {{- $every := include "backstay.minutes" ($tier.every | default $base.every) | int -}}
 {{- $rpo := include "backstay.minutes" ($tier.rpo | default $base.rpo) | int -}}
+{{- if not $tier.rpo }}{{ $rpo = max $rpo $every | int }}{{ end -}}
 {{- $minutes := 1 -}}
 {{- if ge $rpo 240 -}}
   {{- /* A run starts so early that it ends within the RPO: it may take ten minutes, and start a minute late. */ -}}

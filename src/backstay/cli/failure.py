@@ -17,6 +17,7 @@ from __future__ import annotations
 import errno
 import itertools
 import json
+import re
 import traceback
 from collections.abc import Mapping, Sequence
 from pathlib import PurePath
@@ -57,6 +58,7 @@ _KIND_BY_ERRNO: Mapping[int, errors.ErrorKind] = {
     errno.ECONNRESET: errors.STREAM_BROKEN,
 }
 
+_SECRET_KEY = re.compile(r"AGE-SECRET-KEY-1\w|PRIVATE KEY-----")
 _ABOUT_FILES = (errors.SOURCE_UNREADABLE, errors.TARGET_UNWRITABLE, errors.INPUT_OUTPUT)
 _UNDECODED = "surrogates not allowed"
 """Part of Python's error message for an argument that is not UTF-8. Only paths may contain such bytes."""
@@ -169,6 +171,12 @@ def _usage(failure: click.ClickException) -> BackstayError:
     if isinstance(failure, click.FileError):
         return errors.SOURCE_UNREADABLE.error(message, where=failure.ui_filename)
     path = ctx.command_path if ctx is not None else "backstay"
+    if _SECRET_KEY.search(message):  # as after `--identity $(cat operator.key)`
+        return errors.USAGE.error(
+            "a private key is among the arguments",
+            where=path,
+            next_step="write only the name of its file, as in `--identity operator.key`",
+        )
     example = _first_example(ctx.command) if ctx is not None and isinstance(failure, click.MissingParameter) else ""
     return errors.USAGE.error(
         message, where=path, next_step=f"{f'type for example `{example}`, or ' if example else ''}see `{path} --help`"

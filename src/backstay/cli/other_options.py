@@ -9,7 +9,7 @@ import difflib
 from collections.abc import Collection
 
 _RETENTION = (
-    "--keep --keep-daily --keep-last --keep-hourly --keep-weekly --keep-monthly --keep-within "
+    "--keep --keep-daily --keep-last --keep-hourly --keep-weekly --keep-monthly --keep-yearly --keep-within "
     "--retention --retention-days --ttl"
 )
 _SAME = {

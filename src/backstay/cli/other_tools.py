@@ -124,7 +124,7 @@ def unknown_option(problem: click.NoSuchOption, command: click.Command, path: st
     if name in _REPOSITORY and any(each.name == "repository" for each in arguments):
         return _said(problem, f"The repository is an argument, not an option: `{path} REPO`")
     if meant := same_option(name, own):
-        return _said(problem, f"Did you mean `{meant}`?")
+        return _said(problem, f"Did you mean `{meant}`?{_described(command, meant)}")
     if any(name == f"--{each.name}" for each in arguments):
         return _said(problem, "Write the value without the option")
     if is_place(name) and arguments:
@@ -133,6 +133,12 @@ def unknown_option(problem: click.NoSuchOption, command: click.Command, path: st
     if instead := explained_option(name):
         return _said(problem, instead)
     return click.NoSuchOption(name, None, similar_options(name, own), problem.ctx)
+
+
+def _described(command: click.Command, name: str) -> str:
+    """The help of the option `name`, because its value often has another form than in the other tool."""
+    option = next(each for each in command.params if isinstance(each, click.Option) and name in each.opts)
+    return (f" It takes {option.metavar}." if option.metavar else "") + (f" {option.help}" if option.help else "")
 
 
 def _context(command: click.Command) -> click.Context:

@@ -113,6 +113,8 @@ class DocumentReader:
         base = BUILT_IN.get(fields.get("like", ""))
         parts: dict[str, Period] = {} if base is None else {key: getattr(base, key) for key in _PROMISES}
         parts |= {key: period for key, period in fields.items() if key != "like"}
+        if base is not None and "rpo" not in table and parts["every"].length > base.rpo.length:
+            parts["rpo"] = parts["every"]
         if not parts.keys() >= set(_PROMISES) or any(key not in fields for key in table if key in _TIER):
             return None
         try:
@@ -292,7 +294,7 @@ def _contradiction(parts: Mapping[str, Period]) -> tuple[str, str]:
     if rpo.length < SHORTEST_RPO:
         return "rpo", 'write rpo = "5m" or longer'
     if every.length > rpo.length:
-        return "every", f'write every = "{rpo}" or shorter'
+        return "every", f'write every = "{rpo}" or shorter, or accept a longer loss with rpo = "{every}"'
     if "archive" in parts and keep.length >= every.length:
         return "archive", f'write archive = "{keep}" or shorter'
     return "keep", f'write keep = "{every if keep.length < every.length else keep}" or longer'

@@ -11,7 +11,7 @@ from collections.abc import Collection, Mapping
 from typing import Any, NamedTuple
 
 from backstay.config.mistakes import KeyPath, nearest
-from backstay.formats.schedules import interval_of
+from backstay.formats.schedules import interval_of, is_time_of_day
 
 PAGE = "docs/reference/configuration.md"
 
@@ -59,6 +59,7 @@ _PARTS = (
     "cacert",
 )
 _PLAIN_PART = re.compile(r"[\w.:/-]+", re.ASCII)
+_NO_HOUR = 'backups have no fixed hour, and with every = "1d" in a tier, one is made each day'
 _NOT_NEEDED = {
     "compression compress": "every backup is compressed",
     "encryption encrypt encrypted": "every repository is encrypted, unless `backstay init` gets --plaintext",
@@ -71,8 +72,7 @@ _NOT_NEEDED = {
         "a timer can call this address as long as `backstay status` ends with 0",
     "check checks verify consistency prune": "`backstay run` verifies backups, and deletes those that are too old",
     "retry retries lock_wait timeout": "`backstay run` repeats a failed backup by itself",
-    "at time start start_time time_of_day timezone time_zone tz":
-        'backups have no fixed hour, and with every = "1d" in a tier, one is made each day',
+    "at time start start_time time_of_day timezone time_zone tz window": _NO_HOUR,
     "version": "the file has no version",
     "name": "the name is in the line above, such as [clusters.NAME]",
     "insecure insecure_skip_tls_verify skip_verify": "`cacert` takes the CA certificate of etcd",
@@ -108,6 +108,8 @@ def instead_of(path: KeyPath, key: str, table: Mapping[str, Any], keys: Mapping[
         return Instead(home)
     if not meant and (reason := next((why for words, why in _NOT_NEEDED.items() if plain in words.split()), "")):
         return Instead(f"remove the key: {reason}")
+    if not meant and isinstance(value, str) and is_time_of_day(value):
+        return Instead(f"remove the key: {_NO_HOUR}")
     if not meant and section and isinstance(value, Mapping):
         return Instead(f"remove this line, and write its keys directly below [{'.'.join(path)}]")
     if meant := meant or nearest(plain, known):

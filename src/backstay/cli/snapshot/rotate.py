@@ -219,12 +219,21 @@ def _open(text: str, environment: Mapping[str, str], stack: ExitStack) -> Place:
 def _kept_for(text: str, reporting: Reporting) -> timedelta:
     """How long old backups stay.
 
-    `1m` can mean a minute or a month. For such a value, the function warns, and all old backups stay.
+    `1m` can mean a minute or a month, and `0` means "no limit" in many tools. For such a value, the function
+    warns, and all old backups stay.
     """
     if re.fullmatch(r"\d+m", text, re.ASCII):
         reporting.warn(
             f"--keep {text} can mean minutes or months: no old backup is deleted until you write "
             f"`{suggest('--keep {}', text + 'in')}` or `{suggest('--keep {}', text + 'o')}`",
+            code="keep-unclear",
+        )
+        return _FOREVER
+    source = click.get_current_context().get_parameter_source("keep_last")
+    if text.strip() == "0" and source is click.core.ParameterSource.DEFAULT:
+        reporting.warn(
+            "--keep 0 can mean all backups or none: no old backup is deleted until you write a time such as `--keep 30d`, "
+            "or add a number such as `--keep-last 5`",
             code="keep-unclear",
         )
         return _FOREVER

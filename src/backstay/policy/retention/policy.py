@@ -6,6 +6,7 @@ thousand backups in one hour do not push an old one out. A point is kept if any 
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass
 from datetime import UTC, timedelta, tzinfo
 
@@ -25,6 +26,8 @@ class Rule:
     def parse(cls, text: str) -> Rule:
         """The rule in `text`: `15m:7d` is every 15 minutes for 7 days. Raises `ValueError`, also if the two periods are swapped."""
         every, colon, within = text.partition(":")
+        if text.isdecimal() and int(text):
+            raise ValueError(f"rules count time and not backups: write 1d:{text}d to keep {text} daily backups")
         if not colon:
             raise ValueError(
                 f"{text!r} is not a rule such as 15m:7d, which keeps one backup of every 15 minutes for 7 days"
@@ -39,6 +42,11 @@ class Rule:
 
     def __str__(self) -> str:
         return f"{self.every}:{self.within}"
+
+
+def read_rules(text: str) -> tuple[Rule, ...]:
+    """One rule, or several with commas or spaces between them. Raises `ValueError`."""
+    return tuple(map(Rule.parse, re.split(r"[,\s]+", text.strip()) if text.count(":") > 1 else [text]))
 
 
 @dataclass(frozen=True, slots=True)

@@ -27,7 +27,7 @@ from backstay.jobs.retention.elsewhere import held_by, held_elsewhere
 from backstay.jobs.retention.plan import Plan, make_plan
 from backstay.policy.retention.guards import Guard
 from backstay.policy.retention.periods import Period
-from backstay.policy.retention.policy import DEFAULT, Policy, Rule
+from backstay.policy.retention.policy import DEFAULT, Policy, read_rules
 from backstay.repository.lineage.catalogue import Catalogue, read_catalogue, readable_facts
 from backstay.repository.notes.facts import read_facts
 from backstay.repository.repository import Repository
@@ -151,7 +151,7 @@ class RetentionOptions:
         try:
             return replace(
                 base,
-                rules=tuple(Rule.parse(each) for each in self.keep) or base.rules,
+                rules=tuple(rule for each in self.keep for rule in read_rules(each)) or base.rules,
                 all_within=base.all_within
                 if self.all_within is None
                 else parse_period(self.all_within, "--all-within"),
@@ -181,7 +181,8 @@ def policy_options(function: CommandBody) -> CommandBody:
 
     parameters = [
         Option(["--keep"], multiple=True, metavar="EVERY:FOR", section=POLICY,
-               help="Keep one backup per EVERY for the time FOR; default: backstay.toml, else 15m:7d 1h:30d 1d:90d 1mo:1y."),
+               help="Keep one backup per EVERY for the time FOR: 1d:7d keeps seven daily backups. May be repeated; "
+                    "default: backstay.toml, else 15m:7d 1h:30d 1d:90d 1mo:1y."),
         Option(["--all-within"], metavar="PERIOD", section=POLICY,
                help="Keep all backups younger than PERIOD, with every revision; default: 7d, or a shorter time in backstay.toml."),
         Option(["--minimum-points"], type=click.IntRange(1), section=POLICY,
