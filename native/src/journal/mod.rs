@@ -8,5 +8,6 @@
 
 pub mod frames;
 pub mod gate;
+pub mod segment_file;
 pub mod timings;
 pub mod writer;

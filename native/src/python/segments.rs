@@ -1,19 +1,17 @@
 //! The files of the log, which `src/backstay/store/durable/segments.py` opens, prepares and replaces.
 
-use std::fs::File;
 use std::io;
-use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 
+use crate::journal::segment_file::SegmentFile;
 use crate::journal::writer::Segments;
 
 /// The segments on a local disk. This code writes and syncs them without Python's lock.
 pub struct LocalSegments {
-    file: File,
-    waits: bool,
+    file: SegmentFile,
     python: PythonSegments,
 }
 
@@ -21,11 +19,9 @@ impl LocalSegments {
     /// Opens the current segment of Python's `segments`.
     pub fn open(segments: &Bound<'_, PyAny>) -> PyResult<Self> {
         let path: PathBuf = segments.getattr("path")?.extract()?;
-        let file = File::options().write(true).open(path)?;
         let waits = segments.getattr("waits")?.extract()?;
         Ok(Self {
-            file,
-            waits,
+            file: SegmentFile::open(&path, waits)?,
             python: PythonSegments(segments.clone().unbind()),
         })
     }
@@ -33,15 +29,11 @@ impl LocalSegments {
 
 impl Segments for LocalSegments {
     fn write(&mut self, data: &[u8], offset: u64) -> io::Result<()> {
-        self.file.write_all_at(data, offset)
+        self.file.write(data, offset)
     }
 
     fn sync(&mut self) -> io::Result<()> {
-        if self.waits {
-            self.file.sync_data()
-        } else {
-            Ok(())
-        }
+        self.file.sync()
     }
 
     fn prepare(&mut self) -> io::Result<()> {
