@@ -84,7 +84,7 @@ class Handler(Protocol):
         ...
 
     def submitted(self) -> None:
-        """Send watch events. Called when the entries of a batch, a tick or a posted function have been submitted."""
+        """Send watch events. Called after the entries of one or more batches, a tick or a posted function have been submitted."""
         ...
 
 

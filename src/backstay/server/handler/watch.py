@@ -14,11 +14,11 @@ from backstay.etcd.messages.watching import SEALED
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.server.calls.contract import Conn, StreamId, Token
 from backstay.server.handler.context import HandlerContext
-from backstay.server.handler.watch_messages import WatchMessages, joined, watch_id_field
+from backstay.server.handler.watch_messages import WatchMessages, watch_id_field
 from backstay.store.engine.engine import NOBODY
 from backstay.store.refusals import Refused
 from backstay.store.watching import Created, WatchBatch, Watcher, WatchSpec, WatchStream
-from backstay.store.watching.hub import Delivery
+from backstay.store.watching.joining import Delivery, joined
 from backstay.store.watching.watcher_index import WatcherGroup
 
 SLOW_BYTES = 16 << 20

@@ -6,48 +6,16 @@ EVENT      [08 01: deletion]  12 KEYVALUE  [1a KEYVALUE: previous]
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 
 from backstay import native
 from backstay.formats import mvcc
 from backstay.formats.protowire import bytes_field, int_field, varint
 from backstay.server.handler.context import MESSAGE_ALLOWANCE, HandlerContext
 from backstay.store.watching import WatchBatch, Watcher, WatchEvent
-from backstay.store.watching.hub import Delivery
 
 _CANCELLED = b"\x20\x01"
 _FRAGMENT = b"\x38\x01"
-_JOINED_BYTES = 256 << 10
-"""Batches are joined up to this size, because some clients accept no more than 4 MiB in a message."""
-
-
-def joined(deliveries: Sequence[Delivery]) -> Iterator[Delivery]:
-    """Join consecutive batches for the same watchers, because a message costs more than an event.
-
-    So a message may contain several revisions. etcd also sends such messages, to watchers that are behind.
-    """
-    watchers: Sequence[Watcher] = ()
-    batches: list[WatchBatch] = []
-    size = 0
-    for delivery in deliveries:
-        batch = delivery[1]
-        if not batch.events or size > _JOINED_BYTES or (delivery[0] is not watchers and delivery[0] != watchers):
-            if batches:
-                yield watchers, _one(batches)
-            watchers, batches, size = delivery[0], [], 0
-        batches.append(batch)
-        size += sum(len(event.item.value) for event in batch.events)
-        if not batch.events:  # a progress notification, or the end of a watcher
-            yield watchers, batch
-            watchers, batches = (), []
-    if batches:
-        yield watchers, _one(batches)
-
-
-def _one(batches: list[WatchBatch]) -> WatchBatch:
-    if len(batches) == 1:
-        return batches[0]
-    return WatchBatch(batches[-1].revision, tuple(event for batch in batches for event in batch.events))
 
 
 class WatchMessages:

@@ -111,16 +111,26 @@ class WireInbox(Inbox):
     def _work(self) -> None:
         super()._work()
         until = perf_counter() + TURN_SECONDS
-        wait = 0.0
-        while calls := self._wire.take(LIST_LIMIT, wait):
+        calls = self._wire.take(LIST_LIMIT, 0.0)
+        while calls:
             replies, entries = self._handler(calls)
             self._wire.reply(replies)
-            self._submit(entries)
+            if entries:
+                self._write(entries)
+            self._flush()
             if perf_counter() > until:
+                self._send_events()
                 self._schedule()
                 return
-            wait = WAIT_SECONDS
+            # Calls that are already waiting come first. Their events then go into the same messages.
+            if not (calls := self._wire.take(LIST_LIMIT, 0.0)):
+                self._send_events()
+                calls = self._wire.take(LIST_LIMIT, WAIT_SECONDS)
         # The wire wakes the event loop when the next batch arrives.
+
+    def _send_events(self) -> None:
+        self._handler.submitted()
+        self._flush()
 
     # --- holding answers for the journal ---
 

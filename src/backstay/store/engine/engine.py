@@ -43,7 +43,7 @@ from backstay.store.repeated_lists import RepeatedLists
 from backstay.store.state import StoreState
 from backstay.store.tokens import NoTokens, PasswordHashes, TokenProvider
 from backstay.store.watching import Created, WatchHub, WatchSpec, WatchStream
-from backstay.store.watching.hub import Delivery
+from backstay.store.watching.joining import Delivery
 from backstay.store.writing import WriteBatch
 from backstay.values import LeaseId, Revision
 
@@ -153,8 +153,7 @@ class Engine:
         value = state.sealing.seal(key, value) if state.sealing is not None else value
         before = state.read(key)
         item = state.put_over(before, key, value)
-        if self.hub.has_watchers:
-            self.hub.publish_put(item, before)
+        self.hub.publish_put(item, before)
         return state.revision, self._entries.put(key, value)
 
     def get(self, key: bytes) -> tuple[Revision, KeyValue | None]:
@@ -188,8 +187,7 @@ class Engine:
             return False, state.revision, state.opened(before) if before is not None else None, None
         value = state.sealing.seal(key, value) if state.sealing is not None else value
         item = state.put_over(before, key, value)
-        if self.hub.has_watchers:
-            self.hub.publish_put(item, before)
+        self.hub.publish_put(item, before)
         if state.sealing is not None:
             return True, state.revision, None, self._entries.put(key, value)
         return True, state.revision, None, self._entries.txn(encoded or encode_update(key, mod_revision, value))

@@ -2,7 +2,7 @@
 
 A watcher is in one of these states:
 
-    synced       it has got all events so far, and gets one batch for each new revision
+    synced       it has got all events so far, and gets those of each new revision
     behind       it gets older events from history, at most 1,000 revisions per batch, until it is synced
     future       its start revision does not exist yet
     ended        the events that it needs next have been compacted, or it gets only the history (`WatchSpec.sealed`)
@@ -22,6 +22,7 @@ from backstay.store.refusals import Refused
 from backstay.store.state import StoreState
 from backstay.store.watching.events import Created, WatchBatch, WatchEvent, WatchSpec
 from backstay.store.watching.history import missed
+from backstay.store.watching.joining import Delivery, Put, joined_puts
 from backstay.store.watching.streams import Watcher, WatchStream
 from backstay.store.watching.watcher_index import WatcherIndex
 from backstay.values import Revision
@@ -32,8 +33,8 @@ CATCHING_UP_AT_ONCE = 16
 EMPTY_RANGE = "mvcc: watcher range is empty"
 DUPLICATE_ID = "mvcc: duplicate watch ID provided on the WatchStream"
 
-Delivery = tuple[Sequence[Watcher], WatchBatch]
-"""The watchers that get a batch, and the batch."""
+_new_event = tuple.__new__
+"""Creates a named tuple in half the time that a call of its class takes."""
 
 
 class WatchHub:
@@ -49,6 +50,8 @@ class WatchHub:
         self._count = 0
         """The number of the last event. It shows which watchers got no event since the last round of progress notifications."""
         self._ready: list[Delivery] = []
+        self._puts: list[Put] = []
+        """The puts whose batches are not in `_ready` yet."""
 
     def open_stream(self) -> WatchStream:
         """Open a stream, which has no watchers yet."""
@@ -64,6 +67,7 @@ class WatchHub:
 
     def create(self, stream: WatchStream, spec: WatchSpec) -> Created:
         """Create a watcher. The caller has checked permissions, and sends the answer before any event of this watcher."""
+        self._prepare_puts()
         current = self._state.revision
         within = spec.within
         if within.is_empty:
@@ -112,32 +116,42 @@ class WatchHub:
             return None
         return self._state.revision
 
-    @property
-    def has_watchers(self) -> bool:
-        """Whether a new revision must be published, because there are synced or future watchers."""
-        return bool(self._index or self._future)
-
     def publish_put(self, item: KeyValue, before: KeyValue | None) -> None:
-        """The same as `publish`, for a revision with a single put. `before` is the previous record of the key."""
-        main = Revision(item.mod_revision)
-        self._start_future(main)
+        """The same as `publish`, for a revision with a single put. `before` is the previous record of the key.
+
+        Its events are made later, together with those of the next puts: the server collects them while the journal syncs.
+        """
+        if self._future:
+            self._prepare_puts()
+            self._start_future(item.mod_revision)
+        if self._index.count:
+            self._puts.append((item, before))
+
+    def _prepare_puts(self) -> None:
+        """Make the batches for `_puts`. Call this before a watcher is added to the index, and before a newer batch is made."""
+        if not self._puts:
+            return
+        puts, self._puts = self._puts, []
         self._count += 1
-        shown: KeyValue | None = None
-        for each in self._index.matching(item.key):
-            each.last_event = self._count
-            without_previous, with_previous = each.for_puts()
-            if shown is None:
-                shown = self._opened(item)
-            if without_previous:
-                self._ready.append((without_previous, WatchBatch(main, (WatchEvent(False, shown),))))
-            if with_previous:
-                previous = self._opened(before) if before is not None else None
-                self._ready.append((with_previous, WatchBatch(main, (WatchEvent(False, shown, previous),))))
+        for ranges, group in joined_puts(puts, self._index):
+            if self._state.sealing is not None:
+                group = [(self._opened(item), before and self._opened(before)) for item, before in group]
+            main = Revision(group[-1][0].mod_revision)
+            for each in ranges:
+                each.last_event = self._count
+                without_previous, with_previous = each.for_puts()
+                if without_previous:
+                    events = [_new_event(WatchEvent, (False, item, None)) for item, _ in group]
+                    self._ready.append((without_previous, WatchBatch(main, tuple(events))))
+                if with_previous:
+                    events = [_new_event(WatchEvent, (False, *put)) for put in group]
+                    self._ready.append((with_previous, WatchBatch(main, tuple(events))))
 
     def publish(self, records: Sequence[Record]) -> None:
         """Prepare the events for the records of a new revision, which the state must already contain."""
-        if not records or not self.has_watchers:
+        if not records or not (self._index.count or self._future):
             return
+        self._prepare_puts()
         chosen: dict[Watcher, list[WatchEvent]] = {}
         main = Revision(records[0].revision.main)
         self._start_future(main)
@@ -170,6 +184,7 @@ class WatchHub:
 
     def collect(self) -> list[Delivery]:
         """The batches to send now, in order. Some of the watchers that are behind get one batch each, in turns."""
+        self._prepare_puts()
         ready, self._ready = self._ready, []
         if self._behind:
             waiting = (watcher for watcher in self._behind if not watcher.stream.is_stalled)
@@ -182,7 +197,9 @@ class WatchHub:
     @property
     def has_more(self) -> bool:
         """Whether `collect` should be called again soon."""
-        return bool(self._ready) or any(not watcher.stream.is_stalled for watcher in self._behind)
+        if self._ready or self._puts:
+            return True
+        return bool(self._behind) and any(not watcher.stream.is_stalled for watcher in self._behind)
 
     @property
     def streams(self) -> Collection[WatchStream]:
@@ -204,6 +221,7 @@ class WatchHub:
 
         Send everything from `collect` before them.
         """
+        self._prepare_puts()
         notes: list[Delivery] = []
         for watcher in stream.watchers.values():
             if watcher.spec.progress_notify and self._is_quiet(watcher) and self._is_caught_up(watcher):

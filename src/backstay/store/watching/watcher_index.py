@@ -8,7 +8,6 @@ another range    comparing each such range; they are rare
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -60,15 +59,15 @@ class WatcherIndex:
         self._ranges: dict[KeyRange, RangeWatchers] = {}
         self._lengths: dict[int, int] = {}
         """The number of watched prefixes by their length."""
-
-    def __bool__(self) -> bool:
-        return bool(self._points or self._prefixes or self._ranges)
+        self.count = 0
+        """The number of watched ranges."""
 
     def add(self, watcher: Watcher) -> None:
         """Add a watcher, which gets events from now on."""
         table, name = self._place(watcher)
         if name not in table:
             table[name] = RangeWatchers()
+            self.count += 1
             if table is self._prefixes:
                 self._lengths[len(name)] = self._lengths.get(len(name), 0) + 1
         table[name].add(watcher)
@@ -82,6 +81,7 @@ class WatcherIndex:
         found.remove(watcher)
         if not found.watchers:
             del table[name]
+            self.count -= 1
             if table is self._prefixes:
                 self._lengths[len(name)] -= 1
                 if not self._lengths[len(name)]:
@@ -92,17 +92,16 @@ class WatcherIndex:
         table, name = self._place(watcher)
         return table.get(name)
 
-    def matching(self, key: bytes) -> Iterator[RangeWatchers]:
+    def matching(self, key: bytes) -> list[RangeWatchers]:
         """The watchers whose range contains `key`, each of them once."""
-        if key in self._points:
-            yield self._points[key]
+        found = [self._points[key]] if key in self._points else []
         prefixes, size = self._prefixes, len(key)
         for length in self._lengths:
-            if length <= size and (found := prefixes.get(key[:length])) is not None:
-                yield found
-        for within, found in self._ranges.items():
-            if within.holds(key):
-                yield found
+            if length <= size and (watchers := prefixes.get(key[:length])) is not None:
+                found.append(watchers)
+        if self._ranges:
+            found += [watchers for within, watchers in self._ranges.items() if within.holds(key)]
+        return found
 
     def _place(self, watcher: Watcher) -> tuple[dict[Any, RangeWatchers], Any]:
         """The table that has the watchers of this range, and the range's key in this table."""

@@ -24,7 +24,7 @@ def test_a_key_finds_each_of_its_watchers_once() -> None:
             if not spec.within.is_empty:
                 watchers.append(Watcher(WatchStream(), step, spec, spec.within, 1))
                 index.add(watchers[-1])
-        assert bool(index) == bool(watchers)
+        assert bool(index.count) == bool(watchers)
         for key in (b"a", b"ab", b"abc", b"abcde", b"b", b"\xff", b"\xffx", b"a\xff", b"\0", b"zz"):
             found = [watcher for each in index.matching(key) for watcher in each.watchers]
             assert len(found) == len(set(found))
@@ -32,7 +32,7 @@ def test_a_key_finds_each_of_its_watchers_once() -> None:
     for watcher in watchers:
         index.remove(watcher)
         index.remove(watcher)
-    assert not index and not index._lengths
+    assert not index.count and not index._lengths
 
 
 def test_what_a_prefix_is() -> None:
