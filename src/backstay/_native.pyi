@@ -153,6 +153,9 @@ def find_record(
 def find_records(
     file: Buffer, page_size: int, starts: array[int], pages: array[int], packed: Sequence[int]
 ) -> list[tuple[bytes, int, int, int, bytes, int] | None]: ...
+def prefetch_records(
+    keys: list[bytes], histories: dict[bytes, int | list[int]], table: dict[int, KeyValue]
+) -> None: ...
 def newest_of(keys: list[bytes], histories: dict[bytes, int | list[int]]) -> list[int]: ...
 def encode_found(
     leaves: tuple[Buffer, int, array[int], array[int]] | None,

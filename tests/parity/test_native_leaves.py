@@ -82,3 +82,13 @@ def test_both_find_the_same_revisions(monkeypatch: pytest.MonkeyPatch) -> None:
     found = index.newest_of(keys)
     monkeypatch.setattr(native, "absent", "a test turned it off")
     assert index.newest_of(keys) == found
+
+
+def test_prefetching_takes_unknown_deleted_and_stored_keys_and_changes_nothing() -> None:
+    index, in_memory = KeyIndex(), {pack(RevisionKey(4, 0, False)): KeyValue(b"new", 4, 4, 1, b"v")}
+    for key, main, is_deletion in ((b"stored", 1, False), (b"gone", 2, False), (b"gone", 3, True), (b"new", 4, False)):
+        index.add(key, RevisionKey(main, 0, is_deletion))
+    keys = [b"", b"unknown", b"stored", b"gone", b"new", b"new"]
+    before = index.newest_of(keys), dict(in_memory)
+    index.prefetch(keys, in_memory)
+    assert (index.newest_of(keys), in_memory) == before

@@ -63,7 +63,7 @@ mod _native {
     #[pymodule_export]
     use super::record::{encode_found, find_record, find_records};
     #[pymodule_export]
-    use super::tables::newest_of;
+    use super::tables::{newest_of, prefetch_records};
     #[pymodule_export]
     use super::tls::PyTlsConfig;
     #[pymodule_export]

@@ -23,6 +23,19 @@ pub fn newest_of<'py>(
         .collect()
 }
 
+/// Loads the newest records of `keys` into the processor's caches, and changes nothing. Reading one record waits for memory
+/// several times in a row; here the waits of all keys overlap.
+#[pyfunction]
+pub fn prefetch_records<'py>(
+    keys: Vec<Bound<'py, PyBytes>>,
+    histories: &Bound<'py, PyDict>,
+    table: &Bound<'py, PyDict>,
+) -> PyResult<()> {
+    let newest = newest_of(keys, histories)?.into_iter();
+    let packed = newest.map(|each| Ok(each.cast_into::<PyInt>()?));
+    records(&packed.collect::<PyResult<Vec<_>>>()?, table).map(drop)
+}
+
 /// The record in `table` for each packed revision, or None.
 pub fn records<'py>(
     packed: &[Bound<'py, PyInt>],

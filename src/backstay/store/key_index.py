@@ -20,7 +20,7 @@ from collections.abc import Iterable, Iterator
 
 from backstay import native
 from backstay.errors import FormatError
-from backstay.formats.mvcc import RevisionKey
+from backstay.formats.mvcc import KeyValue, RevisionKey
 from backstay.store.key_lives import KeyLives
 from backstay.store.sorted_keys import SortedKeys
 from backstay.values import Revision
@@ -129,6 +129,11 @@ class KeyIndex:
             return native.extension.newest_of(list(keys), self._histories)
         histories = map(self._histories.get, keys)
         return [each if isinstance(each, int) else each[-1] for each in histories if each is not None]
+
+    def prefetch(self, keys: list[bytes], records: dict[int, KeyValue]) -> None:
+        """Load the histories of `keys` and their newest `records` into the processor's caches, if there is the extension."""
+        if native.absent is None:
+            native.extension.prefetch_records(keys, self._histories, records)
 
     def live_keys(self, start: bytes, end: bytes | None, at: Revision | None = None) -> Iterator[bytes]:
         """Keys in [start, end) that exist now or at revision `at`, in order."""

@@ -189,6 +189,10 @@ class StoreState:
         recent = self._recent.get(packed)
         return recent if recent is not None else self.base.record(packed >> MAIN_SHIFT, packed >> SUB_SHIFT & MOST_SUB)
 
+    def prefetch(self, keys: list[bytes]) -> None:
+        """Make the next `read` of each of these keys faster. This changes nothing."""
+        self.index.prefetch(keys, self._recent)
+
     def read_all(self, keys: Iterable[bytes], at: Revision | None = None) -> list[KeyValue]:
         """The same as `read` for many keys, in order, without those that do not exist."""
         newest = [packed for packed in self.index.newest_of(keys, at) if not packed & 1]

@@ -31,6 +31,8 @@ from backstay.store.refusals import Refused
 
 _RANGE, _PUT = int(Op.RANGE), int(Op.PUT)
 _LAST_WITH_ONE_ANSWER = 99
+_PREFETCHED_FROM = 4
+"""From this many calls on, a batch is faster if the records of its keys are prefetched."""
 _OPEN, _MESSAGE, _HALF_CLOSE = int(Op.OPEN), int(Op.MESSAGE), int(Op.HALF_CLOSE)
 
 
@@ -72,6 +74,8 @@ class StoreHandler:
         replies: list[Reply] = []
         refused: list[int] = []
         put, read, answers = self._kv.put, self._kv.range, self._answers
+        if len(calls) >= _PREFETCHED_FROM:
+            self.context.engine.state.prefetch([call[3] for call in calls if len(call) == 7 or len(call) == 8])
         for call in calls:
             op = call[0]
             reply: Reply = None
