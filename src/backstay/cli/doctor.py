@@ -21,9 +21,9 @@ from backstay.cli.render.plain import Plain
 from backstay.cli.render.typed import as_typed
 from backstay.cli.render.wrapping import paragraph
 from backstay.cluster.host import LocalHost
-from backstay.doctor import repair
+from backstay.doctor import repair, silent_mounts
 from backstay.doctor.check import Check, run_checks
-from backstay.doctor.checks import ALL, upgrade
+from backstay.doctor.checks import ALL, mounts, upgrade
 from backstay.doctor.checks.installation import NO_INSTALLATION
 from backstay.doctor.diagnosis import Diagnosis, diagnose, diagnose_upgrade
 from backstay.doctor.etcd_flags import minor_of
@@ -106,18 +106,27 @@ def command(
     checks = (upgrade.CHECK,) if before_upgrade else selected(only, skip)
     clock = call.clock
     host = LocalHost(host_root(call.environment))
-    search, notes = searched(connection, data_dir, snapshot, backups, probe, host.root)
-    if "true" in given_flags(click.get_current_context()).get("debug", ()) and search.discovery is not None:
-        notes = (*notes, *search.discovery.looked_at)
+    silent = silent_mounts.find(host.path("/proc/mounts"))
+    context = click.get_current_context()
     progress = call.reporting.watch()
-    survivors = tuple(map(parse_survivor, seen))
-    search = replace(search, unpacking=replace(unpacking, progress=progress), seen=survivors, upgrade_to=before_upgrade)
+
+    def look() -> tuple[Search, tuple[str, ...], Facts]:
+        with context.scope(cleanup=False):  # click keeps the context for each thread
+            search, notes = searched(connection, data_dir, snapshot, backups, probe, host.root)
+        search = replace(search, unpacking=replace(unpacking, progress=progress), upgrade_to=before_upgrade)
+        search = replace(search, seen=tuple(map(parse_survivor, seen)), silent_mounts=silent)
+        return search, notes, replace(gather(search, host, clock, progress), silent_mounts=silent)
+
     try:
-        facts = gather(search, host, clock, progress)
+        found = silent_mounts.unless_stuck(look) if silent else look()
     finally:
         progress.finish()
+    search, notes, facts = found or (Search(), (), Facts(clock.now(), silent_mounts=silent, is_blocked=True))
+    if "true" in given_flags(context).get("debug", ()) and search.discovery is not None:
+        notes = (*notes, *search.discovery.looked_at)
+    checks = (mounts.CHECK,) if facts.is_blocked else checks
     findings = run_checks(checks, facts)
-    diagnosis = diagnose_upgrade(findings, facts) if before_upgrade else diagnose(findings, facts)
+    diagnosis = diagnose_upgrade(findings, facts) if before_upgrade and found else diagnose(findings, facts)
     if host.root == Path("/"):  # otherwise the user types the next command on another machine
         diagnosis = replace(diagnosis, next_command=as_typed(diagnosis.next_command, call.environment))
     steps = repair.plan(findings, facts, search.options, clock) if fix else ()

@@ -41,10 +41,16 @@ def control(manager: ServiceManager, action: str, service: str) -> Command:
     return suggest("sudo {} {} {}", manager.value, _name(service), action)
 
 
-def restart_changed(manager: ServiceManager, service: str) -> Command:
-    """The command that restarts a service after a change of its unit file."""
-    restart = control(manager, "restart", service)
-    return suggest("sudo systemctl daemon-reload && {}", restart) if manager is ServiceManager.SYSTEMD else restart
+def restart_changed(manager: ServiceManager, service: str, *, waits: bool = True) -> Command:
+    """The command that restarts a service after a change of its unit file.
+
+    Set `waits` to False if the service cannot become ready yet. systemctl would wait until the start timeout, and then fail.
+    """
+    if manager is not ServiceManager.SYSTEMD:
+        return control(manager, "restart", service)
+    return suggest(
+        "sudo systemctl daemon-reload && sudo systemctl restart {}{}", Command("" if waits else "--no-block "), service
+    )
 
 
 def show_log(manager: ServiceManager, service: str) -> Command:

@@ -7,12 +7,13 @@ so the first bytes of a file decide whether it is a snapshot. Changes nothing.
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from datetime import UTC, datetime
 from pathlib import Path
 
 from backstay.cluster.host import Host
 from backstay.doctor.facts import BackupFacts, BackupFile
+from backstay.doctor.silent_mounts import Mount, is_below
 from backstay.errors import BackstayError
 from backstay.jobs.rotate.names import record_name
 from backstay.jobs.rotate.record import LONGEST_BYTES, BackupRecord, decode_record, origin_of
@@ -39,16 +40,18 @@ _ARCHIVES = (".tar", ".tar.gz", ".tgz", ".tar.zst", ".tar.xz", ".tar.bz2")
 _CHUNK_BYTES = 1 << 20
 
 
-def look(host: Host, named: Iterable[Path], data_dir: Path | None) -> tuple[BackupFacts, ...]:
+def look(
+    host: Host, named: Iterable[Path], data_dir: Path | None, silent: Sequence[Mount] = ()
+) -> tuple[BackupFacts, ...]:
     """Find the backups. The result has every directory in `named`, but a usual directory only if it has backups."""
     named = tuple(named)
     directories = dict.fromkeys([*named, *(host.path(each) for each in USUAL_DIRECTORIES)])
     found = []
     seen: set[Path] = set()
     for directory in directories:
-        if data_dir is not None and directory.is_relative_to(data_dir):
+        if is_below(directory, silent) or (data_dir is not None and directory.is_relative_to(data_dir)):
             continue
-        files = tuple(each for each in _files(directory) if each.path not in seen)
+        files = tuple(each for each in _files(directory, silent) if each.path not in seen)
         seen.update(each.path for each in files)
         if files or directory in named:
             found.append(BackupFacts(directory, files, host.disk(directory)))
@@ -60,8 +63,8 @@ def problem_of(path: Path, *, with_digest: bool) -> str:
     return _check(path, with_digest=with_digest)[0]
 
 
-def _files(directory: Path) -> tuple[BackupFile, ...]:
-    paths = [path for path in _files_below(directory) if _is_snapshot(path)]
+def _files(directory: Path, silent: Sequence[Mount]) -> tuple[BackupFile, ...]:
+    paths = [path for path in _files_below(directory, silent) if _is_snapshot(path)]
     statuses = sorted(((path.stat(), path) for path in paths), key=lambda each: -each[0].st_mtime)
     found = []
     for number, (status, path) in enumerate(statuses[:MOST_FILES]):
@@ -86,9 +89,9 @@ def _read_record(path: Path) -> tuple[str, BackupRecord | None]:
     return origin_of(data).cluster, record if isinstance(record, BackupRecord) else None
 
 
-def _files_below(directory: Path) -> Iterator[Path]:
+def _files_below(directory: Path, silent: Sequence[Mount]) -> Iterator[Path]:
     """The files in a directory and in its folders, because some tools create a folder for each date."""
-    for entry in _entries(directory):
+    for entry in (each for each in _entries(directory) if not is_below(each, silent)):
         try:
             if entry.is_file():
                 yield entry

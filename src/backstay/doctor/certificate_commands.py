@@ -5,13 +5,16 @@ Pure. Called by `rules`.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from pathlib import Path
 
 from backstay.cluster.certificates.files import CertificateFile
 from backstay.cluster.service_commands import ServiceManager, control
 from backstay.doctor import supervisor
 from backstay.doctor.certificate_renewal import AUTHORITY, sign_again, sign_authority_again
+from backstay.doctor.checks.connections import UNKNOWN_AUTHORITY
 from backstay.doctor.facts import Facts
+from backstay.doctor.setting_commands import sources_of
 from backstay.doctor.supervisor import server_of
 from backstay.etcd.discovery import InstallationKind
 from backstay.suggest import Command, arguments, suggest
@@ -21,7 +24,7 @@ _LOCALHOST_KUBECONFIG = (
 )
 
 _NOT_OF_KUBEADM = (InstallationKind.SYSTEMD, InstallationKind.CONTAINER, InstallationKind.SETTINGS_FILE)
-_NEXT = "this signs the certificate again with the CA on this host; then run doctor again for the next certificate"
+_NEXT = "this signs the certificates again with the CA on this host; then run doctor here and on the other hosts"
 
 
 def renew_certificates(facts: Facts) -> str:
@@ -43,7 +46,7 @@ def renew_certificates(facts: Facts) -> str:
         where = "on each control-plane host; then" if facts.others else "then"
         then = f"{where} restart the control plane's static pods"
         return suggest("sudo kubeadm certs renew all{}", _certificates_elsewhere(facts), note=then)
-    if signed := next(filter(None, map(sign_again, expired)), None):
+    if signed := _sign_all(expired):
         return suggest("{}{}", signed, supervisor.and_start(facts), note=_NEXT)
     usual = Path("/etc/kubernetes/pki/etcd/server.crt")
     certificate = next((each.path for each in (*expired, *facts.certificates)), usual)
@@ -73,8 +76,11 @@ def correct_certificates(facts: Facts) -> str:
         useless = arguments(path for each in without_key for path in (each.path, each.key) if path is not None)
         remove = suggest("sudo rm -f {} && ", useless) if without_key else Command("")
         return suggest("{}sudo kubeadm init phase certs all{}", remove, _certificates_elsewhere(facts), note=why)
-    if signed := next(filter(None, map(sign_again, filter(_is_wrong, facts.certificates))), None):
+    if signed := _sign_all(filter(_is_wrong, facts.certificates)):
         return suggest("{}{}", signed, supervisor.and_start(facts), note=_NEXT)
+    is_own_right = bool(facts.certificates) and not any(map(_is_wrong, facts.certificates))
+    if is_own_right and any(UNKNOWN_AUTHORITY in line for line in facts.start.lines):
+        return compare_authorities(facts)
     own = installation.paths if installation is not None else {}
     usual = own.get("peer-cert-file") or own.get("cert-file") or Path("pki/etcd/server.crt")
     wrong = next((each.path for each in facts.certificates if _is_wrong(each)), usual)
@@ -83,6 +89,24 @@ def correct_certificates(facts: Facts) -> str:
     if wrong.parent.name == "etcd" and (wrong.parent / "ca.crt").exists():  # the layout of kubeadm
         return suggest("sudo backstay pki show {}", wrong.parent.parent, note=then)
     return suggest("sudo ls -l {}", wrong.parent, note=then)
+
+
+def compare_authorities(facts: Facts) -> str:
+    """Show the fingerprint of the CA that this member trusts, which must be the same on all hosts."""
+    paths = facts.installation.paths if facts.installation is not None else {}
+    authority = paths.get("peer-trusted-ca-file")
+    if authority is None:
+        why = f"set --peer-trusted-ca-file to the CA that has signed the certificates of all members{supervisor.then_start(facts)}"
+        return suggest("sudo grep -inE {} {}", "peer.*(cert|ca).file", arguments(sources_of(facts)), note=why)
+    why = (
+        "run this on each host; where it prints another fingerprint than on most hosts, copy their CA and its key over these "
+        "files, and run doctor there, which signs the certificates again"
+    )
+    return suggest("sudo openssl x509 -noout -fingerprint -sha256 -in {}", authority, note=why)
+
+
+def _sign_all(certificates: Iterable[CertificateFile]) -> Command:
+    return Command(" && ".join(filter(None, map(sign_again, certificates))))
 
 
 def _is_wrong(certificate: CertificateFile) -> bool:

@@ -42,9 +42,14 @@ def install_again(facts: Facts) -> str:
 
 def go_on_recovering(facts: Facts) -> str:
     """Finish an unfinished recovery. If this host waits to join another host, explain what to do if no other host is left."""
+    way = best_way_back(facts)
+    source = _source_of(way) if way is not None else Command("BACKUP")
+    found = suggest(
+        "sudo backstay recover --from {}{}", source, options("--gone", [each.name for each in facts.others])
+    )
     alone = (
-        "the report of the first recovered host shows the URL; if no other host is left: `sudo backstay recover --from BACKUP`, "
-        "or undo the recovery with `sudo backstay recover --rollback`"
+        f"the report of the first recovered host shows the URL; if no other host is left: `{found}`, or undo the recovery with "
+        "`sudo backstay recover --rollback`"
     )
     unfinished = Command(facts.unfinished_recovery)  # one of backstay's own options
     return suggest("sudo backstay recover {}", unfinished, note=alone if "--join" in unfinished else "")
@@ -118,7 +123,10 @@ def _go_on_alone(facts: Facts, other: OtherMember) -> str:
     own = facts.installation.name if facts.installation is not None else ""
     place = facts.data_dir or Path("DIRECTORY")
     stand_by = suggest("sudo backstay recover --stand-by --for {}", other.name)
-    found = suggest("{} && sudo backstay recover --from {} --gone {}", stand_by, place, own)
+    gone = [name for name in other.names if name != other.name] or [
+        own
+    ]  # a member that has never started has no name there
+    found = suggest("{} && sudo backstay recover --from {}{}", stand_by, place, options("--gone", gone))
     why = f"{other.name} has all data, and can work alone after this; then run the last command of its report on this host"
     return suggest("{} && {}", stand_by, on_host(_host_of(other.name, facts), found), note=why)
 
@@ -159,7 +167,7 @@ def bring_back_earlier(facts: Facts) -> str:
 
 def restored(facts: Facts, way: WayBack) -> str:
     """Restore from `way` with the tools for this kind of host."""
-    source = suggest("{}{}", way.source, Command(" --skip-hash-check" if way.rest is Rest.DATABASE else ""))
+    source = _source_of(way)
     kind = facts.installation.kind if facts.installation is not None else None
     if kind in (InstallationKind.K3S, InstallationKind.RKE2):
         return _reset_server(facts, source)
@@ -170,6 +178,10 @@ def restored(facts: Facts, way: WayBack) -> str:
         stop = Command("sudo backstay recover --stand-by && " if runs else "")
         return suggest("{}sudo backstay recover --from {}{}{}", stop, source, _which_etcd(facts), _given_up(facts))
     return suggest("sudo backstay snapshot restore {} --data-dir {}.restored", source, facts.data_dir or way.source)
+
+
+def _source_of(way: WayBack) -> Command:
+    return suggest("{}{}", way.source, Command(" --skip-hash-check" if way.rest is Rest.DATABASE else ""))
 
 
 def best_way_back(facts: Facts) -> WayBack | None:
@@ -232,7 +244,7 @@ def bring_back_quorum(facts: Facts) -> str:
         lost = (
             "if most are lost for good: run `sudo backstay recover --stand-by` on each host that still has its disk; then, on "
             "the host whose line has the greatest `last=`, `sudo backstay recover --from DATA-DIRECTORY`, with --seen and the "
-            "line of each other host"
+            "line of each other host, and --gone NAME for each lost host; if no line has `data=whole`, use a backup as the source"
         )
         if server is not None:
             lost = f"only if they are lost for good: {_reset(facts, server, facts.data_dir or server.directory)}"

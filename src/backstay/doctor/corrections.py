@@ -159,10 +159,11 @@ def in_file(text: str) -> str:
 def correct_stray_word(installation: Installation) -> Command:
     """Correct a unit that passes etcd a word that is not a flag. Returns "" if the mistake in the unit is unknown."""
     word = installation.strays[0] if installation.strays else ""
-    written = "\\\\" if word == "\\" else word  # for one backslash, the file contains two
-    file = next((each for each in installation.sources if word and contains(each, written)), installation.found_in)
+    written = r"\\[\\ \t]+$" if word == "\\" else re.escape(word)  # a second backslash or a space follows it
+    has_it = (each for each in installation.sources if word and re.search(written, text_of(each), re.MULTILINE))
+    file = next(has_it, installation.found_in)
     if word == "\\":
-        return suggest("sudo sed -i {} {}", r"s/\\\\$/\\/", file)
+        return suggest("sudo sed -i {} {}", r"s/\\[\\[:blank:]]*$/\\/", file)
     if OF_SYSTEMD.match(word):  # -z, because the pattern has a line break
         return suggest("sudo sed -i -z {} {}", rf"s/\\\n\( *{sed_pattern(word)}\)/\n\1/", file)
     if REDIRECTION.match(word):

@@ -17,6 +17,7 @@ from backstay import errors
 from backstay.cluster.certificates.files import CertificateFile
 from backstay.cluster.host import ClockState, Connection, DiskSpace, Listener, Process, UnitState
 from backstay.cluster.service_commands import ServiceManager
+from backstay.doctor.silent_mounts import Mount
 from backstay.doctor.start_facts import NOTHING_SEEN, StartFacts
 from backstay.errors import BackstayError
 from backstay.etcd.discovery import Discovery, Installation, InstallationKind
@@ -180,8 +181,8 @@ class LargeKey:
 class OtherMember:
     """A member on another host, found in manifests, the store or an earlier recovery.
 
-    `lists` has the ids of all members of its cluster, as this member reports them. If the member does not answer, `lists` is empty,
-    and `cluster_id` and `revision` are 0.
+    `lists` has the ids of all members of its cluster, as this member reports them, and `names` has their names. If the member does
+    not answer, both are empty, and `cluster_id` and `revision` are 0. `is_unstarted`: it was added, but has never joined.
     """
 
     name: str
@@ -191,6 +192,8 @@ class OtherMember:
     lists: frozenset[int] = frozenset()
     cluster_id: int = 0
     revision: int = 0
+    names: tuple[str, ...] = ()
+    is_unstarted: bool = False
 
     def is_apart_from(self, other: OtherMember) -> bool:
         """Whether the two belong to different clusters.
@@ -205,10 +208,11 @@ class OtherMember:
 
 @dataclass(frozen=True, slots=True)
 class ApiServerFacts:
-    """The API server of this host, from its static pod.
+    """The API server of this host, from its static pod or its `unit`.
 
-    `paths` has the files in its flags, by flag. `ready` is the HTTP status of /readyz, None without an answer. `problem` is the
-    reason if the manifest cannot be parsed.
+    `manifest` is the file of the pod or the unit, and `sources` are all files with settings of the unit. `paths` has the files in
+    its flags, by flag. `ready` is the HTTP status of /readyz, None without an answer. `problem` is the reason if the manifest
+    cannot be parsed. `trusts_etcd`: the CA of --etcd-cafile has signed the certificate of this host's etcd; None if unknown.
     """
 
     manifest: Path
@@ -217,6 +221,9 @@ class ApiServerFacts:
     ready: int | None = None
     is_running: bool = False
     problem: str = ""
+    unit: str = ""
+    sources: tuple[Path, ...] = ()
+    trusts_etcd: bool | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -275,6 +282,9 @@ class Facts:
     """The name of etcd's systemd unit if somebody has masked it, else ""."""
     strangers: frozenset[int] = frozenset()
     """The PIDs of other etcds on this host, which do not use `data_dir`."""
+    silent_mounts: tuple[Mount, ...] = ()
+    is_blocked: bool = False
+    """Whether doctor has waited in vain for one of `silent_mounts`. Then there are no other facts."""
 
     @property
     def has_no_data(self) -> bool:

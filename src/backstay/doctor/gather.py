@@ -33,6 +33,7 @@ from backstay.doctor import (
     ways_back,
 )
 from backstay.doctor.api_server import look_at_api_server
+from backstay.doctor.checks.addresses import ports_of
 from backstay.doctor.commands import PROGRAMS
 from backstay.doctor.facts import (
     ApiServerFacts,
@@ -45,6 +46,7 @@ from backstay.doctor.facts import (
     StoredFacts,
 )
 from backstay.doctor.others import look_at_others
+from backstay.doctor.silent_mounts import Mount
 from backstay.doctor.start_facts import StartFacts
 from backstay.etcd.connection import ConnectionOptions, Endpoint
 from backstay.etcd.discovery import EtcdHost, Installation, InstallationKind
@@ -98,6 +100,8 @@ class Search:
     """The release of --before-upgrade."""
     seen: tuple[Survivor, ...] = ()
     """The lines that `recover --look` printed on other hosts."""
+    silent_mounts: tuple[Mount, ...] = ()
+    """No backups and no other data are searched for on these file systems."""
 
     @property
     def is_of_files_only(self) -> bool:
@@ -145,13 +149,13 @@ def gather(search: Search, host: Host, clock: Clock, progress: Progress | None =
         others = look_at_others(installation, data_dir, servers, host, clock)
     serves = answers is not None and answers.serves
     is_open = installation is not None and data_dir is not None and not _is_closed(data_dir)
-    port = _client_port(installation)
+    ports = sorted({_client_port(installation), *(() if serves else ports_of(installation))})
     store_dir = data_dir or _database_directory(discovery)
     progress.begin("looking at the host", None)
     processes = (
         host.processes()
     )  # after the other steps, so that an etcd that starts and fails repeatedly is recognised
-    backups = backup_files.look(host, search.backup_directories, data_dir)
+    backups = backup_files.look(host, search.backup_directories, data_dir, search.silent_mounts)
     return Facts(
         now=clock.now(),
         root=host.root,
@@ -164,7 +168,7 @@ def gather(search: Search, host: Host, clock: Clock, progress: Progress | None =
         listeners=host.listeners(),
         processes=processes,
         strangers=second_etcd.strangers(host, installation, processes),
-        connections=host.connections(port),
+        connections=tuple(each for port in ports for each in host.connections(port)),
         clock=host.clock(),
         paths=tuple(_modes(installation, data_dir)),
         certificates=_certificates(installation, api_server, discovery, serves=serves),
@@ -177,7 +181,9 @@ def gather(search: Search, host: Host, clock: Clock, progress: Progress | None =
         sync_seconds=sync_probe.measure(data_dir) if search.probe and data_dir is not None else (),
         own_way_back=way_back,
         unreadable=tuple(_unreadable(discovery, data_dir)),
-        other_stores=surroundings.other_stores(host, data_dir, discovery.server if discovery is not None else None)
+        other_stores=surroundings.other_stores(
+            host, data_dir, discovery.server if discovery is not None else None, search.silent_mounts
+        )
         if data_dir is not None or _is_without_etcd(discovery, host)
         else (),
         moved_manifest=surroundings.moved_manifest(host, discovery) if discovery is not None else None,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 
 from backstay.doctor import setting_commands, supervisor
@@ -10,9 +11,22 @@ from backstay.etcd.discovery import InstallationKind
 from backstay.suggest import Command, arguments, suggest
 
 _DIRECTORY = Path("DIRECTORY")
+_SERVER = re.compile(r"(?://)?(?:\[([\da-f:]+)\]|(\w[\w.-]*)):?/", re.ASCII)
+"""The host in the source of an NFS or SMB mount."""
 _ALLOWS_CGROUP_V1 = ("apiVersion: kubelet.config.k8s.io/v1beta1", "kind: KubeletConfiguration", "failCgroupV1: false")
 
 _KERNEL_OF_PROFILE = ("vm.panic_on_oom=0", "vm.overcommit_memory=1", "kernel.panic=10", "kernel.panic_on_oops=1")
+
+
+def reach_server(facts: Facts) -> str:
+    """Test the network to the server of a file system. Tools that show mounts would wait for it too."""
+    mount = facts.silent_mounts[0]
+    why = (
+        f"start the server of {mount.place}, or repair the network to it; then run doctor again; restore nothing before"
+    )
+    if (server := _SERVER.match(mount.source)) is not None:
+        return suggest("ping -c 3 {}", server[1] or server[2], note=why)
+    return suggest("grep -F -e {} /proc/mounts", mount.source, note=why)
 
 
 def use_local_disk(facts: Facts) -> str:
@@ -27,7 +41,14 @@ def use_local_disk(facts: Facts) -> str:
 
 
 def move_log_inside(facts: Facts) -> str:
-    """Show where the settings name the directory of the log."""
+    """Let etcd create its log in a directory inside the present one."""
+    installation = facts.installation
+    assert installation is not None
+    told, place = installation.flags.get("wal-dir", ""), installation.wal_dir
+    if place is not None and (written := setting_commands.write_setting(facts, "wal-dir", f"{told.rstrip('/')}/wal")):
+        give = suggest("sudo chown {} {} && ", facts.start.owner, place) if facts.start.user else Command("")
+        make = Command("") if place.is_dir() else suggest("sudo mkdir -p {} && ", place)
+        return suggest("{}{}{}{}", make, give, written, supervisor.and_start(facts))
     then = f"set --wal-dir to a new directory inside the mounted one{supervisor.then_start(facts)}"
     return suggest("sudo grep -n wal {}", arguments(setting_commands.sources_of(facts)), note=then)
 
@@ -121,6 +142,12 @@ def prepare_for_profile(facts: Facts, message: str) -> str:
     return suggest("{} && sudo sysctl --system && {}", written, start)
 
 
+def show_preparation(facts: Facts) -> str:
+    """Show the command that fails before etcd, with its message."""
+    why = f"this shows the command and its message: repair what it needs, or correct the unit{supervisor.then_start(facts)}"
+    return suggest("sudo systemctl status --no-pager --full {}", supervisor.unit_of(facts), note=why)
+
+
 def heed_notice(facts: Facts) -> str:
     """Let systemd accept etcd's message. Docker does not pass the message on, so a unit with docker must not wait for it."""
     installation = facts.installation
@@ -146,4 +173,4 @@ def _changed_unit(facts: Facts, lines: list[str], name: str) -> Command:
 
 
 def _lines(facts: Facts) -> tuple[str, ...]:
-    return (*facts.server_log, *(facts.start.last_words.lines if facts.start.last_words is not None else ()))
+    return (*facts.server_log, *facts.start.lines)

@@ -7,7 +7,7 @@ so the right value can be written. Pure, except that the settings files are sear
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from pathlib import Path
 from urllib.parse import urlsplit
 
@@ -17,7 +17,6 @@ from backstay.doctor.mistakes import ADVERTISED, DEFAULT_PEER_URL
 from backstay.doctor.quorum import describe_lost_quorum
 from backstay.doctor.replacing import is_by_hand
 from backstay.etcd.discovery import InstallationKind
-from backstay.etcd.messages.results import Member
 from backstay.suggest import Command, arguments, on_host, options, split_note, suggest
 from backstay.values import hex_id
 
@@ -87,37 +86,41 @@ def rewrite_members(facts: Facts) -> str:
 
 def describe_unstarted(facts: Facts) -> str:
     """The sentence about a cluster that has lost its quorum because somebody has added a member."""
-    hosts = ", ".join(map(_host_of, _unstarted(facts)))
+    hosts = ", ".join(_unstarted(facts).values())
     return f"{describe_lost_quorum(facts)}. A member was added for {hosts}, but its etcd has never started"
 
 
 def start_unstarted(facts: Facts) -> str:
     """Start the new member, which brings the quorum back. The only member with data can also go on without the new one."""
-    new = list(_unstarted(facts))
-    host, members = _host_of(new[0]), (facts.live.members if facts.live is not None else None) or ()
+    new = _unstarted(facts)
+    host = next(iter(new.values()))
     why = f"etcd on {host} must start for the first time, with --initial-cluster-state=existing and an empty data directory"
+    old = [each for each in facts.others if each.name not in new]
     kind = facts.installation.kind if facts.installation is not None else None
-    if len(members) - len(new) == 1 and kind in (InstallationKind.STATIC_POD, InstallationKind.SYSTEMD):
-        gone = options("--gone", [hex_id(each.member_id) for each in new])
-        stop = "sudo backstay recover --stand-by && "  # etcd runs here, and `recover` refuses a directory in use
-        alone = suggest("{}sudo backstay recover --from {}{}", Command(stop), facts.data_dir or Path("DIRECTORY"), gone)
-        why += f"; if you do not want the new member, run this here instead: {alone}"
+    if stopped := [each.name for each in old if not each.is_running]:
+        why += f"; or start etcd on {', '.join(stopped)} again"
+    elif not old and kind in (InstallationKind.STATIC_POD, InstallationKind.SYSTEMD):
+        stop = Command(
+            "sudo backstay recover --stand-by && "
+        )  # etcd runs here, and `recover` refuses a directory in use
+        place, gone = facts.data_dir or Path("DIRECTORY"), options("--gone", list(new))
+        alone = suggest("{}sudo backstay recover --from {}{}", stop, place, gone)
+        why += f"; if that address is wrong, or you do not want the new member, run this here instead: {alone}"
     look = suggest("sudo backstay doctor", note=why)
     return look if "ssh" in facts.missing_programs else on_host(host, look)
 
 
-def _unstarted(facts: Facts) -> Iterator[Member]:
+def _unstarted(facts: Facts) -> dict[str, str]:
+    """The host of each member that has never started, by its id. After a restart without a quorum, etcd lists no members."""
     members = (facts.live.members if facts.live is not None else None) or ()
-    return (each for each in members if not each.name)
-
-
-def _host_of(member: Member) -> str:
-    return next((host for url in member.peer_urls if (host := urlsplit(url).hostname)), hex_id(member.member_id))
+    urls = {each.name: each.url for each in facts.others if each.is_unstarted}
+    urls |= {hex_id(each.member_id): next(iter(each.peer_urls), "") for each in members if not each.name}
+    return {name: urlsplit(url).hostname or name for name, url in urls.items()}
 
 
 def _reason(facts: Facts) -> str:
     """The newest line of etcd's log that says why this member does not join; "" if there is none."""
-    lines = facts.start.last_words.lines if facts.start.last_words is not None else ()
+    lines = facts.start.lines
     return next((line for line in reversed(lines) if _REASON.search(line)), "")
 
 

@@ -42,6 +42,8 @@ _ENDS_K0S = "Error: failed to start "
 _OF_KUBERNETES = re.compile(r"(?:^|\s)[IWE]\d{4} \d\d:\d\d:\d\d\.\d+ ")
 """The beginning of a message of the kubelet or the API server, which k3s writes into the same log."""
 _SIGNAL = re.compile(r"received (?:\w+ )?signal[;,] shutting down")
+_PANIC = re.compile(r'"level":"panic".*?"msg":"([^"]*)"')
+"""Go repeats the message of a panic in a later line, but without the field `error`, which has the reason."""
 _TIME = re.compile(r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d")
 
 
@@ -66,7 +68,10 @@ def of_lines(place: str, lines: Sequence[str]) -> LastWords:
     """The relevant part of `lines`."""
     plain = [_plain(line) for line in lines]
     served = max((number for number, line in enumerate(plain) if _SERVES in line), default=-1)
-    kept = [number for number in range(served + 1, len(plain)) if plain[number].strip()]
+    repeated = {f"panic: {found[1]}" for line in plain[served + 1 :] if (found := _PANIC.search(line))}
+    kept = [
+        number for number in range(served + 1, len(plain)) if plain[number].strip() and plain[number] not in repeated
+    ]
     return LastWords(place, tuple(plain[number] for number in kept), _killed(plain), served >= 0, _times(lines, kept))
 
 

@@ -187,7 +187,7 @@ def in_joining(installation: Installation) -> Mistake | None:
 def _why_among_flags(word: str) -> str:
     """Why systemd passes a word to etcd that is not one of its flags; "" for an unknown reason."""
     if word == "\\":
-        return ", so systemd ignores the lines below ExecStart=: one backslash continues a line, two do not"
+        return ", so systemd ignores the lines below ExecStart=: a line continues only if it ends with one backslash, and no space"
     if OF_SYSTEMD.match(word):
         return ": the line above it ends with a backslash, which joins the two lines"
     if REDIRECTION.match(word):

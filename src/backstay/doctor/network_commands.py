@@ -11,7 +11,7 @@ from ipaddress import ip_address
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from backstay.cluster.service_commands import control
+from backstay.cluster.service_commands import control, restart_changed
 from backstay.doctor import commands, setting_commands, supervisor
 from backstay.doctor.certificate_commands import correct_certificates
 from backstay.doctor.checks.addresses import refused_address
@@ -163,7 +163,7 @@ def listen_for_members(facts: Facts) -> str:
 
 def correct_host_name(facts: Facts) -> str:
     """Show the address of a host name, or correct it in /etc/hosts."""
-    lines = facts.start.last_words.lines if facts.start.last_words is not None else ()
+    lines = facts.start.lines
     name, hosts, and_start = unknown_name(lines) or "NAME", facts.root / "etc/hosts", supervisor.and_start(facts)
     if name == "localhost":
         return suggest("echo {} | sudo tee -a {}{}", "127.0.0.1 localhost", hosts, and_start)
@@ -217,11 +217,40 @@ def open_peer_port(facts: Facts) -> str:
 
 
 def correct_etcd_servers(facts: Facts) -> str:
-    """Write the address of this host's etcd into the manifest of the API server."""
+    """Write the address of this host's etcd into the settings of the API server."""
     installation, server = facts.installation, facts.api_server
     assert installation is not None
     assert server is not None
     wrong = wrong_server(facts)
     right = next((url for url in installation.client_urls if urlsplit(url).hostname == urlsplit(wrong).hostname), "")
-    why = "the kubelet then starts the API server again"
-    return suggest("{}", replace_path(wrong, right or installation.endpoint, server.manifest), note=why)
+    return _correct_api_server(facts, "etcd-servers", wrong, right or installation.endpoint)
+
+
+def correct_etcd_authority(facts: Facts) -> str:
+    """Let the API server trust the CA that has signed etcd's certificate."""
+    installation, server = facts.installation, facts.api_server
+    assert installation is not None
+    assert server is not None
+    shown = (each for each in facts.certificates if each.path == installation.paths["cert-file"])
+    right = next((each.authority for each in shown if each.is_issued_by_authority), None)
+    paths = (server.paths["etcd-cafile"], right)
+    wrong, wanted = (f"/{each.relative_to(facts.root)}" if each is not None else "" for each in paths)
+    return _correct_api_server(facts, "etcd-cafile", wrong, wanted)
+
+
+def _correct_api_server(facts: Facts, name: str, wrong: str, right: str) -> str:
+    """Change the value of one flag of the API server, or show its line."""
+    server = facts.api_server
+    assert server is not None
+    sources, restart = server.sources or (server.manifest,), restart_changed(facts.services, server.unit)
+    before = f"({name}[= ][^ ]*)"
+    has_it = (each for each in server.sources if re.search(before + re.escape(wrong), text_of(each)))
+    source = next(has_it, None) if server.unit else server.manifest
+    if source is None or not right:
+        then = f"; then: {restart}" if server.unit else ""
+        why = f"write {right or 'the path of the CA that has signed the certificate of etcd'} into this flag{then}"
+        return suggest("sudo grep -n {} {}", name, arguments(sources), note=why)
+    written = setting_commands.replace_after(before, wrong, right, source)
+    if server.unit:
+        return suggest("{} && {}", written, restart)
+    return suggest("{}", written, note="the kubelet then starts the API server again")

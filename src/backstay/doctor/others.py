@@ -57,8 +57,8 @@ def _still_there(present: Iterable[Member], installation: Installation) -> Itera
 def _described(member: Member, found: RunningMember | None, installation: Installation) -> OtherMember:
     name, url = name_of(member), client_url_of(member, installation)
     if found is None:
-        return OtherMember(name, url)
-    return OtherMember(name, url, True, found.serves, found.lists, found.cluster_id, found.revision)
+        return OtherMember(name, url, is_unstarted=not member.name)
+    return OtherMember(name, url, True, found.serves, found.lists, found.cluster_id, found.revision, found.names)
 
 
 def _others(members: Iterable[Member], installation: Installation) -> Iterator[Member]:

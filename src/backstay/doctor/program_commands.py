@@ -38,7 +38,7 @@ def repair_program(facts: Facts) -> str:
     if program is not None and problem:
         then = f"put an etcd program for {facts.start.machine} at this path{supervisor.then_start(facts)}"
         return suggest("sudo ls -l {}", program, note=then)
-    lines = facts.start.last_words.lines if facts.start.last_words is not None else ()
+    lines = facts.start.lines
     if (unpacked := next((found[1] for line in reversed(lines) if (found := _NOT_RUN.search(line))), "")) != "":
         remount = suggest("sudo mount -o remount,exec $(findmnt -no TARGET -T {})", unpacked)
         why = f"if this shows noexec: {remount}; if not, etcd's user has no permission to run the program"
@@ -98,5 +98,5 @@ def _allow(installation: Installation, said: str) -> Command:
 
 def _last_failure(facts: Facts) -> str:
     """systemd's newest message about a program that it could not run, "" if there is none."""
-    lines = facts.start.last_words.lines if facts.start.last_words is not None else ()
+    lines = facts.start.lines
     return next((line for line in reversed(lines) if _FAILURE.search(line)), "")

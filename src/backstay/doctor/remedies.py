@@ -77,7 +77,7 @@ def give_to_user(facts: Facts) -> str:
 
 def _denied_path(facts: Facts) -> Path:
     """The path in etcd's newest message about a missing permission, or the data directory if no message has a path."""
-    lines = facts.start.last_words.lines if facts.start.last_words is not None else ()
+    lines = facts.start.lines
     found = next((each for line in reversed(lines) if (each := _DENIED.search(line))), None)
     return Path(found[1]) if found is not None else facts.data_dir or Path("DIRECTORY")
 
@@ -102,8 +102,13 @@ def free_port(facts: Facts) -> str:
     """Stop a second etcd that uses the port. If another program uses the port, show that program."""
     second = next((each for each in facts.processes if each.pid in facts.strangers), None)
     if second is None or not any(each.pid in facts.strangers for each in facts.listeners):
-        why = "end the program that this command shows; then etcd starts"
-        return suggest("sudo ss -ltnp {}", f"sport = :{commands.FIRST_PORT}", note=why)
+        why = f"end the program that this command shows{supervisor.then_start(facts) or '; then etcd starts'}"
+        return suggest(
+            "sudo ss {} {}",
+            Command("-tanp" if facts.connections else "-ltnp"),
+            f"sport = :{commands.FIRST_PORT}",
+            note=why,
+        )
     place = data_dir_of(second)
     why = f"this stops the second etcd; its data stays in {place}, and is not copied; if you need both, give them different ports"
     return suggest("{}{}", _stop_second(facts, second), supervisor.and_start(facts), note=why)
@@ -215,6 +220,16 @@ def put_proxy_away(facts: Facts) -> str:
     """Move the leftovers of etcd 2 out of the data directory."""
     place = facts.data_dir or Path("DIRECTORY")
     return suggest("sudo mv {}/proxy {}.proxy{}", place, place, supervisor.and_start(facts))
+
+
+def begin_again(facts: Facts) -> str:
+    """Move away what an interrupted first start has left. The kubelet starts a pod again after its process has ended."""
+    installation = facts.installation
+    assert installation is not None
+    left = [each for each in (facts.data_dir and facts.data_dir / "member", installation.wal_dir) if each is not None]
+    moves = Command(" && ".join(suggest("sudo mv -T {} {}.unfinished", each, each) for each in left))
+    ends = [suggest(" && sudo kill {}", each.pid) for each in facts.etcd_processes if supervisor.is_pod(facts)]
+    return suggest("{}{}{}", moves, Command("".join(ends)), supervisor.and_start(facts))
 
 
 def promote(facts: Facts) -> str:

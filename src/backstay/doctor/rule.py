@@ -52,6 +52,8 @@ def is_down(facts: Facts) -> str:
             return "etcd ended without an error, and the kubelet does not start it again"
     if supervisor.has_no_service(facts):
         return "etcd does not run, and no unit or manifest that starts it was found"
+    if supervisor.is_forgotten(facts) and (words is None or newest_error(words.lines) is None):
+        return "etcd does not run. Its unit is not enabled, so systemd does not start it at boot"
     if words is None:
         return "etcd does not run. Its log was not found, so doctor does not know why"
     number = newest_error(words.lines)

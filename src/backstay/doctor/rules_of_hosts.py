@@ -18,6 +18,12 @@ def _rule(cause: str, code: str, sentence: str, command: Command) -> Rule:
 
 
 RULES_OF_HOSTS = (
+    _rule(
+        "mount-silent",
+        "mount-blocks",
+        "A mounted file system does not answer, and doctor cannot finish without it. If etcd's files are there, etcd waits too",
+        host_commands.reach_server,
+    ),
     Rule(
         "etcd-not-running",
         frozenset({"unit-masked"}),
@@ -34,7 +40,7 @@ RULES_OF_HOSTS = (
     _rule(
         "wrong-directory",
         "log-directory-mounted",
-        "A disk or volume is mounted exactly at the directory of etcd's write-ahead log, so etcd cannot create the log",
+        "etcd cannot create its write-ahead log, because it cannot replace the directory of --wal-dir, such as a mount point",
         host_commands.move_log_inside,
     ),
     _rule(
@@ -67,6 +73,12 @@ RULES_OF_HOSTS = (
         "dependency-failed",
         "systemd has not started etcd, because another unit that etcd needs has failed",
         host_commands.start_dependency,
+    ),
+    _rule(
+        "etcd-not-running",
+        "preparation-failed",
+        "systemd has not started etcd, because a command that its unit runs first (ExecStartPre=) fails",
+        host_commands.show_preparation,
     ),
     _rule(
         "kubelet-fails",

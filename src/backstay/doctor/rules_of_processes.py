@@ -164,6 +164,13 @@ RULES_OF_PROCESSES = (
             {"etcd-not-listening", "no-quorum", "no-leader", "member-unreachable", "api-server-not-ready"}
         ),
     ),
+    Rule(
+        "database-damaged",
+        frozenset({"log-empty"}),
+        "etcd's first start was interrupted, so its data lists no member, and it never elects a leader",
+        remedies.begin_again,
+        explains=DOWN | frozenset({"etcd-not-listening", "no-quorum", "member-unreachable", "ended-from-outside"}),
+    ),
     PEERS_APART,
     Rule(
         "quorum-lost",
@@ -250,6 +257,13 @@ RULES_OF_PROCESSES = (
         "etcd serves, but the API server looks for it at a wrong address",
         network_commands.correct_etcd_servers,
         all_of=frozenset({"api-server-not-ready"}),
+    ),
+    Rule(
+        "api-server-not-ready",
+        frozenset({"api-server-etcd-authority"}),
+        "etcd serves, but the API server does not trust its certificate",
+        network_commands.correct_etcd_authority,
+        explains=frozenset({"api-server-not-ready"}),
     ),
     Rule(
         "api-server-not-ready",

@@ -115,7 +115,7 @@ def create_container_again(facts: Facts, change: Change = lambda word: word) -> 
     """Create etcd's container again, with its data on the host and a corrected command, which must begin with `etcd`."""
     installation = facts.installation
     assert installation is not None
-    lines = facts.start.last_words.lines if facts.start.last_words is not None else ()
+    lines = facts.start.lines
     absent = next((match[1] for line in reversed(lines) if (match := _ABSENT.search(line))), "")
     if absent and (named := next((each for each in sources_of(facts) if contains(each, absent)), None)):
         why = f"the image has no {absent}; docker finds `etcd` itself"
@@ -160,13 +160,18 @@ def _write(facts: Facts, installation: Installation, mistake: Mistake) -> Comman
     has_wrong = re.compile(f"{before}{re.escape(wrong)}", re.IGNORECASE)
     source = next((each for each in sources_of(facts) if wrong and has_wrong.search(text_of(each))), None)
     if source is not None:
-        found, put = re.sub(r"([][\\.*^$+?(){}|#])", r"\\\1", wrong), re.sub(r"([\\&#])", r"\\\1", right)
-        return suggest("sudo sed -E -i {} {}", f"s#{before}{found}#\\1{put}#I", source)
+        return replace_after(before, wrong, right, source)
     is_plain_unit = installation.kind is InstallationKind.SYSTEMD and not installation.image
     if wrong or not is_plain_unit or "config-file" in installation.flags:
         return Command("") if wrong else _add(facts, installation, name, right)
     variable = f"{_variable(name)}={right}"
     return drop_in(facts, [f"Environment={in_file(variable).replace('%', '%%')}"], f"90-{name}.conf")
+
+
+def replace_after(before: str, wrong: str, right: str, source: Path) -> Command:
+    """Write `right` in place of `wrong` where it follows `before`, a regular expression in parentheses."""
+    found, put = re.sub(r"([][\\.*^$+?(){}|#])", r"\\\1", wrong), re.sub(r"([\\&#])", r"\\\1", right)
+    return suggest("sudo sed -E -i {} {}", f"s#{before}{found}#\\1{put}#I", source)
 
 
 def _add(facts: Facts, installation: Installation, name: str, right: str) -> Command:

@@ -20,7 +20,8 @@ from backstay.doctor import cgroup_drivers, disk_errors, history, last_words, mo
 from backstay.doctor.start_facts import ClosedPath, StartFacts
 from backstay.errors import BackstayError
 from backstay.etcd.discovery import Installation
-from backstay.jobs.recover.founding.survivors import end_of_log
+from backstay.jobs.recover.founding.old_cluster import FIRST_REVISION, stored
+from backstay.jobs.recover.founding.survivors import NO_LOG, end_of_log
 
 KUBELET_LINES = 300
 _READ = (
@@ -79,6 +80,10 @@ def look(
         lock=host.lock_holder(data_dir / "member" / "snap" / "db"),
         history=history.whole(data_dir, log_dir),
         own=own.owner,
+        is_log_empty=bool(own.owner.node_id)
+        and own.last == NO_LOG.last
+        and stored(data_dir).revision <= FIRST_REVISION,
+        is_log_mounted=installation.wal_dir is not None and not own.owner.node_id and os.path.ismount(log_dir),
         other_log=history.other_log(data_dir, log_dir, own),
         upgrade_to=upgrade_to,
         program_problem=_why_not_started(host, installation),
@@ -204,8 +209,9 @@ def _closed(host: Host, installation: Installation, data_dir: Path) -> Iterator[
 
 
 def _tree(top: Path) -> Iterator[Path]:
-    yield top
-    for folder, folders, files in os.walk(top):
+    """A directory of data or of the log, and etcd's files in it. etcd ignores others, such as `lost+found`."""
+    yield from (top, top / "member", *sorted(top.glob("*.wal")))
+    for folder, folders, files in os.walk(top / "member"):
         yield from (Path(folder) / name for name in sorted([*folders, *files]))
 
 

@@ -98,10 +98,19 @@ class StartFacts:
     is_other_disk: bool = False
     changed: datetime | None = None
     disk_error: str = ""
+    is_log_empty: bool = False
+    """Whether the write-ahead log exists, but has no entry, not even those with the first members, and the store is empty."""
+    is_log_mounted: bool = False
+    """Whether a disk is mounted exactly at --wal-dir, and has no log yet."""
     forbids_writing: str = ""
     """A line in the settings of etcd's unit or container that makes directories read-only; "" if there is none."""
     unmounted: Path | None = None
     """The directory at which /etc/fstab mounts the disk with etcd's data; None if that disk is mounted, or if there is none."""
+
+    @property
+    def lines(self) -> tuple[str, ...]:
+        """The lines of etcd's log since it last served; empty if the log was not found."""
+        return self.last_words.lines if self.last_words is not None else ()
 
 
 NOTHING_SEEN = StartFacts()

@@ -51,10 +51,8 @@ def start_etcd(facts: Facts) -> str:
     unit = unit_of(facts)
     if facts.units.get(unit, UnitState.INACTIVE) is UnitState.INACTIVE:
         start = control(facts.services, "start", unit.removesuffix(".service"))
-        is_forgotten = facts.installation is not None and not facts.installation.is_enabled
         at_boot = f"systemd does not start it at boot; to change this: {suggest('sudo systemctl enable {}', unit)}"
-        has_systemd = facts.services is ServiceManager.SYSTEMD
-        return suggest("{}", start, note=at_boot if is_forgotten and has_systemd else "")
+        return suggest("{}", start, note=at_boot if is_forgotten(facts) else "")
     return show_log(facts.services, unit)
 
 
@@ -65,6 +63,13 @@ def start_again(facts: Facts) -> str:
     if (changed := restart(facts)) or server_of(facts) is None:
         return changed or start_etcd(facts)
     return control(facts.services, "restart", unit_of(facts))
+
+
+def is_forgotten(facts: Facts) -> bool:
+    """Whether etcd's unit is stopped, and systemd does not start it at boot."""
+    is_disabled = facts.installation is not None and not facts.installation.is_enabled
+    is_stopped = facts.units.get(unit_of(facts), UnitState.INACTIVE) is UnitState.INACTIVE
+    return is_disabled and is_stopped and facts.services is ServiceManager.SYSTEMD
 
 
 def is_pod(facts: Facts) -> bool:
@@ -117,7 +122,8 @@ def show_etcd_log(facts: Facts) -> Command:
 
 def read_api_server_log(facts: Facts) -> str:
     """Show the end of the API server's log."""
-    return _log_of_pod(facts, "kube-apiserver")
+    unit = facts.api_server.unit if facts.api_server is not None else ""
+    return show_log(facts.services, unit) if unit else _log_of_pod(facts, "kube-apiserver")
 
 
 def restart(facts: Facts) -> Command:
@@ -133,7 +139,8 @@ def restart(facts: Facts) -> Command:
         )
     if facts.installation is None or facts.installation.kind not in has_service or facts.installation.process:
         return Command("")
-    return restart_changed(facts.services, unit_of(facts))
+    has_no_majority = 2 * sum(each.is_running for each in facts.others) < len(facts.others)
+    return restart_changed(facts.services, unit_of(facts), waits=not has_no_majority)
 
 
 def and_start(facts: Facts) -> Command:

@@ -6,7 +6,7 @@ Called by `gather`. Lists a few directories and opens the databases in them; cha
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 from urllib.parse import urlsplit
@@ -14,6 +14,7 @@ from urllib.parse import urlsplit
 from backstay.clock import Clock
 from backstay.cluster.host import Host
 from backstay.doctor.facts import OtherStore
+from backstay.doctor.silent_mounts import Mount, is_below
 from backstay.durable import LocalDisk
 from backstay.errors import BackstayError
 from backstay.etcd.discovery import EtcdHost, HostFiles, KubernetesServer, discover, units
@@ -32,7 +33,9 @@ _USUAL_PLACES_OF_MANIFESTS = ("/etc/kubernetes", "/root", "/tmp")
 _SIZE_LIMIT_BYTES = 1 << 20
 
 
-def other_stores(host: Host, data_dir: Path | None, server: KubernetesServer | None = None) -> tuple[OtherStore, ...]:
+def other_stores(
+    host: Host, data_dir: Path | None, server: KubernetesServer | None = None, silent: Sequence[Mount] = ()
+) -> tuple[OtherStore, ...]:
     """Other data directories beside `data_dir` and in the usual places. The directory with the newest revision comes first.
 
     A `server` (k3s, RKE2) always has its etcd at the same place below its data directory, so other places do not count.
@@ -43,7 +46,7 @@ def other_stores(host: Host, data_dir: Path | None, server: KubernetesServer | N
     parents = dict.fromkeys(usual if server is not None or data_dir is None else [data_dir.parent, *usual])
     found: list[OtherStore] = []
     for directory in (
-        each for parent in parents for child in _directories(parent) for each in _stores_in(child, server)
+        each for parent in parents for child in _directories(parent, silent) for each in _stores_in(child, server)
     ):
         is_kept = any(part in directory.name for part in _OF_RECOVERIES)
         if directory == data_dir or is_kept or len(found) >= MOST_STORES:
@@ -155,9 +158,10 @@ def known_to_recovery(host: Host, clock: Clock) -> tuple[tuple[str, str], ...]:
     return tuple((each.name, each.url) for each in found.plan.others) if isinstance(found.plan, RecoverPlan) else ()
 
 
-def _directories(parent: Path) -> Iterator[Path]:
+def _directories(parent: Path, silent: Sequence[Mount] = ()) -> Iterator[Path]:
     try:
-        yield from sorted(each for each in parent.iterdir() if each.is_dir())
+        entries = () if is_below(parent, silent) else parent.iterdir()
+        yield from sorted(each for each in entries if not is_below(each, silent) and each.is_dir())
     except OSError:
         return
 

@@ -20,6 +20,7 @@ from backstay.doctor.check import run_checks
 from backstay.doctor.checks import releases, upgrade
 from backstay.doctor.commands import newest_whole_backup
 from backstay.doctor.facts import (
+    ApiServerFacts,
     BackupFacts,
     EarlierHistory,
     Facts,
@@ -29,6 +30,7 @@ from backstay.doctor.facts import (
     PathFact,
     StoredFacts,
 )
+from backstay.doctor.silent_mounts import Mount
 from backstay.doctor.start_facts import ClosedPath, History, LastWords, StartFacts
 from backstay.etcd.connection import Endpoint
 from backstay.etcd.discovery import Discovery, InstallationKind, KubernetesServer, StaticPod
@@ -85,9 +87,9 @@ def down(*, live: Any = None, **changes: Any) -> Facts:
     return facts(processes=(), listeners=(), live=live, installation=installation, start=StartFacts(**given))
 
 
-def says(line: str, **changes: Any) -> Facts:
-    """A host whose etcd wrote this line before it ended."""
-    return down(last_words=LastWords("/var/log/pods/etcd/0.log", (line,)), **changes)
+def says(*lines: str, **changes: Any) -> Facts:
+    """A host whose etcd wrote these lines before it ended."""
+    return down(last_words=LastWords("/var/log/pods/etcd/0.log", lines), **changes)
 
 
 def certificate(**changes: object) -> Facts:
@@ -257,6 +259,14 @@ TRIGGERS: dict[str, Callable[[], Facts]] = {
     "threads-refused": lambda: says("runtime: failed to create new OS thread (have 5 already; errno=11)"),
     "program-incompatible": lambda: says("/usr/bin/etcd: /lib64/libc.so.6: version `GLIBC_2.34' not found"),
     "dependency-failed": lambda: says("etcd.service: Job etcd.service/start failed with result 'dependency'."),
+    "preparation-failed": lambda: says("Starting etcd...", "etcd.service: Control process exited, code=exited, status=1"),
+    "log-empty": lambda: facts(live=None, start=StartFacts(is_log_empty=True)),
+    "mount-silent": lambda: facts(silent_mounts=(Mount("nas:/b", Path("/backup"), "nfs4"),)),
+    "mount-blocks": lambda: facts(silent_mounts=(Mount("nas:/b", Path("/backup"), "nfs4"),), is_blocked=True),
+    "api-server-etcd-authority": lambda: facts(
+        installation=replace(INSTALLATION, paths={"cert-file": Path("/s.crt")}),
+        api_server=ApiServerFacts(Path("/m"), (URL,), {"etcd-cafile": Path("/ca.crt")}, trusts_etcd=False),
+    ),
     "cgroups-unsuitable": lambda: says('level=fatal msg="failed to find memory cgroup (v2)"'),
     "notice-ignored": lambda: says("Got notification message from PID 20, but reception only permitted for main PID 19"),
     "unit-masked": lambda: facts(

@@ -52,8 +52,9 @@ def said(of: Facts) -> Diagnosis:
         ),
         ("etcd --name=a >> /var/log/etcd.log 2>&1\nUser=root\n", "etcd --name=a\nUser=root\n"),
         ("etcd \\\\\n  --name=a\n", "etcd \\\n  --name=a\n"),
+        ("etcd \\ \n  --name=a\n", "etcd \\\n  --name=a\n"),
     ],
-    ids=["a line too many", "a redirection", "two backslashes"],
+    ids=["a line too many", "a redirection", "two backslashes", "a space after the backslash"],
 )
 def test_a_word_that_is_no_flag_goes_from_the_unit(wrong: str, right: str, tmp_path: Path) -> None:
     found = said(host(tmp_path, unit=f"[Service]\nExecStart=/usr/bin/{wrong}"))

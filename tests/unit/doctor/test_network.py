@@ -185,7 +185,7 @@ def test_the_api_server_uses_the_scheme_of_etcd() -> None:
     server = replace(FACTS.api_server, etcd_servers=("http://10.0.0.1:2379",), ready=500)
     found = said(facts(api_server=server))
     assert found.cause == "api-server-not-ready"
-    assert "s#http://10\\.0\\.0\\.1:2379([^-_.[:alnum:]]|$)#https://10.0.0.1:2379\\1#g" in found.next_command
+    assert "s#(etcd-servers[= ][^ ]*)http://10\\.0\\.0\\.1:2379#\\1https://10.0.0.1:2379#I" in found.next_command
 
 
 def test_members_that_all_run_are_not_started_again(tmp_path: Path) -> None:

@@ -15,7 +15,7 @@ from backstay.doctor.checks.refusals import is_solved, reason_in
 from backstay.doctor.facts import StoredFacts
 from backstay.doctor.last_words import of_lines
 from backstay.doctor.start_facts import StartFacts
-from tests.unit.doctor.healthy import facts
+from tests.unit.doctor.healthy import FACTS, facts
 
 WRITTEN = Path(__file__).parents[2] / "data" / "etcd_refusals.tsv"
 """Release, code of the finding, and the line that this release wrote when it was broken so."""
@@ -124,8 +124,11 @@ def test_a_line_says_nothing_about_settings_that_were_edited_since(minutes: int,
 
 def test_a_port_that_is_free_again_is_no_reason() -> None:
     line = "listen tcp 127.0.0.1:2379: bind: address already in use"
-    ended = replace(EMPTIED, listeners=(Listener("0.0.0.0", 22, 7),))
+    ended = replace(EMPTIED, listeners=(Listener("0.0.0.0", 22, 7),), connections=())
     assert (reason_in(line, ended), is_solved(line, ended, None)) == (None, True)
+    assert not is_solved(line, replace(ended, connections=FACTS.connections), None), (
+        "an outgoing connection has the port"
+    )
 
 
 def test_a_line_of_the_journal_keeps_its_time_and_loses_its_origin() -> None:

@@ -7,7 +7,7 @@ etcd. Each key is compared with its certificate, and then forgotten.
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path
@@ -67,7 +67,7 @@ class CertificatePlace:
 def read(place: CertificatePlace) -> CertificateFile:
     """Read one certificate. An unreadable or invalid certificate raises no error: `problem` has the reason."""
     try:
-        certificate = x509.load_pem_x509_certificate(_bytes(place.certificate))
+        certificate, *chain = x509.load_pem_x509_certificates(_bytes(place.certificate))
     except PermissionError:
         return CertificateFile(
             place.certificate, place.what, "this user has no permission to read it", may_need_sudo=True
@@ -86,7 +86,7 @@ def read(place: CertificatePlace) -> CertificateFile:
         usages=_usages(certificate),
         key_fits=_key_fits(certificate, place.key),
         authority=place.authority,
-        is_issued_by_authority=_is_issued_by(certificate, place.authority),
+        is_issued_by_authority=_is_issued_by([certificate, *chain], place.authority),
         is_for_servers=bool(place.wanted_names),
         wanted_names=place.wanted_names,
         key=place.key,
@@ -179,17 +179,25 @@ def _key_problem(key: Path) -> str:
     return ""
 
 
-def _is_issued_by(certificate: x509.Certificate, authority: Path | None) -> bool | None:
+def _is_issued_by(chain: Sequence[x509.Certificate], authority: Path | None) -> bool | None:
+    """Whether `authority` has signed the first certificate, directly or through the intermediate CAs that follow it in its file."""
     if authority is None:
         return None
     try:
         candidates = x509.load_pem_x509_certificates(_bytes(authority))
     except (OSError, ValueError):
         return None
-    for candidate in candidates:
-        try:
-            certificate.verify_directly_issued_by(candidate)
-        except (ValueError, TypeError, InvalidSignature):
-            continue
-        return True
+    for number, certificate in enumerate(chain):
+        if any(_has_signed(each, certificate) for each in candidates):
+            return True
+        if not any(_has_signed(each, certificate) for each in chain[number + 1 : number + 2]):
+            break
     return False
+
+
+def _has_signed(authority: x509.Certificate, certificate: x509.Certificate) -> bool:
+    try:
+        certificate.verify_directly_issued_by(authority)
+    except (ValueError, TypeError, InvalidSignature):
+        return False
+    return True

@@ -24,6 +24,7 @@ from backstay.doctor.checks import (
     masks,
     member_list,
     members,
+    mounts,
     owners,
     peers,
     permissions,
@@ -39,6 +40,7 @@ from backstay.doctor.checks import (
 )
 
 ALL: tuple[Check, ...] = (
+    mounts.CHECK,
     installation.CHECK,
     servers.CHECK,
     manifests.CHECK,

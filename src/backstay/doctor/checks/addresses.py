@@ -16,8 +16,8 @@ from backstay.findings import Finding, Severity
 PORT_TAKEN = findings.declare(
     "port-taken",
     Severity.ERROR,
-    "Another program listens on a port that etcd needs, so etcd cannot start.",
-    "find the program that uses the port with `sudo ss -ltnp`, and stop it; then start etcd",
+    "Another program uses a port that etcd needs, so etcd cannot start.",
+    "find the program that uses the port with `sudo ss -tanp`, and stop it; then start etcd",
 )
 ADDRESS_NOT_HERE = findings.declare(
     "address-not-here",
@@ -43,7 +43,7 @@ def examine(facts: Facts) -> Iterator[Finding]:
         return
     own = {process.pid for process in facts.etcd_processes}
     names = {process.pid: process.name for process in facts.processes}
-    for name, url, host, port in _listening(facts):
+    for name, url, host, port in _listening(installation):
         if not facts.serves and facts.start.addresses and _is_elsewhere(host, facts.start.addresses):
             yield ADDRESS_NOT_HERE.at(
                 str(installation.found_in), f"--{name}={url}, but the addresses of this host are: {_own(facts)}"
@@ -63,32 +63,38 @@ def is_missing(facts: Facts) -> bool:
         return True
     if address := refused_address(facts):
         return address not in facts.start.addresses
-    return any(_is_elsewhere(host, facts.start.addresses) for _, _, host, _ in _listening(facts))
+    return any(_is_elsewhere(host, facts.start.addresses) for _, _, host, _ in _listening(facts.installation))
 
 
 def refused_address(facts: Facts) -> str:
     """The newest address on which etcd could not listen, from its log; "" if there is none."""
-    lines = facts.start.last_words.lines if facts.start.last_words is not None else ()
+    lines = facts.start.lines
     found = (match for line in reversed(lines) if (match := _REFUSED.search(line)))
     return next((match[1] or match[2] for match in found), "")
 
 
 def is_taken(facts: Facts) -> bool:
-    """Whether a program other than etcd listens on one of etcd's ports."""
+    """Whether a program other than etcd listens on one of etcd's ports, or uses it for an outgoing connection."""
     own = {process.pid for process in facts.etcd_processes}
     known = {process.pid for process in facts.processes} | {None}
-    ports = {port for _, _, _, port in _listening(facts)}
+    ports = ports_of(facts.installation)
     others = [each for each in facts.listeners if each.pid in known and each.pid not in own]
-    return not facts.listeners or any(each.port in ports for each in others)
+    is_connected = not own and any(each.local_port in ports for each in facts.connections)
+    return is_connected or not facts.listeners or any(each.port in ports for each in others)
+
+
+def ports_of(installation: Installation | None) -> frozenset[int]:
+    """The ports on which etcd listens."""
+    return frozenset(port for _, _, _, port in _listening(installation))
 
 
 def _is_in_container(installation: Installation) -> bool:
     return bool(installation.image) and installation.manifest is None
 
 
-def _listening(facts: Facts) -> Iterator[tuple[str, str, str, int]]:
+def _listening(installation: Installation | None) -> Iterator[tuple[str, str, str, int]]:
     """The flag, the URL, the host and the port of each address on which etcd listens."""
-    flags = facts.installation.flags if facts.installation is not None else {}
+    flags = installation.flags if installation is not None else {}
     for name, default in _LISTENING.items():
         for url in (flags.get(name) or default).split(","):
             host, port = _parts(url)

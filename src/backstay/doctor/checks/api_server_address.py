@@ -1,8 +1,9 @@
-"""Whether the API server connects to the port on which etcd serves clients. A common mistake is 2380, the port for members."""
+"""Whether the API server connects to the port on which etcd serves clients, and whether it trusts etcd's certificate."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator, Sequence
+from http import HTTPStatus
 from urllib.parse import urlsplit
 
 from backstay import findings
@@ -18,6 +19,12 @@ WRONG_ADDRESS = findings.declare(
     "write etcd's client port (usually 2379) into --etcd-servers in the API server's manifest; port 2380 is only for "
     "connections between etcd's members",
 )
+WRONG_AUTHORITY = findings.declare(
+    "api-server-etcd-authority",
+    Severity.ERROR,
+    "The API server refuses etcd's certificate, because the CA in its flag --etcd-cafile has not signed this certificate.",
+    "write the path of etcd's CA into --etcd-cafile in the API server's manifest or unit",
+)
 _HERE = ("127.0.0.1", "localhost", "::1")
 
 
@@ -29,6 +36,11 @@ def examine(facts: Facts) -> Iterator[Finding]:
     for url in server.etcd_servers:
         if why := _why_wrong(url, installation.client_urls):
             yield WRONG_ADDRESS.at(str(server.manifest), f"--etcd-servers={url}, but {why}")
+    is_used = any(_is_here(url, installation.client_urls) and url.startswith("https:") for url in server.etcd_servers)
+    if is_used and server.trusts_etcd is False and server.ready != HTTPStatus.OK:
+        yield WRONG_AUTHORITY.at(
+            str(server.manifest), f"{server.paths['etcd-cafile']} has not signed {installation.paths['cert-file']}"
+        )
 
 
 def wrong_server(facts: Facts) -> str:
@@ -39,11 +51,15 @@ def wrong_server(facts: Facts) -> str:
     return next((url for url in server.etcd_servers if _why_wrong(url, installation.client_urls)), "")
 
 
-def _why_wrong(url: str, client_urls: Iterable[str]) -> str:
+def _is_here(url: str, client_urls: Sequence[str]) -> bool:
+    return urlsplit(url).hostname in {*_HERE, *(urlsplit(each).hostname for each in client_urls)}
+
+
+def _why_wrong(url: str, client_urls: Sequence[str]) -> str:
     """Why etcd does not serve clients at `url`; "" if it does, or if `url` is on another host."""
     own = [parts for each in client_urls if (parts := urlsplit(each)).port]
     parts = urlsplit(url)
-    if parts.port is None or not own or parts.hostname not in {*_HERE, *(each.hostname for each in own)}:
+    if parts.port is None or not own or not _is_here(url, client_urls):
         return ""
     if parts.port not in {each.port for each in own}:
         return f"etcd serves clients on port {', '.join(map(str, sorted({each.port for each in own if each.port})))}"

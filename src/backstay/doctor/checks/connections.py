@@ -52,6 +52,7 @@ PEER_PORT_LOCAL = findings.declare(
     "write the IP address of this host into --listen-peer-urls; then restart etcd",
 )
 
+UNKNOWN_AUTHORITY = "x509: certificate signed by unknown authority"
 _OF_PEER = r"(?:rafthttp|peer|cluster response).*"
 REASONS: tuple[tuple[str, FindingKind], ...] = (
     (r"does not match any of DNSNames", CERTIFICATE_NAMES),
@@ -59,7 +60,7 @@ REASONS: tuple[tuple[str, FindingKind], ...] = (
         rf"{_OF_PEER}x509: (?:cannot validate certificate|certificate (?:relies on legacy|is (?:not )?valid for))",
         CERTIFICATE_NAMES,
     ),
-    (rf"{_OF_PEER}x509: certificate signed by unknown authority", CERTIFICATE_ISSUER),
+    (rf"{_OF_PEER}{UNKNOWN_AUTHORITY}", CERTIFICATE_ISSUER),
     (rf"{_OF_PEER}remote error: tls: ", CERTIFICATE_REFUSED),
     (
         rf"proxyconnect tcp|failed to do connect handshake, response|{_OF_PEER}invalid character '<'",
@@ -73,6 +74,7 @@ REASONS: tuple[tuple[str, FindingKind], ...] = (
 )
 """Patterns for etcd's messages, each with the finding that it proves."""
 _COMPILED = tuple((re.compile(words), proves) for words, proves in REASONS)
+_REFUSED = re.compile("remote error: tls: ")
 _RESOLVED = re.compile(r"resolved URL Host|netutil: resolving \S+ to ")
 _NAME = re.compile(r"lookup ([\w.-]+)|resolv(?:e|ing) host ([\w.-]+)|https?://([\d.-]*[a-z][\w.-]*)")
 _NEWEST = 200
@@ -119,6 +121,13 @@ def newest_reason(lines: Sequence[str]) -> int | None:
         if proved is not None and not (proved is NAME_UNRESOLVED and number < found):
             return number
     return None
+
+
+def own_reason(lines: Sequence[str]) -> int | None:
+    """Like `newest_reason`, but without the refusals of other members, which give no reason. If members refuse each other's
+    certificates, each log has both kinds of lines.
+    """
+    return newest_reason(["" if _REFUSED.search(line) else line for line in lines])
 
 
 def is_resolved(found: FindingKind, later: Iterable[str]) -> bool:

@@ -43,6 +43,13 @@ DISK_UNMOUNTED = findings.declare(
     "empty cluster.",
     "stop etcd, mount the disk with `sudo mount DIR`, then start etcd; do not restore a backup, because nothing is lost",
 )
+LOG_DIRECTORY_MOUNTED = findings.declare(
+    "log-directory-mounted",
+    Severity.ERROR,
+    "etcd cannot create its write-ahead log. It creates the log beside --wal-dir and then renames it, which fails if a disk or "
+    "volume is mounted exactly at --wal-dir, or if etcd may not write to the directory above.",
+    "set --wal-dir to a new directory inside the present one",
+)
 
 
 def examine(facts: Facts) -> Iterator[Finding]:
@@ -63,6 +70,8 @@ def examine(facts: Facts) -> Iterator[Finding]:
             f"{facts.data_dir}",
             f"this host mounts a disk at {facts.start.unmounted} at boot, but none is mounted there now",
         )
+    if facts.start.is_log_mounted and facts.has_no_data:
+        yield LOG_DIRECTORY_MOUNTED.at(f"{installation.wal_dir}", "a disk is mounted here")
     if facts.start.is_other_disk:
         yield OTHER_DISK.at(f"{facts.data_dir}", "it contains bin, etc and usr")
     revision = facts.revision

@@ -9,9 +9,11 @@ from __future__ import annotations
 import re
 
 from backstay.doctor.checks import machine, space
+from backstay.doctor.checks.directories import LOG_DIRECTORY_MOUNTED
 from backstay.doctor.checks.refusal import Refusal
 from backstay.doctor.facts import Facts
 from backstay.doctor.last_words import BEGINS
+from backstay.doctor.silent_mounts import WITH_SERVER
 from backstay.findings import Severity, declare
 
 FILE_SYSTEM_UNSUITABLE = declare(
@@ -21,13 +23,6 @@ FILE_SYSTEM_UNSUITABLE = declare(
     "network file systems, and on directories that a virtual machine shares with its host.",
     "stop etcd, copy its data directory to a local disk with ext4 or XFS, and write the new path into --data-dir; do not "
     "restore a backup, because nothing is lost",
-)
-LOG_DIRECTORY_MOUNTED = declare(
-    "log-directory-mounted",
-    Severity.ERROR,
-    "etcd cannot create its write-ahead log, because a disk or volume is mounted exactly at the log's directory, and etcd must "
-    "be able to rename this directory.",
-    "set --wal-dir to a new directory inside the mounted one",
 )
 SPACE_REFUSED = declare(
     "space-refused",
@@ -82,14 +77,31 @@ NOTICE_IGNORED = declare(
     "another program has started etcd.",
     "set NotifyAccess=all in etcd's unit, run `sudo systemctl daemon-reload`, then start etcd",
 )
+PREPARATION_FAILED = declare(
+    "preparation-failed",
+    Severity.ERROR,
+    "systemd has not started etcd, because a command that etcd's unit runs first (ExecStartPre=) has failed.",
+    "`systemctl status UNIT` shows the command and its message: repair what it needs, or correct the unit; then start etcd",
+)
 
 OF_SETTINGS = frozenset(
     kind.code
-    for kind in (WRITE_FORBIDDEN, THREADS_REFUSED, PROGRAM_INCOMPATIBLE, NOTICE_IGNORED, LOG_DIRECTORY_MOUNTED)
+    for kind in (
+        WRITE_FORBIDDEN,
+        THREADS_REFUSED,
+        PROGRAM_INCOMPATIBLE,
+        NOTICE_IGNORED,
+        LOG_DIRECTORY_MOUNTED,
+        PREPARATION_FAILED,
+    )
 )
 """Findings that a change of etcd's settings or program can solve."""
-_SHARED = re.compile(r"nfs|cifs|smb|9p|vboxsf|virtiofs|fuse|gluster|ceph|vmhgfs|prl_fs")
 _DEPENDENCY = "Dependency failed for |failed with result 'dependency'"
+
+_TIMEOUT = "start operation timed out"
+_STARTING, _CONTROL = "Starting ", "Control process exited"
+_STEP = re.compile(f"^{_STARTING}|^Started |^Stopping |Main process exited|{_CONTROL}")
+"""systemd's messages about the steps of a unit."""
 
 
 def disk_is_full(facts: Facts) -> bool:
@@ -102,7 +114,11 @@ def disk_is_full(facts: Facts) -> bool:
 
 def _is_shared(facts: Facts) -> bool:
     """Whether etcd's data is on a network file system or on a directory that a virtual machine shares with its host."""
-    return any(_SHARED.match(each.file_system) for each in facts.disks)
+    return any(WITH_SERVER.match(each.file_system) for each in facts.disks)
+
+
+def _has_own_log_directory(facts: Facts) -> bool:
+    return facts.installation is not None and facts.installation.wal_dir is not None
 
 
 def _is_btrfs_with_space(facts: Facts) -> bool:
@@ -111,9 +127,28 @@ def _is_btrfs_with_space(facts: Facts) -> bool:
 
 def _has_not_begun_since(facts: Facts) -> bool:
     """Whether etcd has not started since systemd reported the failed dependency."""
-    lines = facts.start.last_words.lines if facts.start.last_words is not None else ()
-    newest = next((line for line in reversed(lines) if BEGINS.search(line) or re.search(_DEPENDENCY, line)), "")
+    newest = next(
+        (line for line in reversed(facts.start.lines) if BEGINS.search(line) or re.search(_DEPENDENCY, line)), ""
+    )
     return not BEGINS.search(newest)
+
+
+def _has_failed_first(facts: Facts) -> bool:
+    """Whether a command has failed before etcd's newest start. systemd reports a failed ExecStop= in the same words."""
+    steps = [found[0] for line in facts.start.lines if (found := _STEP.search(line) or BEGINS.search(line))]
+    while steps[-1:] == [_STARTING]:  # systemd tries again
+        steps.pop()
+    return steps[-2:] == [_STARTING, _CONTROL]
+
+
+def _was_ready_in_vain(facts: Facts) -> bool:
+    """Whether systemd's start timeout has ended an etcd that served clients."""
+    words, installation = facts.start.last_words, facts.installation
+    if words is None or not words.has_served or installation is None or installation.service_type != "notify":
+        return False
+    return _TIMEOUT in next(
+        (line for line in words.lines if _TIMEOUT in line or _STEP.search(line) or BEGINS.search(line)), ""
+    )
 
 
 _REFUSALS = (
@@ -125,6 +160,7 @@ _REFUSALS = (
         FILE_SYSTEM_UNSUITABLE,
     ),
     Refusal(r"(?:unlinkat|rename) \S+: device or resource busy", LOG_DIRECTORY_MOUNTED),
+    Refusal(r"mkdir \S+\.tmp: (?:permission denied|read-only)", LOG_DIRECTORY_MOUNTED, applies=_has_own_log_directory),
     Refusal(r"disk quota exceeded", SPACE_REFUSED, applies=lambda facts: not disk_is_full(facts)),
     Refusal(r"no space left on device", SPACE_REFUSED, applies=_is_btrfs_with_space),
     Refusal(
@@ -143,6 +179,8 @@ _REFUSALS = (
     Refusal(r"exec /\S+(?: failed)?: permission denied", machine.PROGRAM_UNUSABLE),  # of k0s and k3s
     Refusal(r"find memory cgroup|host using cgroup v1", CGROUPS_UNSUITABLE),
     Refusal(r"reception only permitted for main PID", NOTICE_IGNORED),
+    Refusal(_TIMEOUT, NOTICE_IGNORED, applies=_was_ready_in_vain),
+    Refusal(_CONTROL, PREPARATION_FAILED, applies=_has_failed_first),
     Refusal(_DEPENDENCY, DEPENDENCY_FAILED, _has_not_begun_since),
 )
 _COMPILED = tuple((re.compile(each.words), each) for each in _REFUSALS)

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from backstay import findings
 from backstay.doctor.check import CHECK_NOT_RUN, Check
 from backstay.doctor.facts import Facts
+from backstay.doctor.supervisor import has_no_service
 from backstay.findings import Finding, Severity
 
 NO_INSTALLATION = findings.declare(
@@ -113,7 +114,9 @@ def examine(facts: Facts) -> Iterator[Finding]:
     if api_server.problem:
         yield CHECK_NOT_RUN.at("API server", f"`{api_server.manifest}`: {api_server.problem}", remedy=_READ_MANIFEST)
     elif not api_server.is_running:
-        yield API_SERVER_NOT_READY.at("API server", "the manifest exists, but the API server does not run")
+        yield API_SERVER_NOT_READY.at(
+            "API server", f"the {'unit' if api_server.unit else 'manifest'} exists, but the API server does not run"
+        )
     elif api_server.ready is None:
         yield API_SERVER_NOT_READY.at("API server", "the API server runs, but does not answer at /readyz")
     elif api_server.ready >= 500:
@@ -121,8 +124,9 @@ def examine(facts: Facts) -> Iterator[Finding]:
 
 
 def _unread_unit(facts: Facts) -> Finding | None:
-    """The finding about a systemd unit of etcd that cannot be understood, if this host has no other etcd."""
-    found = facts.discovery.findings if facts.discovery is not None and facts.discovery.chosen is None else ()
+    """The finding about a systemd unit of etcd that cannot be understood, if nothing else on this host starts etcd."""
+    is_alone = facts.installation is None or (has_no_service(facts) and not facts.etcd_processes)
+    found = facts.discovery.findings if facts.discovery is not None and is_alone else ()
     return next((each for each in found if each.subject.endswith(".service") and not facts.unreadable), None)
 
 

@@ -36,6 +36,8 @@ ENDED_FROM_OUTSIDE = findings.declare(
     "slowly, allow more time in the startup probe or in TimeoutStartSec=",
 )
 
+_ONLY_EFFECTS = {NOBODY_TO_JOIN: connections.newest_reason, connections.CERTIFICATE_REFUSED: connections.own_reason}
+"""Findings whose reason may be in an earlier line, with the function that finds that line."""
 FEWEST_ELECTIONS = 3
 """One or two elections are normal after a start."""
 _TIMEOUT = "start operation timed out"
@@ -63,7 +65,11 @@ def examine(facts: Facts) -> Iterator[Finding]:
     for number in reversed(range(len(words.lines))):
         line, written = words.lines[number], words.written(number)
         found = reason_in(line, facts, written)
-        if found is NOBODY_TO_JOIN and (earlier := connections.newest_reason(words.lines[:number])) is not None:
+        if (
+            found is not None
+            and found in _ONLY_EFFECTS
+            and (earlier := _ONLY_EFFECTS[found](words.lines[:number])) is not None
+        ):
             line = words.lines[earlier]
             found = reason_in(line, facts, written) or found
         if found is not None and not connections.is_resolved(found, words.lines[number + 1 :]):

@@ -28,10 +28,22 @@ MEMBER_LIST_DAMAGED = findings.declare(
     "if another member runs, copy its data: `sudo backstay recover --join URL`, where URL is its client address; otherwise "
     "`sudo backstay recover --from DIR`, where DIR is the data directory, keeps all data and writes a new list of members",
 )
+LOG_EMPTY = findings.declare(
+    "log-empty",
+    Severity.ERROR,
+    "etcd was interrupted at its first start, after it had created its write-ahead log, but before it wrote the list of members. "
+    "Now it ignores --initial-cluster, and never elects a leader. It has never stored a key.",
+    "stop etcd, move `member` out of its data directory, and start etcd",
+)
 
 
 def examine(facts: Facts) -> Iterator[Finding]:
-    """Compare each member with those before it."""
+    """Report a log without members, and compare each member with those before it."""
+    installation = facts.installation
+    joins = installation is None or installation.flags.get("initial-cluster-state") == "existing"
+    has_leader = any(each.serves for each in facts.others)  # which sends this member its entries
+    if facts.start.is_log_empty and not joins and not has_leader:
+        yield LOG_EMPTY.at(f"{facts.data_dir}", "the write-ahead log has no entry")
     members = (facts.live.members if facts.live is not None else None) or ()
     for number, member in enumerate(members):
         for earlier in members[:number]:

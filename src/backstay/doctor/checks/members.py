@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from urllib.parse import urlsplit
 
 from backstay import findings
 from backstay.cluster.sealing import is_sealed
@@ -60,6 +61,10 @@ def examine(facts: Facts) -> Iterator[Finding]:
     """Check what the members answered."""
     live = facts.live
     if live is None or not live.answers:
+        for each in (each for each in facts.others if each.is_unstarted):
+            yield MEMBER_NOT_STARTED.at(
+                f"member {each.name}", f"added for {urlsplit(each.url).hostname}, but never started"
+            )
         return
     yield from _statuses(live)
     if live.members is None:

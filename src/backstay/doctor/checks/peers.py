@@ -59,7 +59,7 @@ def examine(facts: Facts) -> Iterator[Finding]:
         return
     if installation.kind in (InstallationKind.K3S, InstallationKind.RKE2):
         yield from _of_server(facts)
-    lines = facts.start.last_words.lines if facts.start.last_words is not None else ()
+    lines = facts.start.lines
     is_apart = any(_OTHER_CLUSTER.search(line) for line in lines[-_NEWEST:])
     if is_apart and facts.is_blank and not any(each.serves for each in facts.others):
         own_cluster = (

@@ -140,7 +140,7 @@ def _is_known(place: str, found: list[Installation]) -> bool:
 def _without_repetitions(found: list[Installation]) -> list[Installation]:
     """The installations without duplicates: two are the same if they share the data directory, or an external address."""
     kept: list[Installation] = []
-    for each in found:
+    for each in (each for each in found if not _is_wrong_guess(each, found)):
         is_same_data = each.data_dir is not None and any(each.data_dir == other.data_dir for other in kept)
         is_same_etcd = each.kind is InstallationKind.EXTERNAL and any(
             not set(each.client_urls).isdisjoint(other.client_urls) for other in kept
@@ -148,6 +148,16 @@ def _without_repetitions(found: list[Installation]) -> list[Installation]:
         if not is_same_data and not is_same_etcd:
             kept.append(each)
     return kept
+
+
+def _is_wrong_guess(installation: Installation, found: Sequence[Installation]) -> bool:
+    """Whether only kubeadm's certificates suggest this etcd, and they belong to an etcd that a unit or a container runs."""
+    if installation.kind is not InstallationKind.KUBEADM_FILES:
+        return False
+    started = (each for each in found if each.kind in (InstallationKind.SYSTEMD, InstallationKind.CONTAINER))
+    return any(
+        each.data_dir == installation.data_dir or installation.found_in in each.paths.values() for each in started
+    )
 
 
 def _rank(installation: Installation) -> tuple[bool, int, bool]:

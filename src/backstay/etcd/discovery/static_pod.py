@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping, Sequence
 
 from backstay.etcd.discovery import credentials, flags, systemd_syntax
 from backstay.etcd.discovery.credentials import Pair
@@ -60,12 +60,19 @@ def read_etcd(files: HostFiles, host_path: str, kind: InstallationKind) -> Insta
 def read_api_server(files: HostFiles, host_path: str) -> Installation:
     """The etcd that an API server uses. Raises the same errors as `read_etcd`."""
     container = read_pod(files.read(host_path)).container_of("kube-apiserver")
-    settings = flags.of_words(container.arguments_of("kube-apiserver") or ())
+    return describe_api_server(files, host_path, container.arguments_of("kube-apiserver") or (), container.on_host)
+
+
+def describe_api_server(
+    files: HostFiles, host_path: str, words: Sequence[str], on_host: Callable[[str], str | None] = lambda path: path
+) -> Installation:
+    """The etcd that an API server with the arguments `words` uses. Raises `ValueError` if they name none."""
+    settings = flags.of_words(words)
     servers = tuple(url for part in settings.get("etcd-servers", "").split(",") if (url := part.strip()))
     if not servers:
-        raise ValueError("the kube-apiserver of this pod has no flag --etcd-servers")
+        raise ValueError("this kube-apiserver has no flag --etcd-servers")
     named = [name for name in (*_API_SERVER_FILES, *_SERVING_FILES) if settings.get(name)]
-    paths = {name: container.on_host(settings[name]) or settings[name] for name in named}
+    paths = {name: on_host(settings[name]) or settings[name] for name in named}
     pairs = [Pair(paths["etcd-certfile"], paths["etcd-keyfile"])] if paths.keys() >= set(_API_SERVER_FILES[1:]) else []
     choice = credentials.choose(files, paths.get("etcd-cafile", ""), pairs)
     return Installation(

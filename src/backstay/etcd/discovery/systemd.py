@@ -12,6 +12,7 @@ from backstay.etcd.discovery.credentials import Pair
 from backstay.etcd.discovery.host_files import HostFiles
 from backstay.etcd.discovery.installation import Installation, InstallationKind
 from backstay.etcd.discovery.pods import Container, version_of
+from backstay.etcd.discovery.static_pod import describe_api_server
 
 UNIT = "etcd.service"
 SETTINGS_FILES = (
@@ -94,6 +95,13 @@ def read_settings(files: HostFiles, host_path: str) -> Installation:
     return describe(files, host_path, InstallationKind.SETTINGS_FILE, settings, service)
 
 
+def read_api_server_unit(files: HostFiles, host_path: str) -> Installation:
+    """The etcd that the API server of a unit uses. Raises the same errors as `read_unit`."""
+    service = units.read_service(files, host_path)
+    found = describe_api_server(files, host_path, service.arguments_of("kube-apiserver") or ())
+    return replace(found, sources=tuple(map(files.path, service.files)))
+
+
 def _runs_etcd(files: HostFiles, path: str) -> bool:
     try:
         service = scripts.unwrapped(files, units.read_service(files, path))
@@ -159,5 +167,5 @@ def describe(
         user=service.user if container is None else container.user,
         group=service.group if container is None else container.group,
         settings_problem=settings_problem,
-        sources=tuple(map(files.path, sources)),
+        sources=tuple(map(files.path, dict.fromkeys(sources))),
     )

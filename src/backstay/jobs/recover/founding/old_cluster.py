@@ -68,7 +68,8 @@ class PresentStore:
 class RunningMember:
     """An old member on another host that still runs. `serves` is true if it answers reads, which need a majority.
 
-    If it answers, `lists` has the ids of all members that it knows, and `cluster_id` and `revision` describe its store.
+    If it answers, `lists` has the ids of all members that it knows, `names` has their names as --gone takes them, and `cluster_id`
+    and `revision` describe its store.
     """
 
     member: Member
@@ -76,6 +77,7 @@ class RunningMember:
     lists: frozenset[MemberId] = frozenset()
     cluster_id: int = 0
     revision: int = 0
+    names: tuple[str, ...] = ()
 
 
 def find_old_cluster(
@@ -181,6 +183,7 @@ def _how_it_runs(member: Member, etcd: Installation, clock: Clock, listening: fr
                 frozenset(each.member_id for each in listed),
                 header.cluster_id if header is not None else 0,
                 header.revision if header is not None else 0,
+                tuple(each.name or hex_id(each.member_id) for each in listed),
             )
         except BackstayError:
             pass

@@ -1,0 +1,94 @@
+"""Finds mounted file systems whose server does not answer, and keeps doctor from waiting for them for ever.
+
+A call on such a file system cannot be interrupted. So it runs in a thread of its own, which is left behind if it does not return.
+Called by the command line, before anything else is read. Only Linux lists its mounts in /proc; on other systems, none are found.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import contextvars
+import os
+import re
+import threading
+import time
+from collections.abc import Callable, Iterable
+from concurrent.futures import Future
+from pathlib import Path
+from typing import NamedTuple, TypeVar
+
+ANSWER_SECONDS = 3.0
+IDLE_SECONDS = 12.0
+"""Longer than doctor waits for any member or program."""
+_IDLE_PROCESSOR_SECONDS = 0.001
+WITH_SERVER = re.compile(r"nfs4?$|cifs|smb|9p|vboxsf|virtiofs|fuse(?!ctl)|gluster|ceph|vmhgfs|prl_fs|lustre")
+"""The types of file systems whose files are kept by another machine or process."""
+
+Result = TypeVar("Result")
+
+
+class Mount(NamedTuple):
+    """A mounted file system. For NFS, `source` is `SERVER:/PATH`."""
+
+    source: str
+    place: Path
+    kind: str
+
+
+def find(table: Path) -> tuple[Mount, ...]:
+    """The mounts in `table` (/proc/mounts) that do not answer in time. An error, such as a missing permission, is an answer."""
+    asked = {each: threading.Thread(target=_ask, args=(each.place,), daemon=True) for each in _with_server(table)}
+    for thread in asked.values():
+        thread.start()
+    deadline = time.monotonic() + ANSWER_SECONDS
+    for thread in asked.values():
+        thread.join(max(0.0, deadline - time.monotonic()))
+    return tuple(each for each, thread in asked.items() if thread.is_alive())
+
+
+def is_below(path: Path, mounts: Iterable[Mount]) -> bool:
+    """Whether `path` is on one of `mounts`. Only the names are compared, so no link is followed."""
+    return any(Path(os.path.abspath(path)).is_relative_to(each.place) for each in mounts)
+
+
+def unless_stuck(work: Callable[[], Result]) -> Result | None:
+    """The result of `work`; None if it has done nothing for `IDLE_SECONDS`. Reading a large database may take much longer."""
+    result: Future[Result] = Future()
+    clocks: Future[int] = Future()
+
+    def run() -> None:
+        clocks.set_result(time.pthread_getcpuclockid(threading.get_ident()))
+        try:
+            result.set_result(work())
+        except BaseException as problem:  # raised again in the caller's thread
+            result.set_exception(problem)
+
+    thread = threading.Thread(target=contextvars.copy_context().run, args=(run,), daemon=True)
+    thread.start()
+    used, since = 0.0, time.monotonic()
+    while not result.done() and time.monotonic() - since < IDLE_SECONDS:
+        with contextlib.suppress(OSError):  # the thread has just ended
+            if (now := time.clock_gettime(clocks.result())) - used > _IDLE_PROCESSOR_SECONDS:
+                used, since = now, time.monotonic()
+        thread.join(IDLE_SECONDS / 20)
+    return result.result() if result.done() else None
+
+
+def _with_server(table: Path) -> list[Mount]:
+    try:
+        rows = [line.split(" ") for line in os.fsdecode(table.read_bytes()).splitlines()]
+    except OSError:
+        return []
+    return [
+        Mount(_plain(row[0]), Path(_plain(row[1])), row[2]) for row in rows if row[2:] and WITH_SERVER.match(row[2])
+    ]
+
+
+def _plain(word: str) -> str:
+    """The kernel writes spaces and some other characters as octal numbers."""
+    return re.sub(r"\\([0-7]{3})", lambda found: chr(int(found[1], 8)), word)
+
+
+def _ask(place: Path) -> None:
+    with contextlib.suppress(OSError):
+        os.statvfs(place)  # NFS always asks its server for this, whereas it may answer `stat` from its cache

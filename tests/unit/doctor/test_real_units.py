@@ -1,0 +1,170 @@
+"""Faults that showed when public reports were rebuilt with a real systemd."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+import trustme
+
+from backstay.cluster.certificates.files import CertificatePlace, read
+from backstay.cluster.host import LocalHost
+from backstay.doctor import last_words, start
+from backstay.doctor.api_server import look_at_api_server
+from backstay.doctor.facts import Facts, OtherMember, WayBack
+from backstay.doctor.start_facts import StartFacts
+from backstay.etcd.discovery import InstallationKind, discover
+from tests.unit.doctor.healthy import ETCD, FACTS, LIVE, SERVER_CERTIFICATE
+from tests.unit.doctor.test_corrections import host, said
+
+UNIT = "[Service]\nType=notify\nExecStart=/usr/bin/etcd --name=a --data-dir=/var/lib/etcd"
+SERVED = '{"level":"info","msg":"ready to serve client requests"}'
+BEGUN = '{"level":"info","msg":"starting an etcd server"}'
+FAILED = "etcd.service: Control process exited, code=exited, status=1/FAILURE"
+SILENT = (OtherMember("b", "http://10.0.0.2:2379"), OtherMember("c", "http://10.0.0.3:2379"))
+
+
+def write(root: Path, name: str, text: str = "") -> Path:
+    (root / name).parent.mkdir(parents=True, exist_ok=True)
+    (root / name).write_text(text)
+    return root / name
+
+
+def logged(root: Path, *lines: str, flags: str = "") -> Facts:
+    words = last_words.of_lines("journalctl -u etcd", lines)
+    return replace(host(root, unit=f"{UNIT} {flags}\n"), start=StartFacts(last_words=words), connections=())
+
+
+def run_first(command: str) -> None:
+    subprocess.run(["sh", "-c", command.partition(" && ")[0].removeprefix("sudo ")], check=True)
+
+
+def test_kubeadms_certificates_do_not_hide_the_unit_that_runs_etcd(tmp_path: Path) -> None:
+    write(tmp_path, "etc/kubernetes/pki/etcd/ca.crt")
+    assert [each.kind for each in discover(tmp_path).found] == [InstallationKind.KUBEADM_FILES]
+    host(tmp_path, unit=UNIT)
+    assert [each.kind for each in discover(tmp_path).found] == [InstallationKind.SYSTEMD]
+
+
+def test_a_settings_file_does_not_hide_the_mistake_in_the_unit(tmp_path: Path) -> None:
+    write(tmp_path, "etc/default/etcd", "ETCD_NAME=a\n")
+    assert "conf.yml" in said(host(tmp_path, unit=f"{UNIT} --config-file=/etc/conf.yml")).sentence
+
+
+def test_an_api_server_in_a_unit_gets_the_authority_of_etcd(tmp_path: Path) -> None:
+    right = trustme.CA()
+    shown = write(tmp_path, "s.crt", right.issue_cert("a").cert_chain_pems[0].bytes().decode())
+    write(tmp_path, "other.crt", trustme.CA().cert_pem.bytes().decode())
+    flags = "--etcd-servers=https://127.0.0.1:2379 --etcd-cafile=/other.crt --client-ca-file=/other.crt"
+    unit = write(
+        tmp_path, "etc/systemd/system/kube-apiserver.service", f"[Service]\nExecStart=/bin/kube-apiserver {flags}"
+    )
+    (unit.parent / "multi-user.target.wants").mkdir()
+    (unit.parent / "multi-user.target.wants" / unit.name).symlink_to(unit)
+    of = host(tmp_path, unit=f"{UNIT} --listen-client-urls=https://127.0.0.1:2379 --cert-file=/s.crt --key-file=/s.key")
+    server = look_at_api_server(LocalHost(tmp_path), discover(tmp_path))
+    own = replace(SERVER_CERTIFICATE, path=shown, authority=tmp_path / "ca.crt")
+    found = said(
+        replace(
+            of,
+            api_server=server,
+            certificates=(own,),
+            live=LIVE,
+            processes=(ETCD,),
+            listeners=FACTS.listeners,
+            stored=None,
+        )
+    )
+    assert found.next_command.endswith("sudo systemctl restart kube-apiserver.service")
+    run_first(found.next_command)
+    assert unit.read_text().endswith("--etcd-cafile=/ca.crt --client-ca-file=/other.crt")
+
+
+def test_a_certificate_of_an_intermediate_authority_is_trusted(tmp_path: Path) -> None:
+    root = trustme.CA()
+    chain = "".join(each.bytes().decode() for each in root.create_child_ca().issue_cert("a").cert_chain_pems)
+    for authority, is_trusted in ((root, True), (trustme.CA(), False)):
+        trusted = write(tmp_path, "ca.crt", authority.cert_pem.bytes().decode())
+        place = CertificatePlace("", write(tmp_path, "s.crt", chain), authority=trusted)
+        assert read(place).is_issued_by_authority is is_trusted
+
+
+def test_files_that_etcd_ignores_are_not_closed_to_it(tmp_path: Path) -> None:
+    data = write(tmp_path, "var/lib/etcd/member/snap/db").parents[2]
+    (data / "lost+found").mkdir()
+    for each in (data, *data.rglob("*")):
+        each.chmod(0o700 if each.name in ("lost+found", "db") else 0o777)
+    installation = host(tmp_path, unit=f"{UNIT}\nUser={os.getuid() + 1}\n").installation
+    assert installation is not None
+    closed = start.look(LocalHost(tmp_path), installation, data, serves=False).closed
+    assert [each.path.name for each in closed if not each.is_parent] == ["db"]
+
+
+def test_the_last_line_of_a_panic_does_not_hide_its_reason(tmp_path: Path) -> None:
+    reason = '{"level":"panic","msg":"failed to open database","error":"cannot allocate memory"}'
+    assert said(logged(tmp_path, reason, "panic: failed to open database")).cause == "out-of-memory"
+
+
+def test_the_log_moves_into_the_directory_that_etcd_cannot_replace(tmp_path: Path) -> None:
+    (tmp_path / "wal").mkdir()
+    of = logged(tmp_path, "failed to create WAL: mkdir /wal.tmp: permission denied", flags="--wal-dir=/wal")
+    run_first(said(of).next_command)
+    assert of.installation is not None
+    assert "--wal-dir=/wal/wal\n" in of.installation.found_in.read_text()
+
+
+@pytest.mark.parametrize(
+    ("lines", "code", "is_found"),
+    [
+        (("Starting etcd...", FAILED, "Starting etcd..."), "preparation-failed", True),
+        (("Starting etcd...", BEGUN, "etcd.service: Main process exited", FAILED), "preparation-failed", False),
+        ((BEGUN, SERVED, "etcd.service: start operation timed out. Terminating."), "notice-ignored", True),
+        ((SERVED, BEGUN, "etcd.service: start operation timed out. Terminating."), "notice-ignored", False),
+    ],
+)
+def test_the_order_of_systemds_messages_decides(
+    lines: tuple[str, ...], code: str, is_found: bool, tmp_path: Path
+) -> None:
+    assert (code in said(logged(tmp_path, *lines)).explains) is is_found
+
+
+def test_a_message_without_a_flag_leads_to_the_flag_with_its_value(tmp_path: Path) -> None:
+    of = logged(tmp_path, 'failed to verify flags: couldn\'t open sink "/log/a.log"', flags="--log-outputs=/log/a.log")
+    assert "log[-_]outputs" in said(of).next_command
+
+
+def test_members_with_different_authorities_do_not_send_people_to_each_other(tmp_path: Path) -> None:
+    lines = (
+        "rafthttp: x509: certificate signed by unknown authority",
+        "peer endpoint: remote error: tls: bad certificate",
+    )
+    of = logged(tmp_path, *lines, flags="--peer-trusted-ca-file=/ca.crt")
+    assert "-fingerprint" in said(replace(of, certificates=(SERVER_CERTIFICATE,))).next_command
+
+
+def test_a_restart_does_not_wait_for_a_majority_that_is_down(tmp_path: Path) -> None:
+    of = logged(tmp_path, flags="--quota-backend-bytes=8G")
+    assert said(of).next_command.endswith("restart etcd.service")
+    assert said(replace(of, others=SILENT)).next_command.endswith("restart --no-block etcd.service")
+
+
+def test_a_member_that_never_started_is_named_also_after_a_restart(tmp_path: Path) -> None:
+    new = OtherMember("a9a32275d04758bb", "http://10.0.0.9:2379", is_unstarted=True)
+    found = said(replace(logged(tmp_path), others=(new,), processes=(ETCD,), stored=None))
+    assert found.next_command.endswith("--gone a9a32275d04758bb")
+
+
+def test_a_host_is_given_up_under_the_name_that_the_other_member_has_for_it(tmp_path: Path) -> None:
+    other = OtherMember("b", "http://10.0.0.2:2379", is_running=True, names=("b", "69a65198ca38da5a"))
+    assert (
+        "--gone 69a65198ca38da5a"
+        in said(replace(logged(tmp_path, "error validating peerURLs"), others=(other,))).next_command
+    )
+
+
+def test_a_host_that_stands_by_prefers_its_own_data_to_a_backup(tmp_path: Path) -> None:
+    of = replace(logged(tmp_path), unfinished_recovery="--join URL", own_way_back=WayBack(Path("/d"), 9), others=SILENT)
+    assert "--from /d --gone b --gone c" in said(of).next_command
