@@ -75,6 +75,13 @@ def test_bad_input_names_the_cause_and_leaves_nothing(host: Host, words: tuple[s
     assert sorted(host.directory.iterdir()) == before
 
 
+def test_the_same_command_works_after_its_second_place_has_failed(host: Host) -> None:
+    words = ("config", "init", "--to", "backups", "--to", "nas/etcd")
+    host.run(*words, status=8)
+    (host.directory / "nas").mkdir()
+    host.run(*words)
+
+
 def test_nothing_that_exists_is_replaced(host: Host) -> None:
     (host.directory / "operator.key").write_text("mine")
     host.run("config", "init", "--to", "backups", status=9)

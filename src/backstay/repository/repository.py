@@ -170,7 +170,7 @@ def create(
     """
     if founding.encryption is Encryption.SEALED:
         require_recipients(founding.recipients)
-    _refuse_occupied(store)
+    refuse_occupied(store)
     description = Description(
         entropy(16).hex(), now, founding.encryption, founding.single_writer, (founding.root.public,)
     )
@@ -247,7 +247,8 @@ def _newest_trust(store: BlobStore, description: Description) -> Trust:
     return trust
 
 
-def _refuse_occupied(store: BlobStore) -> None:
+def refuse_occupied(store: BlobStore) -> None:
+    """Raise `REPOSITORY_EXISTS` if `store` has files of a repository."""
     for prefix in (names.DESCRIPTION, *names.PREFIXES):
         if store.list(prefix):
             raise errors.REPOSITORY_EXISTS.error(

@@ -21,7 +21,7 @@ from backstay.cli.options.shared import connection_options
 from backstay.cli.render.plain import Plain
 from backstay.cli.render.tables import bullets, pairs
 from backstay.cli.reporting import Reporting
-from backstay.cli.repository.init import identity_text, make_repository
+from backstay.cli.repository.init import identity_text, make_repository, prepare_place
 from backstay.cli.run.alerts import send_test
 from backstay.cluster.host import systemd
 from backstay.config.reading import read
@@ -216,6 +216,9 @@ def _make(repositories: dict[str, str], keys: Keys, access: Access, reporting: R
     """Create the repositories, all for the same new identity. Each key is saved before its repository exists."""
     disk, own = LocalDisk(), identity_of(os.urandom(32))
     wish = FoundingWish(socket.gethostname() or "this host", (("operator", own.public),))
+    # If a later place failed, the keys and repositories of the earlier ones would prevent a second attempt.
+    for location in repositories.values() if len(repositories) > 1 else ():
+        prepare_place(location, wish, access, reporting)
     for name, location in repositories.items():
 
         def keep(made: Founded, kit: str, path: Path = keys.recovery[name]) -> None:

@@ -53,6 +53,13 @@ def make_repository(
     return made
 
 
+def prepare_place(location: str, wish: FoundingWish, access: Access, reporting: Reporting) -> None:
+    """Raise the error that `make_repository` would raise for this storage. Creates nothing but its directory."""
+    _make_place(location, access, reporting)
+    with opened_store(location, access) as store:
+        founding.require_usable(store, wish, SystemClock(), random.Random())
+
+
 def identity_text(made: Founded, identity: AgeIdentity) -> bytes:
     """The text of an identity file, which age can read too."""
     head = f"# opens the backstay repository {made.repository.id}\n# public key: {identity.public}\n"

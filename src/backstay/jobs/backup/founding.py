@@ -21,7 +21,7 @@ from backstay.crypto.signing import SEED_SIZE, SigningKey
 from backstay.crypto.slots import AGE, SALT_SIZE, AgeIdentity, PassphraseRule, SlotContext, identity_of
 from backstay.findings import Finding
 from backstay.repository.description import Encryption
-from backstay.repository.repository import Entropy, Founding, Repository, create
+from backstay.repository.repository import Entropy, Founding, Repository, create, refuse_occupied
 from backstay.repository.retention.room import keep_room
 from backstay.repository.trust.documents import TrustedRecipient, TrustedWriter, require_label
 
@@ -107,6 +107,29 @@ def planned_recipients(wish: FoundingWish, entropy: Entropy) -> tuple[list[Trust
     return recipients, recovery
 
 
+def require_usable(
+    store: BlobStore, wish: FoundingWish, clock: Clock, random_source: random.Random
+) -> tuple[Finding, ...]:
+    """Test whether a repository can be created in `store`, and return what else the test found.
+
+    Raises `REPOSITORY_UNSAFE`, `REPOSITORY_EXISTS`, and the errors of the storage.
+    """
+    probed = probe(store, clock, random_source)
+    if probed.features.reads_ranges is Answer.NO:
+        raise errors.REPOSITORY_UNSAFE.error(
+            "the storage returned wrong data when backstay read back a test object",
+            where=store.location,
+            why=str(probed.findings[-1]) if probed.findings else "",
+            next_step="use another storage for the repository; --single-writer does not solve this problem",
+        )
+    if probed.features.create_refuses_existing is not Answer.YES and not wish.single_writer:
+        raise errors.REPOSITORY_UNSAFE.error(
+            "the storage does not prevent a program from overwriting existing objects", where=store.location
+        )
+    refuse_occupied(store)
+    return probed.findings
+
+
 def found(
     store: BlobStore,
     wish: FoundingWish,
@@ -125,22 +148,11 @@ def found(
     recipients, recovery = planned_recipients(wish, entropy)
     for recipient in recipients:
         require_answer(recipient, services or KeyServices({}), entropy)
-    probed = probe(store, clock, random_source)
-    if probed.features.reads_ranges is Answer.NO:
-        raise errors.REPOSITORY_UNSAFE.error(
-            "the storage returned wrong data when backstay read back a test object",
-            where=store.location,
-            why=str(probed.findings[-1]) if probed.findings else "",
-            next_step="use another storage for the repository; --single-writer does not solve this problem",
-        )
-    if probed.features.create_refuses_existing is not Answer.YES and not wish.single_writer:
-        raise errors.REPOSITORY_UNSAFE.error(
-            "the storage does not prevent a program from overwriting existing objects", where=store.location
-        )
+    findings = require_usable(store, wish, clock, random_source)
     writer, root = SigningKey(entropy(SEED_SIZE)), SigningKey(entropy(SEED_SIZE))
 
     def founded(repository: Repository) -> Founded:
-        return Founded(repository, writer, root, recovery, probed.findings)
+        return Founded(repository, writer, root, recovery, findings)
 
     repository = create(
         store,
