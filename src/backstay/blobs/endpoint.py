@@ -13,7 +13,7 @@ from backstay import errors
 from backstay.https.address import is_loopback
 from backstay.https.pem import tidy_pem
 
-_SWITCH = {"yes": True, "no": False}
+_SWITCH = {"yes": True, "no": False, "true": True, "false": False}
 
 
 def is_plain_http(endpoint: str, parameters: Mapping[str, str]) -> bool:
@@ -35,7 +35,8 @@ def is_plain_http(endpoint: str, parameters: Mapping[str, str]) -> bool:
         )
     if parts.scheme == "http" and not insists and not is_loopback(parts.hostname):
         raise invalid(
-            "its endpoint is plain http: backups would cross the network in clear text; add `allow-http=yes` to allow that"
+            "its endpoint is plain http: backups would cross the network in clear text",
+            "use `https://`, or add `allow-http=yes` to the parameters of the location to allow that",
         )
     return parts.scheme == "http"
 

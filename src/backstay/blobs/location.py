@@ -145,7 +145,9 @@ def _parsed(text: str) -> Location:
     path = unquote(parts.path)
     known: set[str] = _PARAMETERS.get(parts.scheme, set())
     if unknown := sorted(set(parameters) - known):
-        raise invalid(f"`{unknown[0]}` is not a parameter of {parts.scheme} locations")
+        raise invalid(
+            f"`{unknown[0]}` is not a parameter of {parts.scheme} locations", _instead_of_parameter(unknown[0], known)
+        )
     if parts.scheme == "file":
         if host not in ("", "localhost") or not path.startswith("/"):
             raise invalid("a file location must be `file:///` and an absolute path")
@@ -171,6 +173,13 @@ def _parsed(text: str) -> Location:
         check_name(prefix)
     # urlsplit converts a host name to lower case, but the name of a bucket must stay as the user wrote it.
     return Location(parts.scheme, prefix, parts.netloc, parameters=parameters)
+
+
+def _instead_of_parameter(name: str, known: set[str]) -> str:
+    """The next step for an unknown parameter of a location."""
+    if "ca" in known and re.search("verify|insecure", name, re.IGNORECASE):
+        return "backstay always verifies the server: give its certificate, or that of its CA, with `ca=/path/of/ca.pem`"
+    return f"use only these parameters: {', '.join(sorted(known))}" if known else "remove all from the `?` on"
 
 
 def open_store(location: str | Location, environment: Mapping[str, str]) -> BlobStore:

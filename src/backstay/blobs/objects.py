@@ -73,7 +73,9 @@ class ObjectBlobStore:
         prefix: str,
         location: str,
         synced: Answer,
+        has_authority: bool = False,
     ) -> None:
+        self._has_authority = has_authority
         self._service = service
         self._name = name
         self._location = location
@@ -244,7 +246,7 @@ class ObjectBlobStore:
             if name
             else f"cannot list the {self._service.container}"
         )
-        asked = Asked(what, self.location, self._name, name, writing=writing)
+        asked = Asked(what, self.location, self._name, name, writing=writing, has_authority=self._has_authority)
         return refusal(problem, self._service, asked)
 
 

@@ -7,6 +7,7 @@ address, certificate, signature, permission, bucket, feature.
 
 from __future__ import annotations
 
+import html
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -49,6 +50,7 @@ class Asked(NamedTuple):
     container: str
     name: str
     writing: bool
+    has_authority: bool = False  # whether the user has given a file with CA certificates
 
 
 def refusal(problem: Exception, service: ServiceCodes, asked: Asked) -> errors.BackstayError:
@@ -114,6 +116,8 @@ def _unconnected(text: str, asked: Asked, why: str) -> errors.BackstayError:
     certificate = re.search(r"InvalidCertificate\(\s*(?:Other\(\s*OtherError\(\s*)?(\w+)", text)
     if certificate:
         why, next_step = _CERTIFICATES.get(certificate[1], (f"its certificate was refused: {certificate[1]}", ""))
+        if asked.has_authority and certificate[1] in _DESPITE_AUTHORITY:
+            why, next_step = _DESPITE_AUTHORITY[certificate[1]]
         return errors.STORAGE_CERTIFICATE.error(
             asked.what, where=asked.location, why=f"{host}: {why}", next_step=next_step
         )
@@ -158,6 +162,17 @@ _CERTIFICATES = {
     ),
 }  # fmt: skip
 """The words of rustls for a refused certificate, with the reason and the next step."""
+_DESPITE_AUTHORITY = {
+    "UnknownIssuer": (
+        "its certificate is not signed by a CA in the given file",
+        "give the file of the CA that signed it; if an intermediate CA did, the server must send that certificate too",
+    ),
+    "CaUsedAsEndEntity": (
+        "its certificate is self-signed, and no certificate in the given file has this host as a Subject Alternative Name",
+        "give the server's own certificate, and use one of its names in the endpoint. If it has only a CN, create it again "
+        "with `openssl req -x509 -addext subjectAltName=DNS:NAME,IP:ADDRESS`",
+    ),
+}
 
 
 def code_of(text: str) -> str:
@@ -176,7 +191,7 @@ def _reason(text: str) -> str:
     code = code_of(text)
     message = re.search(r"<Message>([^<]{1,200})", text)
     if code:
-        return f"{message[1]} ({code})" if message else code
+        return f"{html.unescape(message[1])} ({code})" if message else code
     cause = re.search(r'"((?:tcp connect|dns|tls|invalid peer|operation timed)[^"]{0,100})"', text)
     refused = re.search(r'message: "([^"]{1,100})"', text)
     first = text.split("\n", 1)[0].rpartition(" - ")[2].strip(" :")[:200]

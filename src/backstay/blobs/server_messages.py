@@ -33,7 +33,8 @@ _STEPS = tuple(
         (r"malformed access key id",
          "at Backblaze, create an application key, because the master key does not work here: its keyID is for AWS_ACCESS_KEY_ID, "
          "and its applicationKey for AWS_SECRET_ACCESS_KEY"),
-        (r"region[^<]{0,60} is wrong; expecting '([\w-]+)'", r"add the region of the bucket to the location: `region=\1`"),
+        (r"region[^<]{0,60} is wrong; expecting ['\"]([\w-]+)",
+         r"add the region of the bucket to the location: `region=\1`"),
         (r"region name[^<]{0,60} is not valid\. must be one of:[^<]*\bauto\b", "write `region=auto` in the location"),
     )
 )  # fmt: skip

@@ -31,7 +31,9 @@ def is_own_authority(authority_pem: bytes, address: str) -> bool:
         warnings.simplefilter("ignore")  # CA bundles contain certificates that violate today's rules
         try:
             certificates = x509.load_pem_x509_certificates(authority_pem)
-            return any(_signs(each) and place.hostname in _names(each) for each in certificates)
+            host = place.hostname or ""
+            fitting = {host, f"*.{host.partition('.')[2]}"}
+            return any(_signs(each) and fitting & _names(each) for each in certificates)
         except ValueError:
             return False
 

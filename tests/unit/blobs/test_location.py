@@ -220,3 +220,12 @@ def test_the_command_for_a_missing_package_fits_the_installation(
     assert raised.value.kind is errors.STORAGE_DRIVER_MISSING
     source = Path(location.__file__).parents[2]
     assert command.format(root=tmp_path, python=sys.executable, source=source) in raised.value.next_step
+
+
+@pytest.mark.parametrize(
+    ("parameter", "step"), [("verify-ssl=n", "`ca=/path"), ("endpoints=x", "checksum, endpoint, ")]
+)
+def test_an_unknown_parameter_is_answered_with_the_known_ones(parameter: str, step: str) -> None:
+    with pytest.raises(errors.BackstayError) as caught:
+        parse_location(f"s3://bucket/a?{parameter}")
+    assert step in caught.value.next_step

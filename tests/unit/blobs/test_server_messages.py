@@ -101,3 +101,11 @@ def test_a_key_with_a_line_break_or_quotation_marks_opens_the_bucket() -> None:
     assert "Credential=key/" in server.asked[0][2]["authorization"]
     with pytest.raises(BackstayError, match="AWS_ACCESS_KEY_ID is invalid"):
         open_store("s3://bucket", {"AWS_ACCESS_KEY_ID": "k\u00e9y", "AWS_SECRET_ACCESS_KEY": "secret"})
+
+
+@pytest.mark.parametrize("word", ["UnknownIssuer", "Other(OtherError(CaUsedAsEndEntity))"])
+def test_a_given_authority_is_not_asked_for_again(word: str) -> None:
+    problem = Exception(f"error sending request for https://minio:9000/b InvalidCertificate({word})")
+    assert "`ca=" in refusal(problem, S3, ASKED).next_step
+    again = refusal(problem, S3, ASKED._replace(has_authority=True))
+    assert "the given file" in again.why and "`ca=" not in again.next_step

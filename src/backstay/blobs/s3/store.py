@@ -121,6 +121,7 @@ class S3BlobStore(ObjectBlobStore):
             prefix=options.prefix,
             location=f"s3://{options.bucket}/{options.prefix}{at}",
             synced=Answer.UNKNOWN if options.endpoint else Answer.YES,
+            has_authority=bool(options.authority),
         )
         self._clock = SystemClock()
         self._requests = BucketRequests(
