@@ -149,7 +149,7 @@ SLIPS = [
     ("restore|near|latest", 2, "write `--at latest`"),
     ("restore|near|/srv/r.db", 2, "write `--to /srv/r.db`"),
     ("restore|near|--before|monday", 2, "Did you mean `--at`?"),
-    ("restore|near|--at|1798110000|--to|r.db", 5, "write `--at 2026-12-24T"),
+    ("restore|near|--at|1798110000|--to|r.db", 5, "write `--at 'before 2026-12-24T"),
     ("restore|near|--at|1999/12/31|--to|r.db", 5, "there is no backup of 1999/12/31"),
     ("snapshot|save|r.db|--ca-file|ca.crt", 1, "Did you mean `--cacert`?"),
     ("ctl|--ca-file|ca.crt|member|list", 2, "Did you mean `--cacert`?"),
@@ -165,6 +165,7 @@ SLIPS = [
     ("backup|create|nightly", 2, "Did you mean `backstay backup REPO --tag NAME`?"),
     ("backup|::{hostname}-{now}", 2, "the repository before `::` is missing"),
     ("restore|near|--data-dir|d", 2, "Did you mean `--to`?"),
+    ("snapshot|restore|backup.db|--cacert|ca.crt", 1, "A restore only writes new files"),
     ("list|near|--json", 2, "Write `-o json`"),
     ("--config|backstay.toml", 2, "The command is missing"),
     ("cron", 2, "Did you mean `backstay deploy systemd --start`?"),
@@ -182,6 +183,13 @@ SLIPS = [
 def test_a_slip_is_answered_with_its_cause(person: Typed) -> None:
     for words, status, said in SLIPS:
         assert said in person.type(*words.split("|"), status=status)[1], words
+
+
+@pytest.mark.parametrize("typed", ["{:.0f}", "1999-12-31T07:11:40Z"])
+def test_what_is_suggested_for_a_time_without_a_backup_finds_one(person: Typed, typed: str) -> None:
+    said = person.type("show", "near", "--at", typed.format(min(time.time() + 60, 1_999_999_999)), status=5)[1]
+    (meant,) = re.findall(r"`--at '?([^'`]+)", said)
+    person.type("show", "near", "--at", meant)
 
 
 def test_an_option_is_only_suggested_if_it_is_nearly_the_same_word(person: Typed) -> None:

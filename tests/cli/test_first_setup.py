@@ -7,6 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from backstay import errors
+from backstay.assembly.identities import with_recipient_files
 from backstay.cli.main import run
 from backstay.config.reading import read
 from backstay.crypto.slots import identity_of
@@ -70,3 +72,10 @@ def test_a_secret_key_among_the_arguments_is_not_repeated(capsys: pytest.Capture
     assert run(["restore", "near", "--identity", "#", "opens", "the", "repository", key], {}) == 2
     said = capsys.readouterr().err
     assert key not in said and "name of its file" in said
+
+
+def test_an_exported_key_of_gpg_is_answered_with_its_import(tmp_path: Path) -> None:
+    (file := tmp_path / "pubring.asc").write_text("-----BEGIN PGP PUBLIC KEY BLOCK-----\n")
+    with pytest.raises(errors.BackstayError) as caught:
+        with_recipient_files([str(file)])
+    assert f"`gpg --import {file}`" in caught.value.next_step

@@ -13,6 +13,7 @@ from backstay import errors
 from backstay.errors import ErrorKind
 from backstay.formats.text import decode_text
 from backstay.snapshot.opened import Unpacking
+from backstay.suggest import suggest
 from backstay.telemetry import Progress, SilentProgress
 
 _VARIABLE = "BACKSTAY_IDENTITY"
@@ -105,6 +106,12 @@ def with_recipient_files(texts: Sequence[str]) -> list[str]:
                 next_step="specify a text file that this user can read, with one public key on each line",
             ) from problem
         inside = [line for line in lines if is_for_age(line)]
+        if not inside and any(line.startswith("-----BEGIN PGP PUBLIC") for line in lines):
+            raise errors.RECIPIENT_INVALID.error(
+                "gpg reads its keys only from its keyring, not from this file",
+                where=text,
+                next_step=f"run `{suggest('gpg --import {}', path)}`, and give the mail address of the key instead of the file",
+            )
         if not inside:
             why = "no line begins with age1, ssh-ed25519 or ssh-rsa"
             raise errors.RECIPIENT_INVALID.error("the file has no public key to encrypt to", where=text, why=why)

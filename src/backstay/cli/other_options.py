@@ -62,6 +62,9 @@ _OTHERWISE = {
         "AWS_SECRET_ACCESS_KEY",
     "--notify --mail --email --alert --webhook --on-failure":
         '`alert = "ops@example.org"` in backstay.toml names who is told',
+    "--endpoints --endpoint --cacert --cert":
+        "This command takes no --endpoints, --cacert, --cert and --key. A restore only writes new files, and "
+        "`sudo backstay recover --from FILE` puts a backup into the running cluster of this host",
     "--json":
         "Write `-o json`",
     "--stats":

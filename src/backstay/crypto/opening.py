@@ -14,6 +14,7 @@ from typing import Any, BinaryIO
 
 from backstay import errors
 from backstay.crypto.recipients import gpg_environment
+from backstay.suggest import suggest
 
 _CHUNK_BYTES = 1 << 20
 
@@ -65,7 +66,20 @@ def open_gpg(source: BinaryIO, target: BinaryIO, environment: Mapping[str, str],
         if status:
             messages.seek(0)
             why = messages.read(2000).decode(errors="replace").strip() or f"gpg ended with status {status}"
-            raise errors.DECRYPTION_FAILED.error("gpg cannot decrypt the file", where=where, why=why)
+            raise errors.DECRYPTION_FAILED.error(
+                "gpg cannot decrypt the file", where=where, why=why, next_step=_about_gpg(why, where)
+            )
+
+
+def _about_gpg(message: str, file: str) -> str:
+    """The next step for a message of gpg; empty if it is not about a key."""
+    if "No secret key" in message:
+        return (
+            "import the secret key as this user with `gpg --import KEY-FILE`: --identity takes only keys of age and SSH"
+        )
+    if "pinentry" in message.lower():
+        return f"gpg needs a passphrase: run `{suggest('gpg --output plain.db --decrypt {}', file)}`, and use plain.db"
+    return ""
 
 
 class _ErrorKeeper:

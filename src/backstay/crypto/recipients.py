@@ -23,6 +23,7 @@ from typing import Any, BinaryIO, Protocol
 
 from backstay import errors
 from backstay.children import environment_for
+from backstay.suggest import suggest
 
 _CHUNK_BYTES = 1 << 20
 _AGE = re.compile(r"age1[a-z0-9]*|AGE1[A-Z0-9]*")
@@ -241,7 +242,15 @@ def _fingerprint(program: str, text: str, environment: Mapping[str, str]) -> str
             keys.append((line[11], fingerprint))
     if not keys:
         why = answer.stderr.decode(errors="replace").strip().splitlines()
-        raise _invalid(text, why[-1] if why else "gpg's keyring has no such key")
+        keyring = environment.get("GNUPGHOME") or f"{environment.get('HOME', '~')}/.gnupg"
+        copy = suggest("gpg --export {} | sudo gpg --import", _short(text))
+        raise errors.RECIPIENT_INVALID.error(
+            f"cannot encrypt to `{_short(text)}`",
+            why=f"it is not a public key of age or SSH, and gpg's keyring {keyring} has no such key"
+            + (f" ({why[-1]})" if why else ""),
+            next_step="check the name with `gpg --list-keys`. Every user has a separate keyring: "
+            f"`{copy}` copies the key from yours to that of root",
+        )
     usable = [fingerprint for abilities, fingerprint in keys if "E" in abilities and "D" not in abilities]
     if not usable:
         raise _invalid(text, "its key is expired, revoked or disabled, or cannot encrypt")

@@ -279,6 +279,9 @@ def _at_time(points: Sequence[Manifest], wanted: str, span: Span, archive: Archi
         *[each for each in points if each.time < begin][-1:],
         *[each for each in points if each.time >= begin][:1],
     ]
+    if not step:
+        side = "last backup before" if around[0].time < begin else "first backup after"
+        step = f"for the {side} this time, write `{suggest('--at {}', around[0].id)}`"
     raise _not_found(f"there is no backup {'of' if width else 'before'} {wanted}", around, step)
 
 
@@ -314,7 +317,8 @@ def _at_revision(repository: Repository, points: Sequence[Manifest], revision: i
     step = _BACK_UP if problem else ""
     if revision in _SECONDS:
         moment = datetime.fromtimestamp(revision, UTC)
-        step = f"if this number is a time in seconds, write `{suggest('--at {}', f'{moment:%Y-%m-%dT%H:%M:%S}')}`"
+        meant = f"before {moment + timedelta(seconds=1):%Y-%m-%dT%H:%M:%S}"  # needs no backup in this very second
+        step = f"if this number is a time in seconds, write `{suggest('--at {}', meant)}`"
     raise errors.POINT_NOT_FOUND.error(
         f"there is no backup of revision {revision}", why=f"nearest: {near}{problem}", next_step=step
     )
