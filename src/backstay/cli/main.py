@@ -42,6 +42,7 @@ Backups
   backstay snapshot save backup.db                 save this host's etcd, and prove the file
   backstay drill backup.db                         restore it into a real etcd, and compare
   backstay restore REPO --to DIR/                  bring a backup back from a repository
+  sudo backstay config init --to DIR               set up encrypted backups, one every hour
   backstay run --cluster NAME                      back up whenever backstay.toml requires it
   backstay status                                  whether the backups meet that promise
 
