@@ -79,3 +79,10 @@ def test_an_exported_key_of_gpg_is_answered_with_its_import(tmp_path: Path) -> N
     with pytest.raises(errors.BackstayError) as caught:
         with_recipient_files([str(file)])
     assert f"`gpg --import {file}`" in caught.value.next_step
+
+
+@pytest.mark.parametrize("shell", ["bash", "zsh", "fish"])
+def test_a_tab_writes_no_error_into_the_typed_line(shell: str, capsys: pytest.CaptureFixture[str]) -> None:
+    assert run(["completion", shell], {}) == 0
+    (call,) = (line for line in capsys.readouterr().out.splitlines() if "_BACKSTAY_COMPLETE=" in line)
+    assert " 2>/dev/null)" in call

@@ -6,6 +6,7 @@ The completion script calls backstay with `_BACKSTAY_COMPLETE` set; `main.run` a
 from __future__ import annotations
 
 import platform
+import re
 
 import click
 from click.shell_completion import ShellComplete, get_completion_class
@@ -78,4 +79,6 @@ def completion(call: Call, *, shell: str) -> None:
     assert completion_class is not None  # click supports every shell in SHELLS
     # Do not use the `source` method of `completion_class`: for bash, the method starts a shell only to check the version of bash.
     root = click.Command(NAME)
-    click.echo(ShellComplete.source(completion_class(root, {}, NAME, COMPLETION_VARIABLE)))
+    script = ShellComplete.source(completion_class(root, {}, NAME, COMPLETION_VARIABLE))
+    # Python prints a traceback for a Ctrl-C during its own start, which would land in the middle of the typed line.
+    click.echo(re.sub(rf"({COMPLETION_VARIABLE}=.* (?:\$1|{NAME}))\)", r"\1 2>/dev/null)", script))
