@@ -25,6 +25,8 @@ SLIPS = (
     ("retention plan near --keep-daily 4", "Did you mean `--keep`? It takes EVERY:FOR. Keep one backup per"),
     ("retention plan near --keep 4", "write 1d:4d to keep 4 daily backups"),
     ("retention plan near --keep 6mo:1w,1y:1mo", "write 1w:6mo"),
+    ("kube export backup.db --to out", "Did you mean `--output`? It takes DIR"),
+    ("retention sweep near --yes", "asks no question"),
     ("restart", "Did you mean `backstay deploy systemd --start`?"),
     ("stop", "systemctl disable --now backstay-CLUSTER.timer"),
     ("expire", "Did you mean `backstay retention plan`?"),

@@ -65,6 +65,8 @@ _OTHERWISE = {
     "--endpoints --endpoint --cacert --cert":
         "This command takes no --endpoints, --cacert, --cert and --key. A restore only writes new files, and "
         "`sudo backstay recover --from FILE` puts a backup into the running cluster of this host",
+    "--yes -y":
+        "This command asks no question: leave out the option",
     "--json":
         "Write `-o json`",
     "--stats":

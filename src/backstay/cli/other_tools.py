@@ -123,7 +123,7 @@ def unknown_option(problem: click.NoSuchOption, command: click.Command, path: st
     arguments = [each for each in command.params if isinstance(each, click.Argument)]
     if name in _REPOSITORY and any(each.name == "repository" for each in arguments):
         return _said(problem, f"The repository is an argument, not an option: `{path} REPO`")
-    if meant := same_option(name, own):
+    if meant := same_option(name, own) or (is_place(name) and _required_place(command)):
         return _said(problem, f"Did you mean `{meant}`?{_described(command, meant)}")
     if any(name == f"--{each.name}" for each in arguments):
         return _said(problem, "Write the value without the option")
@@ -133,6 +133,12 @@ def unknown_option(problem: click.NoSuchOption, command: click.Command, path: st
     if instead := explained_option(name):
         return _said(problem, instead)
     return click.NoSuchOption(name, None, similar_options(name, own), problem.ctx)
+
+
+def _required_place(command: click.Command) -> str:
+    """The required option of `command` that takes a directory or a file; empty if it has none."""
+    options = (each for each in command.params if isinstance(each, click.Option) and each.required)
+    return next((each.opts[-1] for each in options if (each.metavar or "").startswith(("DIR", "FILE"))), "")
 
 
 def _described(command: click.Command, name: str) -> str:
