@@ -138,7 +138,7 @@ def unknown_option(problem: click.NoSuchOption, command: click.Command, path: st
 def _required_place(command: click.Command) -> str:
     """The required option of `command` that takes a directory or a file; empty if it has none."""
     options = (each for each in command.params if isinstance(each, click.Option) and each.required)
-    return next((each.opts[-1] for each in options if (each.metavar or "").startswith(("DIR", "FILE"))), "")
+    return next((max(each.opts, key=len) for each in options if (each.metavar or "").startswith(("DIR", "FILE"))), "")
 
 
 def _described(command: click.Command, name: str) -> str:
