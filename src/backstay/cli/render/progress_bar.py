@@ -9,6 +9,7 @@ from rich.progress import (
     Progress,
     ProgressColumn,
     Task,
+    TaskProgressColumn,
     TextColumn,
     TimeRemainingColumn,
     TransferSpeedColumn,
@@ -37,7 +38,7 @@ class BarProgress:
         self._bars = Progress(
             TextColumn("{task.description}"),
             BarColumn(),
-            *map(_OfBytes, (DownloadColumn(), TransferSpeedColumn(), TimeRemainingColumn())),
+            *map(_OfBytes, (TaskProgressColumn(), DownloadColumn(), TransferSpeedColumn(), TimeRemainingColumn())),
             # Rich uses red for unfinished bars and speeds, which looks like an error.
             console=console or Console(stderr=True, force_terminal=always or None, theme=Theme(_STYLES)),
             redirect_stdout=False,  # other output must go to its own stream, perhaps a file
