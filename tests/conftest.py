@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import signal
+import socket
 import sys
 import threading
 from collections.abc import Iterator
@@ -48,7 +49,10 @@ def pytest_configure(config: pytest.Config) -> None:
     os.environ["GRPC_ENABLE_FORK_SUPPORT"] = "0"
     # No test asks this machine, or what it runs on, for a role at AWS: neither in this process nor in its children.
     os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
-    aws_credentials.MACHINE_ADDRESS = aws_credentials.TASK_ADDRESS = "http://127.0.0.1:9"
+    refusing = socket.socket()  # the port is ours, and nothing listens on it
+    config.add_cleanup(refusing.close)
+    refusing.bind(("127.0.0.1", 0))
+    aws_credentials.MACHINE_ADDRESS = aws_credentials.TASK_ADDRESS = f"http://127.0.0.1:{refusing.getsockname()[1]}"
     if (
         signal.getsignal(signal.SIGINT) is signal.SIG_IGN
     ):  # a shell's background job, and then all that the tests interrupt
