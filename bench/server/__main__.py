@@ -1,6 +1,6 @@
 """The server side by side with real etcd: `python -m bench.server [--jobs put,get] [--continue] [--write]`.
 
-Both servers take turns in each round, on the same disk; the table gives medians. The whole run takes less than eight minutes,
+Both servers take turns in each cell, on the same disk; the table gives medians. The whole run takes less than ten minutes,
 and a machine that does nothing else. What an interruption left goes on with --continue; --write makes the first screen of
 docs/performance.md and the chart. Needs `make peers`, cargo for the load generator, Linux.
 """
@@ -12,6 +12,7 @@ import sys
 import tempfile
 import time
 from collections.abc import Sequence
+from contextlib import ExitStack, closing
 from pathlib import Path
 
 from bench import stores, surroundings
@@ -21,7 +22,7 @@ from bench.server.record import Record, Wish
 from bench.server.sessions import JOBS, SESSIONS, Place
 from bench.server.sides import Side, sides
 
-ROUNDS, SECONDS, MINUTES = 5, 1.0, 7.5
+ROUNDS, SECONDS, MINUTES = 5, 1.0, 9.5
 
 
 def main(arguments: list[str]) -> int:
@@ -77,14 +78,17 @@ def measure(record: Record, both: Sequence[Side], deadline: float) -> bool:
             for session in SESSIONS:
                 wanted = [job for job in session.cells if job in wish.jobs]
                 cells = [cell for job in wanted for cell in session.cells[job]]
-                for side in both if number % 2 == 0 else reversed(both):
-                    if record.has(number, side.name, cells):
-                        continue
-                    if time.monotonic() > deadline:
-                        return False
-                    print(f"round {number + 1} of {wish.rounds}: {', '.join(wanted)}, {side.name}", file=sys.stderr)
-                    for cell, figures in session.run(side, place, wanted):
-                        record.add(number, side.name, cell, figures)
+                if all(record.has(number, side.name, cells) for side in both):
+                    continue
+                if time.monotonic() > deadline:
+                    return False
+                print(f"round {number + 1} of {wish.rounds}: {', '.join(wanted)}", file=sys.stderr)
+                order = both if number % 2 == 0 else both[::-1]
+                with ExitStack() as servers:
+                    runs = [servers.enter_context(closing(session.run(side, place, wanted))) for side in order]
+                    for turn in zip(*runs, strict=True):
+                        for side, (cell, figures) in zip(order, turn, strict=True):
+                            record.add(number, side.name, cell, figures)
     return True
 
 

@@ -37,7 +37,7 @@ def fill(served: Served, **options: float) -> None:
 
 
 def run(served: Served, job: str, **options: float) -> Figures:
-    """Load the server; its processor time for each answered call is `processor`. Raises `LoadFailed`."""
+    """Load the server; `processor` is its time for each answered call, with the work that follows. Raises `LoadFailed`."""
     command = [str(PROGRAM), "--endpoint", served.endpoint, "--job", job]
     command += [part for name, value in options.items() for part in (f"--{name.replace('_', '-')}", str(value))]
     if served.certificates is not None:
@@ -45,6 +45,7 @@ def run(served: Served, job: str, **options: float) -> Figures:
         command += ["--cacert", str(files.authority), "--cert", str(files.certificate), "--key", str(files.key)]
     before = served.processor_seconds()
     done = subprocess.run(command, capture_output=True, text=True, timeout=MOST_SECONDS, check=False)
+    served.wait_for_rest()
     processor = served.processor_seconds() - before
     if done.returncode:
         raise LoadFailed(done.stderr.strip())

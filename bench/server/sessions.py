@@ -12,7 +12,7 @@ import shutil
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Generator, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -25,7 +25,7 @@ from bench.server.load import Figures
 from bench.server.sides import Served, Side
 from bench.stores import Store
 
-Measured: TypeAlias = Iterator[tuple[str, Figures]]
+Measured: TypeAlias = Generator[tuple[str, Figures], None, None]
 
 STREAMS = ((16, 1), (64, 1), (256, 1), (16, 16), (64, 16), (256, 16))
 """(all streams, connections that they are spread over)."""
@@ -44,9 +44,9 @@ class Place:
     seconds: float
     _store: list[Store] = field(default_factory=list)
 
-    def certificates(self) -> Certificates:
+    def certificates(self, side: Side) -> Certificates:
         """An authority, a server, a client."""
-        return Certificates.make(self.directory / "certificates")
+        return Certificates.make(self.directory / f"certificates-{side.name}")
 
     def restored(self, side: Side) -> tuple[Path, Store]:
         """A data directory of 1 GiB for that side alone."""
@@ -78,7 +78,7 @@ class Session:
 
 def calls(side: Side, place: Place, jobs: Collection[str]) -> Measured:
     """One server for all that are cheap."""
-    with place.fresh("calls") as data, side.start(data, None, {}) as served:
+    with place.fresh(f"calls-{side.name}") as data, side.start(data, None, {}) as served:
         load.fill(served)
         times = {"seconds": place.seconds, "warm_up": place.seconds / 4}
         for job in ("put", "get"):
@@ -99,7 +99,7 @@ def calls(side: Side, place: Place, jobs: Collection[str]) -> Measured:
 
 def tls(side: Side, place: Place, jobs: Collection[str]) -> Measured:
     """The same calls, encrypted."""
-    with place.fresh("tls") as data, side.start(data, place.certificates(), {}) as served:
+    with place.fresh(f"tls-{side.name}") as data, side.start(data, place.certificates(side), {}) as served:
         load.fill(served)
         for job in ("put", "get"):
             options = {"connections": 16, "streams": 4, "seconds": place.seconds, "warm_up": place.seconds / 4}
@@ -108,7 +108,7 @@ def tls(side: Side, place: Place, jobs: Collection[str]) -> Measured:
 
 def big(side: Side, place: Place, jobs: Collection[str]) -> Measured:
     """A store of 100 MiB."""
-    with place.fresh("big") as data, side.start(data, None, OFTEN) as served:
+    with place.fresh(f"big-{side.name}") as data, side.start(data, None, OFTEN) as served:
         load.fill(served, keys=BIG_KEYS, value_size=BIG_VALUE_BYTES)
         if "memory" in jobs:
             yield "memory", {"private": float(served.resting_bytes())}
@@ -123,7 +123,8 @@ def start(side: Side, place: Place, jobs: Collection[str]) -> Measured:
     begun = time.perf_counter()
     with side.start(data, None, {}) as served:
         _read(served, store.sample_key)
-        yield "start", {"seconds": time.perf_counter() - begun}
+        seconds = time.perf_counter() - begun
+    yield "start", {"seconds": seconds}
 
 
 SESSIONS = (

@@ -1,4 +1,4 @@
-"""The two servers. Both wait for the same disk, and one runs at a time."""
+"""The two servers. Both wait for the same disk, and one is loaded at a time."""
 
 from __future__ import annotations
 
@@ -14,6 +14,7 @@ from tests.support.etcd_process import EtcdProcess, Tls
 from tests.support.peers import Peer
 
 REST_SECONDS = 20.0
+QUIET_SECONDS = 0.1
 START_SECONDS = 600.0
 """Of a real etcd, which reads all of a large store first."""
 FLAGS = {"quota-backend-bytes": str(8 << 30), "log-level": "error"}
@@ -30,6 +31,12 @@ class Served:
     def processor_seconds(self) -> float:
         """What it has used, with the processes that it started."""
         return measure.processor_seconds(self.pid)
+
+    def wait_for_rest(self) -> None:
+        """Wait until it has finished its background work, such as a checkpoint, which would slow down the other server."""
+        until, used = time.monotonic() + REST_SECONDS, -1.0
+        while used != (used := self.processor_seconds()) and time.monotonic() < until:
+            time.sleep(QUIET_SECONDS)
 
     def resting_bytes(self) -> int:
         """The memory that it holds for itself once the processes that it started, for a checkpoint, have ended."""
