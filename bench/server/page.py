@@ -20,8 +20,9 @@ for rates (/s) more than 1 is better, for times and memory less than 1.
 
 ![The same as bars]({chart})
 
-{machine}; {load}. Medians of at least {rounds} rounds; the two servers took turns at each job, and finished their background work first. Some jobs were measured over one connection
-and over sixteen: the table shows the worse ratio. All features were on: log synced to disk, quota, leases, metrics, checkpoints.
+{machine}; {load}. Medians of at least {rounds} rounds. The two servers took turns at each job, and
+finished their background work in between. Some jobs were measured over one connection and over sixteen: the table shows the worse
+ratio. All features were on: log synced to disk, quota, leases, metrics, checkpoints.
 For the two rows about a full store, both servers had `--snapshot-count=1000`, so that checkpoints ran all the time.
 `python -m bench.server --write` measures again and updates this page."""
 
