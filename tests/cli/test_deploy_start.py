@@ -93,6 +93,8 @@ def test_the_units_get_the_keys_of_the_storage_from_the_shell_and_no_other_varia
     refused = host.run("deploy", "systemd", "--start", status=2)
     assert refused["where"] == f"{file}:1"
     assert "systemd ignores lines that begin with `export`" in refused["what"]
+    file.write_text("BACKSTAY_SFTP_PASSWORD=secret\n", encoding="utf-8-sig")
+    assert "byte-order mark" in host.run("deploy", "systemd", "--start", status=2)["what"]
 
 
 def test_without_systemd_it_says_what_to_run_instead(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import codecs
 import shlex
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -63,8 +64,15 @@ def _save_variables(call: Call, deployment: Deployment, file: Path) -> None:
 
 
 def _check_variables(file: Path) -> None:
-    """Refuse a file in the syntax of a shell: systemd ignores its lines without an error. Raises `USAGE`."""
-    for number, line in enumerate(decode_text(file.read_bytes()).splitlines(), start=1):
+    """Refuse a file that systemd would not read completely, because it reports no error. Raises `USAGE`."""
+    content = file.read_bytes()
+    if content.startswith((codecs.BOM_UTF8, codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+        raise errors.USAGE.error(
+            "the file begins with a byte-order mark, so systemd would ignore at least its first variable",
+            where=str(file),
+            next_step="save the file as UTF-8 without a byte-order mark (BOM)",
+        )
+    for number, line in enumerate(decode_text(content).splitlines(), start=1):
         if line.split()[:1] == ["export"]:
             raise errors.USAGE.error(
                 "systemd ignores lines that begin with `export`, so the backups would lack this variable",
