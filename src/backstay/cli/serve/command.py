@@ -214,7 +214,8 @@ def _read_file(path: str) -> bytes:
     except OSError as problem:
         kind = errors.SOURCE_NOT_FOUND if isinstance(problem, FileNotFoundError) else errors.SOURCE_UNREADABLE
         why = problem.strerror or str(problem)
-        raise kind.error(f"the --config-file `{path}` cannot be read", where=path, why=why) from problem
+        step = "specify a YAML file with etcd's settings that this user can read, or leave out --config-file"
+        raise kind.error(f"the --config-file `{path}` cannot be read", where=path, why=why, next_step=step) from problem
     if len(content) > _LARGEST_FILE:
         raise errors.SETTING_INVALID.error(
             f"the --config-file `{path}` is larger than {_LARGEST_FILE >> 20} MiB", where=path
