@@ -143,6 +143,9 @@ def play(store: Etcd, directory: Path, far: FarPlace, objects: int) -> None:
     scene("23:00  On the host with the identity: the promise measured")
     maintainer = ["run", "--once", "--cluster", "shop", "--identity", "operator.key"]
     backstay(*maintainer)
+    backstay(
+        "run", "--now", "--cluster", "shop"
+    )  # no timer ran during the last two scenes, and the RPO is nine seconds here
     shown_status(directory)
 
 
