@@ -142,8 +142,8 @@ def prepare_for_profile(facts: Facts, message: str) -> str:
     return suggest("{} && sudo sysctl --system && {}", written, start)
 
 
-def show_preparation(facts: Facts) -> str:
-    """Show the command that fails before etcd, with its message."""
+def show_failed_command(facts: Facts) -> str:
+    """Show the command of etcd's unit that fails, with its message."""
     why = f"this shows the command and its message: repair what it needs, or correct the unit{supervisor.then_start(facts)}"
     return suggest("sudo systemctl status --no-pager --full {}", supervisor.unit_of(facts), note=why)
 

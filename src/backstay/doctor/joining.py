@@ -20,6 +20,7 @@ from backstay.etcd.discovery import InstallationKind
 from backstay.suggest import Command, arguments, on_host, options, split_note, suggest
 from backstay.values import hex_id
 
+_RECOVERABLE = (InstallationKind.STATIC_POD, InstallationKind.SYSTEMD)
 _OTHER_LIST = "error validating peerURLs"
 _NO_ANSWER = "could not retrieve cluster information"
 _REASON = re.compile(f"{_OTHER_LIST}|{_NO_ANSWER}|has already been bootstrapped")
@@ -36,7 +37,7 @@ def describe(otherwise: str) -> Callable[[Facts], str]:
             listed = ", ".join(url for urls, _ in _LISTED.findall(reason) for url in urls.split())
             has = f" ({listed})" if listed else ""
             return f"etcd has no data and cannot join: --initial-cluster does not list the same members as the cluster{has}"
-        if _NO_ANSWER in reason and facts.is_new:
+        if (_NO_ANSWER in reason and facts.is_new) or (facts.others and _is_unanswered(facts)):
             return "etcd has no data, and its settings let it join a cluster, but no member of that cluster answers"
         return otherwise
 
@@ -53,6 +54,8 @@ def join_again(facts: Facts) -> str:
         )
         pattern = setting_commands.pattern_of("--initial-cluster-state")
         return suggest("sudo grep -inE {} {}", pattern, arguments(setting_commands.sources_of(facts)), note=why)
+    if installation is not None and installation.kind in _RECOVERABLE and facts.others and _is_unanswered(facts):
+        return _look_for_data(facts, installation.name)
     right = _right_list(facts, reason)
     if right and (written := setting_commands.write_setting(facts, "initial-cluster", right)):
         why = "this is the cluster's list of members; it has this host already, and waits for its first start"
@@ -68,6 +71,24 @@ def join_again(facts: Facts) -> str:
         f"backup here for the whole cluster: {everywhere}"
     )
     return suggest("{}", typed, note=why)
+
+
+def _is_unanswered(facts: Facts) -> bool:
+    """Whether this member has no data, and no other member answers. They may listen, while they also look for a cluster."""
+    return _NO_ANSWER in _reason(facts) and facts.has_no_data and not any(each.lists for each in facts.others)
+
+
+def _look_for_data(facts: Facts, name: str) -> str:
+    backup = commands.newest_whole_backup(facts)
+    stand_by = suggest("sudo backstay recover --stand-by --for {}", name)
+    restore = suggest("sudo backstay recover --from {}", backup.path if backup is not None else Command("BACKUP"))
+    why = (
+        f"do this on each other host, and start an etcd that still has data; if no host has data: `{stand_by}` on the others, then "
+        f"`{restore}` here, with their --seen lines; if there is no backup either, --initial-cluster-state=new on all hosts "
+        "creates an empty cluster"
+    )
+    look, host = suggest("sudo backstay doctor", note=why), urlsplit(facts.others[0].url).hostname
+    return look if host is None or "ssh" in facts.missing_programs else on_host(host, look)
 
 
 def _is_restored_alone(facts: Facts) -> bool:
@@ -99,7 +120,7 @@ def start_unstarted(facts: Facts) -> str:
     kind = facts.installation.kind if facts.installation is not None else None
     if stopped := [each.name for each in old if not each.is_running]:
         why += f"; or start etcd on {', '.join(stopped)} again"
-    elif not old and kind in (InstallationKind.STATIC_POD, InstallationKind.SYSTEMD):
+    elif not old and kind in _RECOVERABLE:
         stop = Command(
             "sudo backstay recover --stand-by && "
         )  # etcd runs here, and `recover` refuses a directory in use

@@ -20,6 +20,7 @@ from backstay.cluster.host import Host
 from backstay.doctor.log_lines import STAMP, last_error, moment_of
 from backstay.doctor.start_facts import LastWords
 from backstay.etcd.discovery import Installation, InstallationKind
+from backstay.etcd.discovery.systemd import UNIT
 from backstay.suggest import suggest
 
 READ_BYTES = 1 << 20
@@ -92,9 +93,11 @@ def _sources(host: Host, installation: Installation) -> Iterable[tuple[str, Sequ
         yield str(path), _end_of(path)
     if (pattern := _PODS.get(installation.kind)) is not None:
         yield _of_pods(host.path("/var/log/pods"), pattern)
-    elif installation.unit:
-        command = suggest("journalctl -u {}", installation.unit.removesuffix(".service"))
-        yield command, [line for line in host.journal(installation.unit) if _is_of_etcd(line, installation.unit)]
+    elif unit := installation.unit or (UNIT if installation.kind is InstallationKind.SETTINGS_FILE else ""):
+        command = suggest(
+            "journalctl -u {}", unit.removesuffix(".service")
+        )  # a script that was not understood may run it
+        yield command, [line for line in host.journal(unit) if _is_of_etcd(line, unit)]
     for name in _USUAL_FILES.get(installation.kind, ()):
         yield name, [line for line in _end_of(host.path(name)) if _is_of_etcd(line, installation.unit)]
 

@@ -76,9 +76,9 @@ RULES_OF_HOSTS = (
     ),
     _rule(
         "etcd-not-running",
-        "preparation-failed",
-        "systemd has not started etcd, because a command that its unit runs first (ExecStartPre=) fails",
-        host_commands.show_preparation,
+        "unit-command-failed",
+        "etcd's unit does not start, because another command in it fails (ExecStartPre= or ExecStartPost=)",
+        host_commands.show_failed_command,
     ),
     _rule(
         "kubelet-fails",

@@ -28,6 +28,7 @@ from backstay.suggest import Command, arguments, quoted, suggest
 FIRST_FLAG = "{flag}"
 """A placeholder in commands for the flag that the finding is about, as a pattern that also matches the flag's ETCD_ variable."""
 _FLAG = re.compile(r"(?:--|flag -|defined: -|ETCD_)([A-Za-z][\w-]+)", re.ASCII)
+_STRAY = re.compile(r"""['"]([^'"\\\s]+)\\?['"] is not a valid flag""")
 _ABSENT = re.compile(r'exec: \\?"(/[^"\\]+)\\?": stat ')
 """docker's message if the image lacks the program that --entrypoint names."""
 
@@ -60,6 +61,9 @@ def correct_setting(facts: Facts) -> str:
         return suggest("{}{}", corrected, and_start)
     if _is_single_container(installation):
         return create_container_again(facts)
+    if (stray := next((match[1] for line in reversed(facts.start.lines) if (match := _STRAY.search(line))), "")) != "":
+        why = f"etcd gets {stray} as an argument, and it is not a flag: delete or correct it{supervisor.then_start(facts)}"
+        return suggest("sudo grep -nF -e {} {}", stray, arguments(sources_of(facts)), note=why)
     note = f"correct the setting in the line that this shows{supervisor.then_start(facts)}"
     return suggest("sudo grep -inE {} {}", FIRST_FLAG, arguments(sources_of(facts)), note=note)
 

@@ -44,7 +44,9 @@ def start_etcd(facts: Facts) -> str:
     if (container := _container_of(facts)) is not None:
         return suggest("sudo docker start {}", container, note=f"if it ends again: {show_etcd_log(facts)}")
     if has_no_service(facts):
-        why = "one of these files may start etcd; a settings file alone does not"
+        why = (
+            "one of these files may start etcd; if there is none, install etcd with a systemd unit, and start this unit"
+        )
         return suggest(
             "sudo grep -rlsw etcd /etc --include={} --include={} --include={}", "*.service", "*.yaml", "*.sh", note=why
         )

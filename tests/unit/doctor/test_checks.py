@@ -259,7 +259,7 @@ TRIGGERS: dict[str, Callable[[], Facts]] = {
     "threads-refused": lambda: says("runtime: failed to create new OS thread (have 5 already; errno=11)"),
     "program-incompatible": lambda: says("/usr/bin/etcd: /lib64/libc.so.6: version `GLIBC_2.34' not found"),
     "dependency-failed": lambda: says("etcd.service: Job etcd.service/start failed with result 'dependency'."),
-    "preparation-failed": lambda: says("Starting etcd...", "etcd.service: Control process exited, code=exited, status=1"),
+    "unit-command-failed": lambda: says("Starting etcd...", "etcd.service: Control process exited, code=exited, status=1"),
     "log-empty": lambda: facts(live=None, start=StartFacts(is_log_empty=True)),
     "mount-silent": lambda: facts(silent_mounts=(Mount("nas:/b", Path("/backup"), "nfs4"),)),
     "mount-blocks": lambda: facts(silent_mounts=(Mount("nas:/b", Path("/backup"), "nfs4"),), is_blocked=True),

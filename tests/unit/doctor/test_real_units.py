@@ -6,6 +6,7 @@ import os
 import subprocess
 from dataclasses import replace
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 import trustme
@@ -14,8 +15,11 @@ from backstay.cluster.certificates.files import CertificatePlace, read
 from backstay.cluster.host import LocalHost
 from backstay.doctor import last_words, start
 from backstay.doctor.api_server import look_at_api_server
-from backstay.doctor.facts import Facts, OtherMember, WayBack
-from backstay.doctor.start_facts import StartFacts
+from backstay.doctor.checks.manifests import RECOVERY_OPEN
+from backstay.doctor.checks.settings import FLAG_INVALID
+from backstay.doctor.diagnosis import diagnose
+from backstay.doctor.facts import Facts, OtherMember, StoredFacts, WayBack
+from backstay.doctor.start_facts import LastWords, StartFacts
 from backstay.etcd.discovery import InstallationKind, discover
 from tests.unit.doctor.healthy import ETCD, FACTS, LIVE, SERVER_CERTIFICATE
 from tests.unit.doctor.test_corrections import host, said
@@ -119,8 +123,11 @@ def test_the_log_moves_into_the_directory_that_etcd_cannot_replace(tmp_path: Pat
 @pytest.mark.parametrize(
     ("lines", "code", "is_found"),
     [
-        (("Starting etcd...", FAILED, "Starting etcd..."), "preparation-failed", True),
-        (("Starting etcd...", BEGUN, "etcd.service: Main process exited", FAILED), "preparation-failed", False),
+        (("Starting etcd...", FAILED, "Starting etcd..."), "unit-command-failed", True),
+        (("Starting etcd...", BEGUN, "etcd.service: Main process exited", FAILED), "unit-command-failed", False),
+        ((BEGUN, SERVED, FAILED, "Failed to start etcd."), "unit-command-failed", True),
+        ((BEGUN, SERVED, "Stopping etcd...", FAILED), "unit-command-failed", False),
+        ((SERVED, "Starting etcd...", BEGUN, FAILED, "Failed to start etcd."), "unit-command-failed", False),
         ((BEGUN, SERVED, "etcd.service: start operation timed out. Terminating."), "notice-ignored", True),
         ((SERVED, BEGUN, "etcd.service: start operation timed out. Terminating."), "notice-ignored", False),
     ],
@@ -168,3 +175,40 @@ def test_a_host_is_given_up_under_the_name_that_the_other_member_has_for_it(tmp_
 def test_a_host_that_stands_by_prefers_its_own_data_to_a_backup(tmp_path: Path) -> None:
     of = replace(logged(tmp_path), unfinished_recovery="--join URL", own_way_back=WayBack(Path("/d"), 9), others=SILENT)
     assert "--from /d --gone b --gone c" in said(of).next_command
+
+
+def test_members_that_all_look_for_a_cluster_are_not_told_to_join_each_other(tmp_path: Path) -> None:
+    of = logged(tmp_path, SERVED, "cannot fetch cluster info from peer urls: could not retrieve cluster information")
+    found = said(replace(of, others=tuple(replace(each, is_running=True) for each in SILENT)))
+    assert "--join" not in found.next_command
+    assert "if no host has data" in found.next_command
+
+
+def test_an_init_script_may_take_its_names_from_its_own(tmp_path: Path) -> None:
+    write(tmp_path, "etc/default/etcd", 'OPTIONS="--data-dir=/data"\n')
+    write(tmp_path, "etc/init.d/etcd", "#!/bin/sh\nN=$(basename $0)\n. /etc/default/$N\n/opt/bin/$N $OPTIONS\n")
+    chosen = discover(tmp_path).chosen
+    assert chosen is not None
+    assert chosen.data_dir == tmp_path / "data"
+
+
+def test_a_word_that_etcd_refuses_is_shown_in_its_file(tmp_path: Path) -> None:
+    assert (
+        "grep -nF -e '>>' " in said(logged(tmp_path, "error verifying flags, '>>' is not a valid flag.")).next_command
+    )
+
+
+def test_a_wrong_cgroup_driver_is_named_while_etcd_serves_between_two_endings(tmp_path: Path) -> None:
+    words = LastWords("1.log", (), killed=1)  # the kubelet has deleted the logs of all earlier endings
+    found = said(replace(FACTS, start=StartFacts(last_words=words, container_settings=tmp_path / "config.toml")))
+    assert found.cause == "ended-from-outside"
+
+
+def test_an_open_recovery_does_not_hide_why_etcd_refuses_to_start(tmp_path: Path) -> None:
+    of = logged(tmp_path, flags="--quota-backend-bytes=8G")
+    stored = StoredFacts(Path("db"), Mock(current_revision=9, contents=Mock(members=())))
+    assert said(replace(of, unfinished_recovery="--resume")).cause == "recovery-open", "the data is not in place yet"
+    found = diagnose(
+        [RECOVERY_OPEN.at("", ""), FLAG_INVALID.at("", "")], replace(of, unfinished_recovery="--resume", stored=stored)
+    )
+    assert (found.cause, found.sentence.endswith("--resume`")) == ("settings-wrong", True)

@@ -13,9 +13,10 @@ from datetime import datetime
 from pathlib import Path
 
 from cryptography import x509
-from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat, load_pem_private_key
 from cryptography.x509.oid import ExtendedKeyUsageOID
+
+from backstay.cluster.certificates.issuing import is_issued_by
 
 SIZE_LIMIT_BYTES = 1 << 20
 
@@ -188,16 +189,8 @@ def _is_issued_by(chain: Sequence[x509.Certificate], authority: Path | None) -> 
     except (OSError, ValueError):
         return None
     for number, certificate in enumerate(chain):
-        if any(_has_signed(each, certificate) for each in candidates):
+        if any(is_issued_by(certificate, each) for each in candidates):
             return True
-        if not any(_has_signed(each, certificate) for each in chain[number + 1 : number + 2]):
+        if not any(is_issued_by(certificate, each) for each in chain[number + 1 : number + 2]):
             break
     return False
-
-
-def _has_signed(authority: x509.Certificate, certificate: x509.Certificate) -> bool:
-    try:
-        certificate.verify_directly_issued_by(authority)
-    except (ValueError, TypeError, InvalidSignature):
-        return False
-    return True

@@ -77,10 +77,10 @@ NOTICE_IGNORED = declare(
     "another program has started etcd.",
     "set NotifyAccess=all in etcd's unit, run `sudo systemctl daemon-reload`, then start etcd",
 )
-PREPARATION_FAILED = declare(
-    "preparation-failed",
+UNIT_COMMAND_FAILED = declare(
+    "unit-command-failed",
     Severity.ERROR,
-    "systemd has not started etcd, because a command that etcd's unit runs first (ExecStartPre=) has failed.",
+    "systemd does not start etcd, or ends it again, because another command of its unit fails (ExecStartPre=, ExecStartPost=).",
     "`systemctl status UNIT` shows the command and its message: repair what it needs, or correct the unit; then start etcd",
 )
 
@@ -92,7 +92,7 @@ OF_SETTINGS = frozenset(
         PROGRAM_INCOMPATIBLE,
         NOTICE_IGNORED,
         LOG_DIRECTORY_MOUNTED,
-        PREPARATION_FAILED,
+        UNIT_COMMAND_FAILED,
     )
 )
 """Findings that a change of etcd's settings or program can solve."""
@@ -133,12 +133,17 @@ def _has_not_begun_since(facts: Facts) -> bool:
     return not BEGINS.search(newest)
 
 
-def _has_failed_first(facts: Facts) -> bool:
-    """Whether a command has failed before etcd's newest start. systemd reports a failed ExecStop= in the same words."""
+def _has_failed_at_start(facts: Facts) -> bool:
+    """Whether a command has failed before etcd's newest start, or after etcd was ready, but before systemd called it started.
+
+    systemd reports a failed ExecStop= in the same words. A command that waits for an etcd without a leader is no cause either.
+    """
     steps = [found[0] for line in facts.start.lines if (found := _STEP.search(line) or BEGINS.search(line))]
     while steps[-1:] == [_STARTING]:  # systemd tries again
         steps.pop()
-    return steps[-2:] == [_STARTING, _CONTROL]
+    has_served = facts.start.last_words is not None and facts.start.last_words.has_served
+    is_unstarted = any(line.startswith("Failed to start") for line in facts.start.lines)
+    return steps[-2:] == [_STARTING, _CONTROL] or (steps[:1] == [_CONTROL] and has_served and is_unstarted)
 
 
 def _was_ready_in_vain(facts: Facts) -> bool:
@@ -180,7 +185,7 @@ _REFUSALS = (
     Refusal(r"find memory cgroup|host using cgroup v1", CGROUPS_UNSUITABLE),
     Refusal(r"reception only permitted for main PID", NOTICE_IGNORED),
     Refusal(_TIMEOUT, NOTICE_IGNORED, applies=_was_ready_in_vain),
-    Refusal(_CONTROL, PREPARATION_FAILED, applies=_has_failed_first),
+    Refusal(_CONTROL, UNIT_COMMAND_FAILED, applies=_has_failed_at_start),
     Refusal(_DEPENDENCY, DEPENDENCY_FAILED, _has_not_begun_since),
 )
 _COMPILED = tuple((re.compile(each.words), each) for each in _REFUSALS)

@@ -57,9 +57,9 @@ def examine(facts: Facts) -> Iterator[Finding]:
     if words is None:
         return
     if facts.serves:  # with a wrong cgroup driver, etcd serves for some minutes before the next signal ends it
-        if words.killed >= FEWEST_KILLS and facts.start.container_settings is not None:
+        if words.killed and facts.start.container_settings is not None:  # the kubelet keeps only one earlier log
             yield ENDED_FROM_OUTSIDE.at(
-                words.place, f"a signal has ended etcd {words.killed} times within minutes of its start"
+                words.place, f"a signal has ended etcd {_times(words.killed)} within minutes of its start"
             )
         return
     for number in reversed(range(len(words.lines))):

@@ -23,6 +23,8 @@ from backstay.etcd.discovery.units import UnitService
 _SHELL = re.compile(r"#!.*\b(?:sh|bash|dash|ksh|openrc-run)\b")
 _SOURCED = re.compile(r"(?:^|[\s;])(?:source|\.)\s+(/\S+)")
 _ASSIGNMENT = re.compile(r"\s*(?:export\s+|readonly\s+|local\s+)?([A-Za-z_]\w*)=(.*)", re.ASCII)
+_OWN_NAME = re.compile(r'(?:\$\(|`)basename "?\$0"?[)`]|\$\{0##\*/\}')
+"""Init scripts often derive the names of their program and their settings from their own name."""
 _ALL_ARGUMENTS = ("$@", "$*", "${@}", "${*}")
 _BEFORE_PROGRAM = frozenset({"exec", "nohup", "env", "setsid", "sudo", "nice", "daemon"})
 _STARTERS = frozenset({"start-stop-daemon", "daemonize"})
@@ -107,6 +109,7 @@ def _starts(line: str, arguments: Sequence[str], variables: Mapping[str, str]) -
 
 def _value(text: str, variables: Mapping[str, str]) -> str:
     """The value of an assignment; "" if the script gets the value from a command."""
+    text = _OWN_NAME.sub(lambda _: posixpath.basename(variables.get("0", "")), text)
     if "$(" in text or "`" in text:
         return ""
     try:
