@@ -363,6 +363,18 @@ def test_sftp_speaks_only_to_a_server_it_knows(sftp_server: SftpServer, tmp_path
     assert first_call() == []
 
 
+def test_sftp_reads_its_files_as_windows_saves_them(sftp_server: SftpServer, tmp_path: Path) -> None:
+    saved = {name: tmp_path / name for name in sftp_server.environment}
+    for name, file in saved.items():
+        file.write_text(Path(sftp_server.environment[name]).read_text(), encoding="utf-16", newline="\r\n")
+    location = sftp_server.location(sftp_server.directory("windows"))
+    store = open_store(location, {name: str(file) for name, file in saved.items()})
+    try:
+        assert store.list() == []
+    finally:
+        store.close()
+
+
 def test_sftp_says_what_is_wrong_with_keys_directories_and_addresses(sftp_server: SftpServer, tmp_path: Path) -> None:
     def first_call(location: str, **changes: str) -> str:
         store = open_store(location, {**sftp_server.environment, **changes})

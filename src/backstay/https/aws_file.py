@@ -9,6 +9,7 @@ import configparser
 from collections.abc import Mapping
 from pathlib import Path
 
+from backstay.https.pem import saved_text
 from backstay.https.signature_v4 import Credentials
 
 CHOICES = ("AWS_SHARED_CREDENTIALS_FILE", "AWS_PROFILE")
@@ -26,8 +27,8 @@ def saved_key(environment: Mapping[str, str]) -> Credentials | None:
     section = environment.get(CHOICES[1]) or "default"
     parser = configparser.RawConfigParser(strict=False)
     try:
-        parser.read_string(path.read_text("utf-8-sig"))
-    except (OSError, UnicodeDecodeError) as problem:
+        parser.read_string(saved_text(path.read_bytes()))
+    except OSError as problem:
         raise ValueError(f"{path} cannot be read: {type(problem).__name__}") from None
     except configparser.MissingSectionHeaderError:
         raise ValueError(f"{path} has no line [{section}] above its keys") from None

@@ -10,11 +10,15 @@ import codecs
 _ENCODINGS = ((codecs.BOM_UTF8, "utf-8-sig"), (codecs.BOM_UTF16_LE, "utf-16"), (codecs.BOM_UTF16_BE, "utf-16"))
 
 
+def saved_text(content: bytes, usual: str = "utf-8") -> str:
+    """The text of a file with credentials, in the encoding of its byte-order mark, else in `usual`."""
+    return content.decode(next((each for mark, each in _ENCODINGS if content.startswith(mark)), usual), "replace")
+
+
 def tidy_pem(content: bytes) -> bytes:
     """The same certificates and keys, without indentation and empty lines. Content without PEM stays as it is."""
     # Text above a certificate may be in any encoding, and Latin-1 decodes all bytes.
-    encoding = next((each for mark, each in _ENCODINGS if content.startswith(mark)), "latin-1")
-    text = content.decode(encoding, "replace")
+    text = saved_text(content, "latin-1")
     if "-----BEGIN " not in text:
         return content
     lines: list[str] = []

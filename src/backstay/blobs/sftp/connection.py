@@ -20,6 +20,7 @@ from asyncssh.constants import OPEN_CONNECT_FAILED
 
 from backstay import errors
 from backstay.blobs.contract import CHUNK_BYTES, not_found
+from backstay.https.pem import saved_text, tidy_pem
 from backstay.suggest import suggest
 
 T = TypeVar("T")
@@ -190,7 +191,7 @@ class SftpConnection:
             password=options.password or None,
             client_keys=self._keys() or None,
             agent_path=options.agent or None,
-            known_hosts=str(options.known_hosts),
+            known_hosts=asyncssh.import_known_hosts(saved_text(options.known_hosts.read_bytes())),
             preferred_auth="publickey,password,keyboard-interactive",
             gss_host=None,
             connect_timeout=CONNECT_SECONDS,
@@ -233,7 +234,7 @@ class SftpConnection:
         keys = []
         for path in self.options.keys:
             try:
-                keys.append(asyncssh.read_private_key(path, self.options.passphrase or None))
+                keys.append(asyncssh.import_private_key(tidy_pem(path.read_bytes()), self.options.passphrase or None))
             except (OSError, asyncssh.KeyImportError, asyncssh.KeyEncryptionError) as problem:
                 if "passphrase" in str(problem).lower():
                     self._locked = str(path)
