@@ -22,9 +22,9 @@ from backstay.durable import LocalDisk
 from backstay.jobs.archive.reports import present_problems
 from backstay.jobs.automation.agent import plans_of
 from backstay.jobs.automation.copy import CopyState
-from backstay.jobs.automation.journal import RunJournal
+from backstay.jobs.automation.journal import CopyMemory, RunJournal
 from backstay.jobs.automation.promised import Promised
-from backstay.jobs.automation.status import ClusterStatus, CopyStatus, judge
+from backstay.jobs.automation.status import ClusterStatus, CopyStatus, FailedAttempts, judge
 from backstay.jobs.automation.workers import ThreadedWorkers
 
 _ASKING_SECONDS = 60.0
@@ -59,8 +59,12 @@ def _of_cluster(cluster: Cluster, promise: Promised, wiring: Wiring) -> ClusterS
     answers = ThreadedWorkers().work({copy.name: _asking(copy) for copy in copies}, _ASKING_SECONDS)
     places = {copy.name: copy for copy in promise_of(cluster).copies}
     problems = present_problems(wiring.access.state_directory, cluster.name, now)
-    statuses = [_copy_status(places[name], answer, problems.get(name, "")) for name, answer in answers.items()]
-    memory = RunJournal(wiring.access.state_directory, cluster.name, LocalDisk(), cluster.places).load()
+    journal = RunJournal(wiring.access.state_directory, cluster.name, LocalDisk(), cluster.places)
+    memory = journal.load()
+    statuses = [
+        _with_attempts(_copy_status(places[name], answer, problems.get(name, "")), memory.of(name))
+        for name, answer in answers.items()
+    ]
     next_start = None
     if any(each.runs for each in memory.copies.values()):
         plans = plans_of(promise, {copy.name: memory.of(copy.name) for copy in copies}, now)
@@ -68,7 +72,16 @@ def _of_cluster(cluster: Cluster, promise: Promised, wiring: Wiring) -> ClusterS
     else:
         newest = max((each.state.newest for each in statuses if each.state and each.state.newest), default=None)
         next_start = None if newest is None else newest + promise.interval
-    return judge(cluster.name, promise, statuses, now, next_start)
+    return replace(judge(cluster.name, promise, statuses, now, next_start), is_running=journal.is_running)
+
+
+def _with_attempts(copy: CopyStatus, memory: CopyMemory) -> CopyStatus:
+    """`copy` with the failed runs of this host, unless somebody has made a backup after them."""
+    last = max((each.started for each in memory.runs), default=None)
+    newest = copy.state.newest if copy.state is not None else None
+    if last is None or not memory.failures or (newest is not None and newest > last):
+        return copy
+    return replace(copy, attempts=FailedAttempts(memory.failures, last, memory.problem))
 
 
 def _asking(copy: ConfiguredCopy) -> Callable[[], CopyState]:

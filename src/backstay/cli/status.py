@@ -123,6 +123,7 @@ def as_plain(cluster: ClusterStatus) -> dict[str, Plain]:
         },
         "last_point": None if cluster.newest is None else time_plain(cluster.newest),
         "next_run": None if cluster.next_start is None else time_plain(cluster.next_start),
+        "running": cluster.is_running,
         "missing": list(cluster.missing),
         "copies": [_copy_plain(each) for each in cluster.copies],
         "findings": findings_plain(cluster.findings),
@@ -192,7 +193,7 @@ def as_text(cluster: ClusterStatus) -> str:
         rows.append(("Encryption", f"`backstay serve` encrypts the values; a restore needs {' and '.join(store_keys)}"))
     if promise is not None:
         following = "as soon as `backstay run` starts" if cluster.next_start is None else time_plain(cluster.next_start)
-        rows.append(("Next run", following))
+        rows.append(("Next run", "a run is making a backup now" if cluster.is_running else following))
         if not cluster.missing:  # otherwise, a finding below names what is missing
             rows.append(("Missing", "nothing; the 3-2-1 rule is met"))
     table = columns(("COPY", "FORM", "SITE", "NEWEST", "VERIFIED"), [_copy_row(each) for each in cluster.copies])

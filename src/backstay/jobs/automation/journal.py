@@ -177,6 +177,16 @@ class RunJournal:
             self._directory.mkdir(parents=True, exist_ok=True, mode=0o700)
         return lock_file(self._directory / name, waits=waits)
 
+    @property
+    def is_running(self) -> bool:
+        """Whether a run is making backups now. The answer comes from Linux's list of locks: a test lock could turn a run away."""
+        try:
+            file = (self._directory / "lock").stat()
+            locks = Path("/proc/locks").read_text()
+        except OSError:
+            return False
+        return f" {os.major(file.st_dev):02x}:{os.minor(file.st_dev):02x}:{file.st_ino} " in locks
+
     def request(self) -> None:
         """Let the next run of the agent make backups, even if none is due. Raises the errors of writing.
 

@@ -92,6 +92,13 @@ VERIFICATION_FAILED = declare(
     "run `backstay verify REPO --all` to see the reason; until then, restore only other backups",
 )
 
+ATTEMPT_FAILED = declare(
+    "attempt-failed",
+    Severity.NOTE,
+    "The last attempt of this host to make a backup failed. The exit status changes only when the newest backup becomes too old.",
+    "run `backstay run --once --cluster NAME`, which prints the error when the next attempt is due",
+)
+
 ARCHIVE_BEHIND = declare(
     "archive-behind",
     Severity.WARNING,
@@ -123,6 +130,15 @@ ENOUGH_COPIES = 2
 
 
 @dataclass(frozen=True, slots=True)
+class FailedAttempts:
+    """The runs of this host that have failed since its last success. `time` and the error `code` are those of the last run."""
+
+    count: int
+    time: datetime
+    code: str
+
+
+@dataclass(frozen=True, slots=True)
 class CopyStatus:
     """One copy: its state, or the error if it could not be read. `location` comes from the configuration."""
 
@@ -132,6 +148,8 @@ class CopyStatus:
     place: CopyPlace
     state: CopyState | None
     failure: errors.BackstayError | None = None
+    attempts: FailedAttempts | None = None
+    """None if the last run of this host succeeded, or if the copy has received a backup since then."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -145,6 +163,8 @@ class ClusterStatus:
     next_start: datetime | None
     missing: tuple[str, ...]
     findings: tuple[Finding, ...]
+    is_running: bool = False
+    """Whether a run on this host is making a backup now."""
 
     @property
     def newest(self) -> datetime | None:
@@ -188,6 +208,7 @@ def judge(
     newest = _newest(copies)
     for each in copies:
         found += _of_copy(each, promised, newest, now)
+        found += [_of_attempts(each.name, each.attempts)] if each.attempts is not None else []
     if newest is None and any(each.state is not None for each in copies):
         found.append(
             NOTHING_SAVED.at(cluster, f"storages that could be read: {sum(each.state is not None for each in copies)}")
@@ -201,6 +222,16 @@ def judge(
             is_safe = sum(_keeps_up(each, promised, newest) for each in copies) >= ENOUGH_COPIES
             found.append(_graded(COPIES_MISSING.at(cluster, "; ".join(wanted)), is_advice=is_safe))
     return ClusterStatus(cluster, now, promised, tuple(copies), next_start, wanted, tuple(found))
+
+
+def _of_attempts(name: str, attempts: FailedAttempts) -> Finding:
+    kind = errors.catalogue().get(attempts.code)
+    evidence = f"the last attempt failed at {attempts.time:%Y-%m-%d %H:%M} UTC with the error {attempts.code}"
+    if attempts.count > 1:
+        evidence = f"{evidence}; at least {attempts.count} attempts in a row have failed"
+    return ATTEMPT_FAILED.at(
+        name, evidence, remedy="" if kind is None else f"{kind.meaning} Next step: {kind.next_step}"
+    )
 
 
 def _graded(finding: Finding, *, is_advice: bool) -> Finding:
