@@ -1,4 +1,4 @@
-"""Reads one number from a member's `/metrics`, which it serves on its client address beside gRPC."""
+"""Reads pages such as `/metrics`, which a member serves on its client address beside gRPC."""
 
 from __future__ import annotations
 
@@ -15,6 +15,14 @@ _LARGEST_PAGE = 16 << 20
 
 def read_metric(options: ConnectionOptions, endpoint: Endpoint, name: str) -> float | None:
     """The value of the metric `name`, which has no labels; None if the member does not provide it."""
+    for line in read_page(options, endpoint, "/metrics").splitlines():
+        if line.startswith(f"{name} "):
+            return float(line.split()[1])
+    return None
+
+
+def read_page(options: ConnectionOptions, endpoint: Endpoint, path: str) -> str:
+    """The page at `path`; empty if the member does not provide it."""
     connection = http.client.HTTPConnection(endpoint.host or "localhost", endpoint.port, timeout=_SECONDS)
     try:
         connection.sock = connect(endpoint, _SECONDS)
@@ -22,14 +30,10 @@ def read_metric(options: ConnectionOptions, endpoint: Endpoint, name: str) -> fl
             context = context_of(options.credentials, SystemClock(), "http/1.1")
             host = server_name(endpoint, options.credentials)
             connection.sock = context.wrap_socket(connection.sock, server_hostname=host)
-        connection.request("GET", "/metrics")
+        connection.request("GET", path)
         response = connection.getresponse()
-        page = response.read(_LARGEST_PAGE).decode(errors="replace") if response.status == http.client.OK else ""
+        return response.read(_LARGEST_PAGE).decode(errors="replace") if response.status == http.client.OK else ""
     except (OSError, http.client.HTTPException):
-        return None
+        return ""
     finally:
         connection.close()
-    for line in page.splitlines():
-        if line.startswith(f"{name} "):
-            return float(line.split()[1])
-    return None

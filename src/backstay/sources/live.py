@@ -13,7 +13,7 @@ from backstay import errors
 from backstay.closing import Closing
 from backstay.etcd.client import Client
 from backstay.etcd.messages.operations import prefix_end
-from backstay.etcd.messages.results import RangeResult
+from backstay.etcd.messages.results import LeaseTimeToLive, RangeResult
 from backstay.etcd.metrics_page import read_metric
 from backstay.findings import Finding
 from backstay.formats.mvcc import KeyValue, Record
@@ -21,7 +21,7 @@ from backstay.sources import live_access, live_history
 from backstay.sources.selection import Selection
 from backstay.sources.source import FIRST, NEWEST, Counts, Entry
 from backstay.store.ranges import KeyRange, key_range
-from backstay.values import NO_COMPACTION, Revision
+from backstay.values import NO_COMPACTION, LeaseId, Revision
 
 _ANY_KEY = b"\x00"
 _EVERYTHING = (KeyRange(_ANY_KEY, None),)
@@ -73,6 +73,14 @@ class LiveSource(Closing):
     @property
     def file_size(self) -> int:
         return self._client.maintenance.status().database_size_bytes
+
+    def keys_of_version_2(self) -> Finding | None:
+        """The finding if etcd also has keys of the API v2, which this source never returns."""
+        return live_access.keys_of_version_2(self._client)
+
+    def lease(self, lease: LeaseId) -> LeaseTimeToLive:
+        """The granted and the remaining time of a lease."""
+        return self._client.lease.time_to_live(lease)
 
     def quota(self) -> int | None:
         """The quota for the database in bytes; None if etcd does not report it. 3.6 and later have it in their status."""

@@ -1,4 +1,4 @@
-"""Finds the keys that a user of a running etcd may read.
+"""Finds the keys of a running etcd that a user may read, and the keys that a request cannot return.
 
 etcd refuses a request for all keys if the user may read only some of them. But every user may ask for their own roles, and for the
 permissions of these roles.
@@ -6,12 +6,16 @@ permissions of these roles.
 
 from __future__ import annotations
 
+import json
+
 from backstay.etcd.client import Client
 from backstay.etcd.messages.operations import FROM_KEY
 from backstay.etcd.messages.results import PermissionType
+from backstay.etcd.metrics_page import read_page
 from backstay.findings import Finding, Severity, declare
 from backstay.sources.key_text import key_text
 from backstay.store.ranges import KeyRange, RangeSet, key_range
+from backstay.values import after_prefix
 
 _MOST_NAMED = 5
 
@@ -20,6 +24,12 @@ KEYS_WITHHELD = declare(
     Severity.WARNING,
     "The etcd user may read only some keys, so the others are missing in the result.",
     "to read all keys, specify a user with the role root with --user",
+)
+KEYS_OF_V2 = declare(
+    "keys-of-v2",
+    Severity.WARNING,
+    "The etcd also has keys that clients wrote with the API v2. These keys are separate from all others, and no snapshot has them.",
+    "list the keys with `ETCDCTL_API=2 etcdctl ls -r /`, and change their clients to the API v3",
 )
 
 
@@ -46,6 +56,31 @@ def request_end(wanted: KeyRange) -> bytes:
 
 def keys_withheld(client: Client, readable: tuple[KeyRange, ...]) -> Finding:
     """The finding that names the keys that the user may read."""
-    names = ", ".join(key_text(each.start) for each in readable[:_MOST_NAMED])
+    names = ", ".join(map(_range_text, readable[:_MOST_NAMED]))
     more = f" and {len(readable) - _MOST_NAMED} more" if len(readable) > _MOST_NAMED else ""
-    return KEYS_WITHHELD.at(f"user {client.options.credentials.user}", f"may read only the keys below {names}{more}")
+    return KEYS_WITHHELD.at(f"user {client.options.credentials.user}", f"may read only {names}{more}")
+
+
+def _range_text(keys: KeyRange) -> str:
+    start = key_text(keys.start)
+    if keys.end == keys.start + b"\0":
+        return f"the key {start}"
+    if keys.end is None:
+        return f"the keys from {start} on"
+    if keys.end == after_prefix(keys.start):
+        return f"the keys below {start}"
+    return f"the keys from {start} up to but not including {key_text(keys.end)}"
+
+
+def keys_of_version_2(client: Client) -> Finding | None:
+    """The finding for an etcd that also has keys of the API v2; None if it has none, or does not serve that API."""
+    options = client.options
+    try:
+        nodes = json.loads(read_page(options, options.endpoints[0], "/v2/keys/"))["node"]["nodes"]
+        names = ", ".join(str(each["key"]) for each in nodes[:_MOST_NAMED])
+    except (ValueError, LookupError, TypeError, RecursionError):
+        return None
+    evidence = f"also has keys of the old API v2, which backstay neither shows nor backs up: {names}"
+    return (
+        KEYS_OF_V2.at("this etcd", f"{evidence}. To list them, run `ETCDCTL_API=2 etcdctl ls -r /`") if names else None
+    )

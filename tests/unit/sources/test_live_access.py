@@ -10,6 +10,7 @@ import pytest
 from backstay import errors
 from backstay.etcd.client import Client
 from backstay.etcd.messages.results import Header, KeyValue, Permission, PermissionType, RangeResult
+from backstay.sources import live_access
 from backstay.sources.live import LiveSource
 from backstay.sources.selection import Selection
 from backstay.store.ranges import RangeSet, key_range
@@ -69,7 +70,7 @@ def test_the_permitted_keys_are_read_and_the_others_are_named_as_missing() -> No
     assert opened.get(b"/other/secret") is None
     assert list(opened.history(b"/other/secret")) == []
     (finding,) = opened.findings
-    assert finding.sentence == "user app: may read only the keys below /payments/, /shop/a"
+    assert finding.sentence == "user app: may read only the keys below /payments/, the key /shop/a"
 
 
 def test_a_command_that_needs_every_key_still_fails() -> None:
@@ -86,3 +87,19 @@ def test_without_a_user_name_the_error_of_etcd_stays() -> None:
     with pytest.raises(errors.BackstayError) as caught:
         assert source("").revision
     assert caught.value.kind is errors.PERMISSION_DENIED
+
+
+def test_a_range_that_is_no_prefix_is_named_with_both_ends() -> None:
+    found = live_access.keys_withheld(cast("Client", RestrictedEtcd("app")), (key_range(b"/", b"/registry/secrets/"),))
+    assert found.evidence == "may read only the keys from / up to but not including /registry/secrets/"
+
+
+@pytest.mark.parametrize(
+    ("page", "is_told"),
+    [('{"node":{"dir":true,"nodes":[{"key":"/nginx"}]}}', True), ('{"node":{"dir":true}}', False), ("", False)],
+)
+def test_keys_of_the_old_api_are_named(page: str, is_told: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(live_access, "read_page", lambda *_: page)
+    client = SimpleNamespace(options=SimpleNamespace(endpoints=[None]))
+    found = live_access.keys_of_version_2(cast("Client", client))
+    assert (found is not None and "/nginx" in found.evidence) is is_told
