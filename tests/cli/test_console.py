@@ -5,9 +5,11 @@ from __future__ import annotations
 import json
 import re
 import signal
+import socket
 import subprocess
 import sys
 import urllib.request
+from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
@@ -105,7 +107,14 @@ def test_status_writes_the_backups_as_one_file(desk: Desk) -> None:
     assert "exists" in desk.err
 
 
-def test_a_directory_of_configurations_gives_one_line_for_each_cluster(tmp_path: Path) -> None:
+@pytest.fixture
+def endpoint() -> Iterator[str]:
+    """The address of a socket of this test, for a configuration. `status` and the console read only storages, and never ask it."""
+    with socket.create_server(("127.0.0.1", 0)) as own:
+        yield f"http://127.0.0.1:{own.getsockname()[1]}"
+
+
+def test_a_directory_of_configurations_gives_one_line_for_each_cluster(tmp_path: Path, endpoint: str) -> None:
     """The worst cluster comes first, on the first page and in the output of `status`."""
     from backstay.assembly.connection_settings import resolve
     from backstay.assembly.repositories import Access
@@ -119,7 +128,7 @@ def test_a_directory_of_configurations_gives_one_line_for_each_cluster(tmp_path:
         (tmp_path / name).mkdir()
         past_cluster(tmp_path / name, backups=2, now=datetime.now(UTC) - timedelta(hours=hours - 2))
         lines = ("[repositories.near]", f'location = "{tmp_path / name}"', "[clusters.prod]")
-        more = ('endpoints = ["http://127.0.0.1:1"]', 'repositories = ["near"]', 'tier = "production"')
+        more = (f'endpoints = ["{endpoint}"]', 'repositories = ["near"]', 'tier = "production"')
         (tmp_path / "clusters" / f"{name}.toml").write_text("\n".join((*lines, *more)))
     environment = {"BACKSTAY_STATE_DIR": str(tmp_path / "state"), "TMPDIR": str(tmp_path)}
     access = Access.from_arguments((), environment, config=str(tmp_path / "clusters"))

@@ -32,8 +32,8 @@ class Browser:
         to_browser, self._write = os.pipe()
         self._read, from_browser = os.pipe()
         options = ["--headless=new", "--no-sandbox", "--disable-gpu", "--remote-debugging-pipe", "--no-first-run",
-                   "--disable-background-networking", "--disable-component-update", "--hide-scrollbars",
-                   f"--user-data-dir={self._profile}", "about:blank"]  # fmt: skip
+                   "--disable-background-networking", "--disable-component-update", "--disable-sync", "--disable-quic",
+                   "--hide-scrollbars", f"--user-data-dir={self._profile}", "about:blank"]  # fmt: skip
         # The browser reads commands from descriptor 3 and writes answers to 4.
         line = f'exec {PROGRAM} "$@" 3<&{to_browser} 4>&{from_browser}'
         self._process = subprocess.Popen(

@@ -50,7 +50,8 @@ class Sources:
     adopt_log: bool = False
     source_wal_dir: Path | None = None
     in_part: bool = False
-    """Whether keys that the user of a running etcd may not read are left out. Otherwise, they cause an error."""
+    """Whether what cannot be read is left out: keys that the user of a running etcd may not read, and the damaged part of a list
+    of backups. Otherwise, both cause an error."""
     complete: Callable[[ConnectionSettings], ConnectionSettings] = password_required
     """Asks the user for a missing password, if there is a terminal."""
 
@@ -127,7 +128,9 @@ class Sources:
             )
         with (
             opened_repository(location, access, reporter, read_only=True, cache=self._cache(access)) as repository,
-            open_point(repository, at=point or at or "latest", cluster=self.cluster) as looked_into,
+            open_point(
+                repository, at=point or at or "latest", cluster=self.cluster, in_part=self.in_part
+            ) as looked_into,
         ):
             yield looked_into
 

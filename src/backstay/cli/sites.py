@@ -12,13 +12,15 @@ from backstay.assembly.repositories import Access
 from backstay.assembly.sources import NO_CACHE, Sources, find_repository
 from backstay.cli.options.shared import chosen_files
 from backstay.cli.reporting import Reporting
+from backstay.clock import SystemClock
 from backstay.console.answers import Options, Words
 from backstay.console.pages.backups import report
 from backstay.console.site import Book, Site, Status, books_of
 from backstay.console.templates import filled
 from backstay.durable import LocalDisk, write_durable
-from backstay.jobs.automation.status import ClusterStatus
+from backstay.jobs.automation.status import ClusterStatus, CopyStatus, judge
 from backstay.kube.objects import Settings
+from backstay.policy.copies import CopyPlace
 
 
 def made_site(
@@ -90,6 +92,11 @@ def _status_of(source: str, access: Access, reporting: Reporting) -> Status:
         found = find_repository(source, access)
         if found is None:
             return None
-        return next(iter(repository_statuses(found[0], book.cluster, found[2], reporting)), None)
+        try:
+            return next(iter(repository_statuses(found[0], book.cluster, found[2], reporting)), None)
+        except errors.BackstayError as problem:  # the page reports it, beside the backups that can still be read
+            place = CopyPlace("", "", object_store=False, plain=False)
+            copy = CopyStatus(found[0], "repository", found[0], place, None, problem)
+            return judge(book.name, None, [copy], SystemClock().now())
 
     return status

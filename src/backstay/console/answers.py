@@ -14,13 +14,13 @@ class Options(NamedTuple):
 
     repository: Words = ()
     source: Words = ()
-    """Options that the command `status` does not have."""
+    """Options that only commands with a SOURCE have, such as the endpoints of etcd."""
     kube: Words = ()
     """Options that only the commands of `kube` have."""
 
     def of(self, command: Words) -> Words:
         """The options for a command."""
-        if command[:1] == ("status",):
+        if command[:1] in (("status",), ("show",), ("verify",), ("restore",)):
             return self.repository
         return (*self.repository, *self.source, *(self.kube if command[:1] == ("kube",) else ()))
 

@@ -1,4 +1,4 @@
-"""Finds objects by name, and by a label or a text in their values.
+"""Finds the objects that match a `Question`: by kind, namespace and name, or else by a text in their values.
 
 Names are in the index, so they are found at once. A search in values reads the whole source, so it happens only if no name fits, or
 if the visitor asks for it.
@@ -7,74 +7,160 @@ if the visitor asks for it.
 from __future__ import annotations
 
 import heapq
-import re
-from collections.abc import Iterator, Sequence
-from itertools import islice
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import islice, takewhile
 from typing import NamedTuple
 
-from backstay.console.states import State
+from backstay.console.question import Question
+from backstay.console.states import Group, State
+from backstay.console.tables import Table
 from backstay.kube import searching
 from backstay.kube.printing.objects import without_managed_fields
 from backstay.kube.resources import Resource
 from backstay.kube.text_sieve import sieve_for
-from backstay.kube.values import Identity
+from backstay.kube.values import Identity, JsonObject
 from backstay.sources.deleted import deleted_keys
 from backstay.sources.selection import Selection
 
-MOST_HITS = 100
-_MOST_NAMED = 20_000
-"""So many names are compared, to find the best `MOST_HITS` of them."""
+MOST_IN_VALUES = 5000
+"""A search in values stops after this many objects."""
+_MOST_DELETED = 100
+_MOST_RANKED = 20_000
+"""If more names match, they stay in the order of their keys."""
+_FEW = 5000
+"""So many objects are read one by one. For more, it is faster to read the whole source."""
+_FEW_REQUESTS = 100
+"""The same limit for a running etcd, which gets one request for each object."""
+_SHOWN = 200
 WITHOUT_NAMESPACE = "-"
 """Given instead of a namespace, this selects the objects that belong to no namespace, such as nodes."""
-_LABEL = re.compile(r"[\w./-]+(?:!?=|==)[\w.-]*")
-
-
-class Hit(NamedTuple):
-    """An object that was found. `path` is the field that matches the search, and `value` is the value of this field."""
-
-    identity: Identity
-    path: str
-    value: str
 
 
 class Found(NamedTuple):
-    """The result of a search. Without `has_values`, only names were searched. `deleted` objects no longer exist."""
+    """The result of a search: rows of the index, the best first.
 
-    hits: Sequence[Hit]
-    has_values: bool
-    deleted: Sequence[Hit] = ()
+    `counts` has the number of matches for each kind and namespace; a search for names also counts those that the visitor has not
+    chosen. After a search in values, `places` has the path and the value that matched in each row.
+    `deleted` objects no longer exist.
+    """
+
+    rows: Sequence[int]
+    counts: Mapping[Identity, int]
+    places: Mapping[int, tuple[str, str]] | None = None
+    deleted: Sequence[Identity] = ()
 
     @property
     def is_cut(self) -> bool:
-        """Whether there may be more hits than `hits` contains."""
-        return len(self.hits) >= MOST_HITS
+        """Whether there may be more matches than `rows` contains."""
+        return self.places is not None and len(self.rows) >= MOST_IN_VALUES
 
 
-def find(
-    state: State, wanted: str, resource: Resource | None, namespace: str, *, in_values: bool, with_deleted: bool
-) -> Found:
-    """The objects that contain `wanted`: a text, or a label such as `app=web`. A chosen kind or namespace narrows the search.
+class Search(NamedTuple):
+    """A question about a state. `table` has the columns of the kind that the visitor has chosen; None without a kind."""
 
-    If no name fits, deleted objects are searched too.
-    """
-    if with_deleted:
-        return Found((), False, _deleted(state, wanted, resource, namespace))
-    if not in_values:
-        named = islice(_named(state, wanted, resource, namespace), _MOST_NAMED)
-        if hits := heapq.nsmallest(MOST_HITS, named, key=lambda each: _place(each, wanted)):
-            return Found(hits, False)
-    deleted = () if in_values or is_label(wanted) else _deleted(state, wanted, resource, namespace)
-    return Found(list(islice(_containing(state, wanted, resource, namespace), MOST_HITS)), True, deleted)
+    state: State
+    question: Question
+    table: Table | None
+    namespace: str
 
+    def find(self, *, in_values: bool, with_deleted: bool) -> Found:
+        """The matching objects. If no name fits, values and deleted objects are searched too."""
+        if with_deleted:
+            return Found((), {}, deleted=self._deleted())
+        if not in_values and (found := self._by_name()).rows:
+            return found
+        found = self._by_value()
+        return found if in_values or self.question.conditions else found._replace(deleted=self._deleted())
 
-def _place(hit: Hit, wanted: str) -> tuple[bool, bool, int]:
-    """The sort key: first the objects with exactly this name, then the shortest names, and events last."""
-    return hit.identity.name != wanted, hit.identity.resource == "events", len(hit.identity.name)
+    def _is_chosen(self, identity: Identity) -> bool:
+        return is_about(identity, self.table.resource if self.table is not None else None, self.namespace)
 
+    def _by_name(self) -> Found:
+        index, question = self.state.index, self.question
+        rows: list[int] = []
+        counts: Counter[Identity] = Counter()
+        for group in self.state.object_groups:
+            is_chosen = self._is_chosen(group.identity)
+            if is_chosen or not question.conditions:
+                found = index.named(group.folder, question.name_parts(group.identity))
+                counts[group.identity] += len(found)
+                rows += found if is_chosen else ()
+        if question.conditions:
+            needed = max((each.needed_text for each in question.conditions), key=len)
+            rows = [row for row, item in self._objects(rows, needed) if self._meets_conditions(item)]
+            counts = self._counted(rows)
+        if len(rows) <= _MOST_RANKED:
+            rows.sort(key=lambda row: _place(self.state.identity(row), question))
+        return Found(rows, +counts)
 
-def is_label(wanted: str) -> bool:
-    """Whether a search is for a label: `app=catalog`."""
-    return _LABEL.fullmatch(wanted) is not None
+    def _by_value(self) -> Found:
+        kind, text = self.question.in_values()
+        places = dict(islice(self._containing(kind, text), MOST_IN_VALUES)) if text else {}
+        if not places and self.question.conditions:  # a text such as `level=debug` looks like a label
+            whole = " ".join(filter(None, (*(each.text for each in self.question.conditions), text)))
+            plain = self._replace(question=self.question._replace(conditions=()))
+            places = dict(islice(plain._containing(kind, whole), MOST_IN_VALUES))
+        return Found(list(places), self._counted(list(places)), places)
+
+    def _containing(self, kind: Resource | None, text: str) -> Iterator[tuple[int, tuple[str, str]]]:
+        """The rows whose objects contain `text`, each with the first path and value that contain it."""
+        groups: Sequence[Group] = [
+            each
+            for each in self.state.object_groups
+            if self._is_chosen(each.identity) and is_about(each.identity, kind, "")
+        ]
+        rows = list(self.state.index.rows([each.folder for each in groups]))
+        search, seen = searching.for_text(text, ignore_case=True), set()
+        for row, item in self._objects(rows, text):
+            match = next(search(without_managed_fields(item)), None)
+            if match is not None and self._meets_conditions(item):
+                seen.add(row)
+                yield row, (match.path, _around(str(match.value), text))
+        table = self.table or (None if kind is None else Table(self.state, kind))
+        if table is not None and not self.question.conditions and len(rows) <= _FEW:
+            # A status such as Terminating or NotReady is only in the table, not in the object.
+            for row, cells in table.cells([each for each in rows if each not in seen]):
+                found = [(title, cell) for title, cell in cells.items() if text.lower() in cell.lower()]
+                yield from ((row, each) for each in found[:1])
+
+    def _objects(self, rows: Sequence[int], text: str) -> Iterator[tuple[int, JsonObject]]:
+        """The objects of `rows`, without those that obviously do not contain `text`. Secrets are redacted."""
+        state = self.state
+        sieve = sieve_for(text, state.objects.release, shows_secrets=state.show_secrets)
+        small = text.encode("utf-8", "surrogateescape").lower()
+        wanted = {state.index.key(row): row for row in rows}
+        if len(rows) <= (_FEW_REQUESTS if state.live is not None else _FEW):
+            items = state.items(sorted(wanted))
+        else:
+            pairs = takewhile(lambda pair: pair[0] == pair[1], zip(min(wanted), max(wanted), strict=False))
+            items = state.objects.source.items(Selection(bytes(each for each, _ in pairs)), state.objects.settings.at)
+        for item in items:
+            if item.key in wanted and (sieve is None or small in item.value.lower() or sieve.may_hold(item.value)):
+                found = state.shown(state.objects.decode(item)).json
+                if found is not None:
+                    yield wanted[item.key], found
+
+    def _meets_conditions(self, item: JsonObject) -> bool:
+        return all(each.fits(item) for each in self.question.conditions)
+
+    def _counted(self, rows: Sequence[int]) -> Counter[Identity]:
+        return Counter(self.state.identity(row)._replace(name="") for row in rows)
+
+    def _deleted(self) -> Sequence[Identity]:
+        """The deleted objects with matching names, as far as the source still has their history."""
+        objects, question = self.state.objects, self.question
+        gone = (
+            objects.layout.identify(each.key) for each in deleted_keys(objects.source, Selection(), objects.settings.at)
+        )
+        found = (
+            each
+            for each in gone
+            if each is not None
+            and self._is_chosen(each)
+            and all(part in each.name.lower() for part in question.name_parts(each))
+        )
+        return heapq.nsmallest(_MOST_DELETED, found, key=lambda each: _place(each, question))
 
 
 def is_about(identity: Identity, resource: Resource | None, namespace: str) -> bool:
@@ -86,32 +172,15 @@ def is_about(identity: Identity, resource: Resource | None, namespace: str) -> b
     return not namespace or identity.namespace == ("" if namespace == WITHOUT_NAMESPACE else namespace)
 
 
-def _deleted(state: State, wanted: str, resource: Resource | None, namespace: str) -> Sequence[Hit]:
-    """The deleted objects with `wanted` in their name, as far as the source still has their history."""
-    small = wanted.lower()
-    found = []
-    for each in deleted_keys(state.objects.source, Selection(), state.objects.settings.at):
-        identity = state.objects.layout.identify(each.key)
-        if identity is not None and small in identity.name and is_about(identity, resource, namespace):
-            found.append(Hit(identity, "name", identity.name))
-    return heapq.nsmallest(MOST_HITS, found, key=lambda hit: _place(hit, wanted))
+def _place(identity: Identity, question: Question) -> tuple[bool, ...]:
+    """The sort key: first exact names, then objects of a named kind, then names that contain a word. Events come last."""
+    name, words = identity.name.lower(), question.words
+    has_word = any(each in name for each in words)
+    is_of_kind = any(question.names_kind(each, identity) for each in words)
+    return name not in words, not is_of_kind, identity.resource == "events", not has_word
 
 
-def _named(state: State, wanted: str, resource: Resource | None, namespace: str) -> Iterator[Hit]:
-    small = wanted.lower()  # names in Kubernetes are always in lower case
-    for row in state.index.containing(small.encode("utf-8", "surrogateescape")):
-        identity = state.objects.layout.identify(state.index.key(row))
-        if identity is not None and small in identity.name and is_about(identity, resource, namespace):
-            yield Hit(identity, "name", identity.name)
-
-
-def _containing(state: State, wanted: str, resource: Resource | None, namespace: str) -> Iterator[Hit]:
-    has_label = is_label(wanted)
-    search = searching.for_label(wanted) if has_label else searching.for_text(wanted, ignore_case=False)
-    sieve = None if has_label else sieve_for(wanted, state.objects.release, shows_secrets=state.show_secrets)
-    for each in state.objects.objects(sieve=sieve):
-        if each.json is None or not is_about(each.identity, resource, namespace):
-            continue
-        match = next(search(without_managed_fields(state.shown(each).json or {})), None)
-        if match is not None:
-            yield Hit(each.identity, match.path, str(match.value)[:200])
+def _around(value: str, text: str) -> str:
+    """The part of a long value that contains `text`."""
+    begin = max(0, value.lower().find(text.lower()) - _SHOWN // 4) if len(value) > _SHOWN else 0
+    return f"{'…' if begin else ''}{value[begin : begin + _SHOWN]}{'…' if begin + _SHOWN < len(value) else ''}"

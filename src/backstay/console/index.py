@@ -11,6 +11,7 @@ import itertools
 from array import array
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator, Sequence
+from functools import cached_property
 from typing import NamedTuple
 
 from backstay.sources.source import Entry
@@ -80,15 +81,28 @@ class Index:
         """The newest revision after which `writes` of the keys were written; 0 if there are fewer keys."""
         return heapq.nlargest(writes + 1, self.revisions)[-1] if len(self) > writes else 0
 
-    def containing(self, text: bytes) -> Iterator[int]:
-        """The rows of the keys that contain `text`, in their order."""
-        place, last = self._keys.find(text), -1
-        while place >= 0:
-            row = bisect_right(self._ends, place) - 1
-            if row != last and place + len(text) <= self._ends[row + 1]:
-                yield row
-                last = row
-            place = self._keys.find(text, place + 1 if row != last else max(place + 1, self._ends[row + 1]))
+    @cached_property
+    def _small_keys(self) -> bytes:
+        return self._keys.lower()
+
+    def named(self, folder: Folder, parts: Sequence[str]) -> Sequence[int]:
+        """The rows of a folder whose names contain all `parts`, which are in lower case. The name is the last segment of a key."""
+        rows: Sequence[int] = range(folder.first, folder.end)
+        ends, skipped = self._ends, len(folder.path) + 1
+        for text in (each.encode("utf-8", "surrogateescape") for each in parts):
+            find = self._small_keys.find
+            if find(text, ends[folder.first], ends[folder.end]) < 0:
+                return ()
+            rows = [row for row in rows if find(text, ends[row] + skipped, ends[row + 1]) >= 0]
+        return rows
+
+    def spelling(self, text: bytes) -> bytes | None:
+        """`text` with the capital letters that it has in the first key that contains it; None if no key contains it."""
+        small = text.lower()
+        place = self._small_keys.find(small)
+        while place >= 0 and place + len(text) > self._ends[bisect_right(self._ends, place)]:  # it spans two keys
+            place = self._small_keys.find(small, place + 1)
+        return self._keys[place : place + len(text)] if place >= 0 else None
 
     def below(self, prefix: bytes) -> range:
         """The rows of the keys that begin with `prefix`."""
@@ -96,11 +110,6 @@ class Index:
         end = after_prefix(prefix)
         return range(first, bisect_left(range(len(self)), end, key=self.key) if end else len(self))
 
-    def rows(self, folders: Sequence[Folder], after: bytes = b"") -> Iterator[int]:
-        """The rows of `folders`, in the order of `folders`. If `after` is given, only the rows that follow this key."""
-        start = bisect_right(range(len(self)), after, key=self.key) if after else 0
-        place = next((place for place, each in enumerate(folders) if each.first < start <= each.end), -1)
-        if place >= 0:
-            yield from range(start, folders[place].end)
-        for folder in folders[place + 1 :]:
-            yield from range(folder.first, folder.end)
+    def rows(self, folders: Sequence[Folder]) -> Iterator[int]:
+        """The rows of `folders`, in the order of `folders`."""
+        return itertools.chain.from_iterable(range(each.first, each.end) for each in folders)

@@ -7,11 +7,9 @@ pages that show the list look for new backups every time.
 from __future__ import annotations
 
 import threading
-from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass, field, replace
-from datetime import datetime
 from pathlib import Path
 
 from backstay import errors
@@ -21,14 +19,11 @@ from backstay.assembly.repositories import Access, opened_repository
 from backstay.assembly.sources import Sources, find_repository
 from backstay.clock import Clock, SystemClock
 from backstay.console.answers import Options
-from backstay.console.texts import stamp
+from backstay.console.backup_list import Backup, read_backups
 from backstay.jobs.automation.status import ClusterStatus
 from backstay.kube.objects import Objects, Settings
 from backstay.repository import names
-from backstay.repository.lineage.catalogue import read_catalogue, readable_facts
-from backstay.repository.lineage.manifest import Manifest
-from backstay.repository.notes.facts import newest_by_point, read_facts
-from backstay.repository.notes.tags import read_tags, tags_by_point
+from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.repository import Repository
 from backstay.telemetry import SilentReporter
 from backstay.values import Revision
@@ -37,24 +32,6 @@ FRESH_SECONDS = 30.0
 _JUST_READ_SECONDS = 1.0
 _LISTED = tuple(each for each in names.PREFIXES if each not in (names.KEYS, names.RUNS))
 LIVE = "live"
-
-
-@dataclass(frozen=True, slots=True)
-class Backup:
-    """One backup. `revision`, `keys` and `file_bytes` are None if no given identity can read them."""
-
-    id: str
-    time: datetime
-    at: str
-    """How addresses and commands name the backup: its time, or its id if another backup was made in the same second."""
-    revision: int | None
-    keys: int | None
-    file_bytes: int | None
-    level: str
-    """The highest level to which the backup was verified; empty if it was never verified."""
-    tags: tuple[str, ...] = ()
-    verified_at: datetime | None = None
-    """When it was last verified to `level`."""
 
 
 @dataclass(slots=True)
@@ -74,6 +51,7 @@ class Book:
     listed: frozenset[str] | None = None
     """The names of the documents that `backups` were read from; None before the first reading."""
     read_at: float = field(default=float("-inf"))
+    lock: threading.Lock = field(default_factory=threading.Lock, compare=False, repr=False)
 
     @property
     def is_live(self) -> bool:
@@ -111,28 +89,32 @@ class Site:
         self._status = status
         self._statuses: dict[str, tuple[float, ClusterStatus | None]] = {}
         self._sources, self._settings, self._keys = replace(sources, in_part=True), settings, keys
-        self._lock = threading.Lock()
 
-    def backups(self, book: Book) -> tuple[Backup, ...]:
-        """The backups of a book, oldest first. Raises the errors of opening the repository."""
-        with self._lock:
-            if book.is_repository and self.clock.monotonic() - book.read_at > FRESH_SECONDS:
+    def backups(self, book: Book, *, within: float = FRESH_SECONDS) -> tuple[Backup, ...]:
+        """The backups of a book, oldest first, as they were at most `within` seconds ago. Raises the errors of opening it."""
+        with book.lock:
+            if book.is_repository and self.clock.monotonic() - book.read_at > within:
                 with self.repository(book) as repository:
                     documents = _documents(repository)
                     if documents != book.listed:
+                        self._statuses.pop(book.name, None)
                         book.backups, book.listed = read_backups(repository, book.cluster), documents
                 book.read_at = self.clock.monotonic()
             return book.backups
 
-    def look_again(self, book: Book) -> None:
-        """Notice a new backup or verification, so that `backups` reads the list again. Raises the errors of opening it."""
-        if not book.is_repository or self.clock.monotonic() - book.read_at < _JUST_READ_SECONDS:
-            return
-        with self.repository(book) as repository:
-            documents = _documents(repository)
-        if documents != book.listed:
-            book.read_at = float("-inf")
-            self._statuses.pop(book.name, None)
+    def overview(self, book: Book) -> tuple[tuple[Backup, ...], ClusterStatus | None]:
+        """The backups of a repository as they are now, and its status.
+
+        If the repository cannot be read, there are no backups, and the status reports the error beside the other copies.
+        """
+        try:
+            return self.backups(book, within=_JUST_READ_SECONDS), self.status_of(book)
+        except errors.BackstayError:
+            book.listed = None  # so that the status is read again when the repository is back
+            status = self._status(book)
+            if status is None or not any(each.failure for each in status.copies):
+                raise
+            return (), status
 
     def status_of(self, book: Book) -> ClusterStatus | None:
         """The promise and the findings of a book; None for a file. Raises the errors of opening the repository."""
@@ -171,30 +153,6 @@ class Site:
 def _documents(repository: Repository) -> frozenset[str]:
     """The names of all objects but the data. These objects never change, so the same names mean the same backups."""
     return frozenset(each.name for prefix in _LISTED for each in repository.store.list(prefix))
-
-
-def read_backups(repository: Repository, cluster: str) -> tuple[Backup, ...]:
-    """The backups of one cluster, oldest first. If the signed list is damaged, the backups after the damage are missing."""
-    points = [each for each in read_catalogue(repository).points if cluster in ("", each.cluster)]
-    verified = newest_by_point(read_facts(repository))
-    tags = tags_by_point(read_tags(repository))
-    times = Counter(stamp(each.time) for each in points)
-
-    def backup(point: Manifest) -> Backup:
-        facts, time = readable_facts(repository, point), stamp(point.time)
-        return Backup(
-            point.id,
-            point.time,
-            time if times[time] == 1 else point.id,
-            None if facts is None else facts.revision,
-            None if facts is None else facts.keys,
-            None if facts is None else facts.file.size,
-            verified[point.id][1].level if point.id in verified else "",
-            tuple(dict.fromkeys((*(facts.tags if facts is not None else ()), *tags.get(point.id, ())))),
-            verified[point.id][0].time if point.id in verified else None,
-        )
-
-    return tuple(map(backup, points))
 
 
 def books_of(source: str, access: Access, cluster: str, options: Options) -> list[Book]:

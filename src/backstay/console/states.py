@@ -24,7 +24,9 @@ from backstay.kube.categories import Category, category_of
 from backstay.kube.objects import Objects
 from backstay.kube.printing.columns import text
 from backstay.kube.redaction import redact
+from backstay.kube.resources import SPECIAL
 from backstay.kube.values import Identity, KubernetesObject
+from backstay.sources.live import LiveSource
 from backstay.sources.selection import Selection
 
 KEPT = 3
@@ -83,12 +85,28 @@ class State:
         return found
 
     @cached_property
+    def object_groups(self) -> Sequence[Group]:
+        """The groups of objects that an API server would list: workloads first, then services, configuration and so on."""
+        found = (each for each in self.groups if each.identity.resource and each.identity.resource not in SPECIAL)
+        order = list(Category)
+        return sorted(found, key=lambda each: order.index(each.category))
+
+    def identity(self, row: int) -> Identity:
+        """The kind, namespace and name in a row of the index; `NOBODY` for a key that is not an object."""
+        return self.objects.layout.identify(self.index.key(row)) or NOBODY
+
+    @cached_property
     def time(self) -> datetime | None:
         """About when the shown revision was the newest: the time in the Lease that was written last. None without Leases."""
         leases = [each.folder for each in self.groups if each.identity.group_resource == _LEASES]
         newest = max(self.index.rows(leases), key=self.index.revisions.__getitem__, default=None)
         found = () if newest is None else self.read([self.index.key(newest)])
         return next((read_stamp(text(each.json, "spec", "renewTime")) for each in found), None)
+
+    @property
+    def live(self) -> LiveSource | None:
+        """The source if it is a running etcd."""
+        return self.objects.source if isinstance(self.objects.source, LiveSource) else None
 
     @property
     def is_small(self) -> bool:

@@ -96,7 +96,7 @@ def span(length: timedelta) -> str:
     """A duration such as `0.3 s`, `12 min`, `2 h 11 min`, `36 h` or `9 days`."""
     seconds = max(0.0, length.total_seconds())
     if seconds < 10:
-        return f"{seconds:.1f} s"
+        return f"{max(0.1, seconds):.1f} s"
     if seconds < 60:
         return f"{seconds:.0f} s"
     minutes = round(seconds / 60)

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import base64
 import json
+from contextlib import suppress
 from typing import NamedTuple
 
 from backstay.formats.mvcc import KeyValue
 from backstay.kube.objects import Objects
+from backstay.kube.reading import mapping
 from backstay.kube.redaction import redact
+from backstay.kube.values import JsonObject
 from backstay.sources.key_text import hex_lines
 
 HIDDEN = "(a Secret: its value is hidden)"
@@ -61,6 +65,15 @@ def is_secret(item: KeyValue, objects: Objects) -> bool:
     """Whether the value of a key is hidden."""
     each = objects.decode(item)
     return redact(each) is not each
+
+
+def decoded_data(item: JsonObject) -> list[tuple[str, list[str]]]:
+    """The name and the lines of each value in a Secret, decoded from base64. Values that are not text are left out."""
+    found = []
+    for name, value in mapping(item, "data").items():
+        with suppress(ValueError):
+            found.append((name, base64.b64decode(str(value), validate=True).decode().split("\n")))
+    return found
 
 
 def _exact(text: str) -> float:

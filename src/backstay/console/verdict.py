@@ -7,10 +7,11 @@ from datetime import datetime, timedelta
 from itertools import pairwise
 from typing import NamedTuple
 
+from backstay.console.backup_list import Backup
 from backstay.console.drawing import usual_interval
-from backstay.console.site import Backup
 from backstay.console.texts import moment, span
 from backstay.jobs.automation.status import (
+    ATTEMPT_FAILED,
     COPY_TAMPERED,
     COPY_UNREACHABLE,
     NOTHING_SAVED,
@@ -54,7 +55,19 @@ class Drop(NamedTuple):
 
 def verdict(backups: Sequence[Backup], status: ClusterStatus | None, now: datetime) -> Verdict:
     """The verdict about the backups of a cluster. `backups` must be sorted, the oldest first."""
-    codes = {each.code for each in status.findings} if status is not None else set()
+    found = _about_backups(backups, status, now)
+    if found.rank < 4 and ATTEMPT_FAILED.code in _codes(status):
+        joined = "and" if found.rank > 1 else "but"
+        return found._replace(sentence=f"{found.sentence}, {joined} the last attempt failed", rank=max(2, found.rank))
+    return found
+
+
+def _codes(status: ClusterStatus | None) -> set[str]:
+    return {each.code for each in status.findings} if status is not None else set()
+
+
+def _about_backups(backups: Sequence[Backup], status: ClusterStatus | None, now: datetime) -> Verdict:
+    codes = _codes(status)
     if COPY_TAMPERED.code in codes:
         return Verdict("The backups are damaged, or somebody changed them", 6)
     if not backups:

@@ -2,19 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from datetime import datetime, timedelta
 from functools import cached_property
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, TypeVar
 
 from backstay import errors
 from backstay.assembly.dated import backup_after, dated_revision
 from backstay.console.addresses import address
 from backstay.console.answers import Page, Words
+from backstay.console.backup_list import Backup
 from backstay.console.drawing import Ruler
-from backstay.console.site import Backup, Book, Site
+from backstay.console.site import Book, Site
 from backstay.console.states import Shelf, State
 from backstay.console.texts import short_moment, stamp
 from backstay.formats.times import read_relative
@@ -23,6 +24,8 @@ from backstay.kube.values import Identity, KubernetesObject
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.points.choosing import ArchivedChoice, Chosen, choose
 
+_Result = TypeVar("_Result")
+_FOLLOWED_KEYS = 10_000
 _HIDING = frozenset(("get", "search", "history", "diff", "lost", "export"))
 """The commands of `kube` that hide the values of Secrets."""
 
@@ -59,6 +62,8 @@ class Visit:
         self.parts, self.query = tuple(parts), query
         self.origin = book.source if book.is_repository or book.is_live else str(Path(book.source).absolute())
         """Where the data comes from. Two consoles may show files with the same name."""
+        self.is_cheap = False
+        """Whether the shown state is so small that reading it again and again is no load for etcd."""
         self.remarks: tuple[str, ...] = ()  # problems that were found when the shown state was opened
 
     def given(self, name: str) -> str:
@@ -182,8 +187,10 @@ class Visit:
         with self.shelf.state(self.book, at, revision) as state:
             source = state.objects.source
             self.remarks = tuple(each.sentence for each in source.findings)
-            if self.book.is_live:
-                self.origin = source.describe()
+            if (live := state.live) is not None:
+                hidden = self.shelf.remembered((self.book.name, "v2"), live.keys_of_version_2)
+                self.remarks += () if hidden is None else (hidden.sentence,)
+                self.origin, self.is_cheap = source.describe(), len(state.index) <= _FOLLOWED_KEYS
             yield state
 
     @contextmanager
@@ -195,6 +202,11 @@ class Visit:
         else:
             with self.state(first) as earlier, self.state(second) as later:
                 yield earlier, later
+
+    def remembered(self, state: State, compute: Callable[[], _Result], *name: str, without: Sequence[str]) -> _Result:
+        """The result of a long computation for this address. It does not depend on the values of the query in `without`."""
+        target = self.here(**dict.fromkeys(without))
+        return self.shelf.remembered((*name, target, self.moment.at, state.version), compute)
 
     def shown(self, each: KubernetesObject) -> KubernetesObject:
         """The object as pages may show it: without the values of a Secret, unless the user allowed them."""
@@ -248,11 +260,17 @@ class Visit:
         is_newest = self.book.is_repository and not (self.given("at") or self.given("from"))
         return self.here(at=self.moment.at) if is_newest else ""
 
+    def follows(self, page: str) -> bool:
+        """Whether the page shows the present, so that the browser keeps it up to date. `page` is its name in the navigation."""
+        if self.book.is_live:
+            return page in ("objects", "keys") and not self.given("rev") and self.is_cheap
+        return self.book.is_repository and not self.parts
+
     def _navigation(self) -> list[tuple[str, str, str]]:
-        first = ("objects", "Objects") if self.book.has_objects else ("keys", "Keys")
         names = [
             *([("", "Backups")] if self.book.is_repository else []),
-            first,
+            *([("objects", "Objects")] if self.book.has_objects else []),
+            ("keys", "Keys"),
             ("changes", "Changes"),
             ("size", "Size"),
         ]

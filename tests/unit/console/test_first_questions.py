@@ -13,9 +13,10 @@ from backstay import errors
 from backstay.assembly.repositories import Access
 from backstay.blobs.local import LocalStore
 from backstay.console.answers import Options
+from backstay.console.backup_list import Backup
 from backstay.console.pages import clusters
 from backstay.console.pages.backups import contents
-from backstay.console.site import Backup, Book, Site, books_of
+from backstay.console.site import Book, Site, books_of
 from backstay.console.texts import ago, exact
 from backstay.console.verdict import verdict
 from backstay.jobs.automation.copy import CopyState, Verified

@@ -12,9 +12,10 @@ import pytest
 
 from backstay.blobs.local import LocalStore
 from backstay.console import server
+from backstay.console.backup_list import Backup
 from backstay.console.drawing import Scale, holes
 from backstay.console.pages.backups import contents
-from backstay.console.site import Backup, Book
+from backstay.console.site import Book
 from backstay.console.verdict import verdict
 from backstay.jobs.automation.copy import CopyState, Verified
 from backstay.jobs.automation.status import CopyStatus, judge

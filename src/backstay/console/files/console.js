@@ -1,48 +1,59 @@
 // Adds what is nice to have: every page works without this file.
 "use strict";
 
-// A button beside each command that copies it.
-for (const command of document.querySelectorAll(".command")) {
-  const button = document.createElement("button");
-  button.type = "button";
-  button.textContent = "Copy";
-  button.addEventListener("click", async () => {
-    const code = command.querySelector("code");
-    try {
-      await navigator.clipboard.writeText(code.textContent);
-      button.textContent = "Copied";
-    } catch { // some browsers refuse this: select the command, so that the visitor can copy it
-      getSelection().selectAllChildren(code);
-      button.textContent = "Now press Ctrl-C";
-    }
-    setTimeout(() => { button.textContent = "Copy"; }, 1500);
-  });
-  command.prepend(button);
+// A button beside each command that copies it, and the local time of a moment for a mouse that rests on it.
+function complete(part) {
+  for (const code of part.querySelectorAll(".command code")) {
+    const button = Object.assign(document.createElement("button"), { type: "button", textContent: "Copy" });
+    button.addEventListener("click", async () => {
+      try {
+        await navigator.clipboard.writeText(code.textContent);
+        button.textContent = "Copied";
+      } catch { // some browsers refuse this: select the command, so that the visitor can copy it
+        getSelection().selectAllChildren(code);
+        button.textContent = "Now press Ctrl-C";
+      }
+      setTimeout(() => { button.textContent = "Copy"; }, 1500);
+    });
+    code.before(button);
+  }
+  for (const time of part.querySelectorAll("time[datetime]")) time.title = `${new Date(time.dateTime).toLocaleString()} here`;
 }
-
-// The local time of a moment, for a mouse that rests on it.
-for (const time of document.querySelectorAll("time[datetime]")) {
-  time.title = `${new Date(time.dateTime).toLocaleString()} here`;
-}
+complete(document);
 
 // Phones have no mouse that could rest on a time, so the footer compares UTC with the visitor's clock.
 const ahead = -new Date().getTimezoneOffset() / 60;
 const zone = document.querySelector(".zone");
-if (zone && ahead) {
-  zone.textContent += `; your clock shows ${Math.abs(ahead)} h ${ahead > 0 ? "more" : "less"}`;
-}
+if (zone && ahead) zone.textContent += `; your clock shows ${Math.abs(ahead)} h ${ahead > 0 ? "more" : "less"}`;
 
 // The address in the address bar keeps its meaning, also after the next backup.
 const permanent = document.querySelector("link[rel=canonical]");
-if (permanent) {
-  history.replaceState(null, "", permanent.href + location.hash);
-}
+if (permanent) history.replaceState(null, "", permanent.href + location.hash);
 
-// An old page must not say for days that the backups are good. It stays if the visitor has chosen backups to compare.
-if (document.querySelector(".renews")) {
-  const renewal = setInterval(() => location.reload(), 300000);
-  document.addEventListener("change", () => clearInterval(renewal));
+// A page about the present stays up to date while it is visible, unless the visitor is working with it. The slower the answer
+// comes, the longer is the pause: the source is busy for 2 % of the time at most.
+const main = document.querySelector("main[data-follows]");
+let isTouched = false;
+async function follow() {
+  const begun = Date.now();
+  const isBusy = () => isTouched || main.querySelector(":focus-visible, details[open]") || !getSelection().isCollapsed;
+  if (!document.hidden && !isBusy()) {
+    const answer = await fetch(location.href).catch(() => null);
+    if (answer?.status === 202) return follow();
+    const fresh = answer?.ok && new DOMParser().parseFromString(await answer.text(), "text/html");
+    main.toggleAttribute("data-stale", !fresh);
+    for (const name of fresh && !isBusy() ? ["main", ".when", "footer [data-read]"] : []) {
+      const [old, found] = [document.querySelector(name), fresh.querySelector(name)];
+      if (!old || !found) continue;
+      complete(found);
+      if (found.dataset.read) old.dataset.read = found.dataset.read;
+      else if (old.innerHTML !== found.innerHTML && !old.matches(":focus-within")) old.replaceChildren(...found.childNodes);
+    }
+  }
+  setTimeout(follow, Math.max(5000, 50 * (Date.now() - begun)));
 }
+main?.addEventListener("input", () => { isTouched = true; });
+if (main) setTimeout(follow, 5000);
 
 // `/` goes to the search, as in many programs.
 document.addEventListener("keydown", (event) => {
@@ -80,6 +91,4 @@ document.querySelectorAll(".slide").forEach((form, number) => {
     }
   });
 });
-if (location.hash.startsWith("#move-")) {
-  document.getElementById(location.hash.slice(1))?.focus({ preventScroll: true });
-}
+if (location.hash.startsWith("#move-")) document.getElementById(location.hash.slice(1))?.focus({ preventScroll: true });

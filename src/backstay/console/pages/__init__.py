@@ -7,7 +7,7 @@ from http import HTTPStatus
 
 from backstay.console.addresses import address
 from backstay.console.answers import Answer, Page, Redirect
-from backstay.console.pages import backups, changes, clusters, keys, objects, one_key, one_object, size
+from backstay.console.pages import backups, changes, clusters, keys, objects, one_backup, one_key, one_object, size
 from backstay.console.scale import moved
 from backstay.console.site import Site
 from backstay.console.states import Shelf
@@ -15,6 +15,7 @@ from backstay.console.visits import Visit
 
 _PAGES: dict[str, Callable[[Visit], Answer]] = {
     "": backups.page,
+    "backup": one_backup.page,
     "objects": objects.page,
     "object": one_object.page,
     "keys": keys.page,

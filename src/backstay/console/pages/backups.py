@@ -8,8 +8,9 @@ from itertools import pairwise
 from typing import Any, NamedTuple
 
 from backstay.console.answers import Answer, Output, Page, Words
+from backstay.console.backup_list import Backup
 from backstay.console.drawing import Label, Timeline, marks, percent, timeline
-from backstay.console.site import Backup, Book, Site
+from backstay.console.site import Book, Site
 from backstay.console.texts import counted, day, moment, span
 from backstay.console.verdict import Drop, failed_ids, largest_drop, proof, verdict
 from backstay.console.visits import Visit
@@ -69,7 +70,6 @@ def page(visit: Visit) -> Answer:
     words = visit.complete(("status", visit.book.source))
     if form := visit.given("as"):
         return Output(words, form)
-    visit.site.look_again(visit.book)
     return visit.page(
         "backups.html", visit.book.name, words=words, **contents(visit.site, visit.book, visit.given("before"))
     )
@@ -84,7 +84,7 @@ def report(site: Site, words: Words) -> Page:
 
 def contents(site: Site, book: Book, before: str) -> dict[str, Any]:
     """The values of the template. The table has the backups before the backup `before`, or the newest if `before` is empty."""
-    backups, status, now = site.backups(book), site.status_of(book), site.clock.now()
+    (backups, status), now = site.overview(book), site.clock.now()
     said, drop = verdict(backups, status, now), largest_drop(backups, now)
     end = next((number for number, each in enumerate(backups) if each.at == before), len(backups))
     picture = _picture(backups, drop) if len(backups) > 1 else None
@@ -107,6 +107,9 @@ def contents(site: Site, book: Book, before: str) -> dict[str, Any]:
         "chosen": (drop.before.at, backups[-1].at) if drop else (_second(backups), backups[-1].at if backups else ""),
         "promise": list(_promise(status)),
         "findings": sorted(status.findings, key=lambda each: -each.severity) if status is not None else [],
+        "copies": status.copies if status is not None and status.promised is not None else (),
+        "is_running": status is not None and status.is_running,
+        "stored": sum(each.added_bytes for each in backups),
         "now": now,
     }
 

@@ -7,9 +7,9 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from backstay.console.answers import Answer, Output, Words
+from backstay.console.backup_list import Backup
 from backstay.console.pages import changed_keys
 from backstay.console.scale import ruler_of
-from backstay.console.site import Backup
 from backstay.console.states import State
 from backstay.console.templates import command_text
 from backstay.console.texts import counted, full_moment, moment, read_stamp

@@ -7,7 +7,8 @@ from typing import NamedTuple
 
 from backstay import errors
 from backstay.console.answers import Page
-from backstay.console.site import Backup, Book, Site
+from backstay.console.backup_list import Backup
+from backstay.console.site import Book, Site
 from backstay.console.texts import counted
 from backstay.console.verdict import Verdict, verdict
 from backstay.findings import Severity
@@ -48,8 +49,7 @@ def _line(site: Site, book: Book) -> Line:
     if not book.is_repository:
         return Line(book, Verdict("A single state, without backups"), None, 0)
     try:
-        site.look_again(book)
-        backups, status = site.backups(book), site.status_of(book)
+        backups, status = site.overview(book)
     except errors.BackstayError as problem:
         return Line(book, Verdict(problem.what, 5), None, 0)
     tasks = sum(each.severity > Severity.NOTE for each in status.findings) if status is not None else 0

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import heapq
-import itertools
 from bisect import bisect_right
 from collections import Counter
 from collections.abc import Iterator, Sequence
@@ -11,18 +9,20 @@ from typing import Any, NamedTuple
 
 from backstay.console.answers import Answer, Output, Words
 from backstay.console.index import Index
+from backstay.console.listing import BYTES, LAST_WRITE, ROWS, Part, Title, chosen_order, part_of, title_of
 from backstay.console.pages.objects import Facet
 from backstay.console.scale import ruler_of
 from backstay.console.states import State
+from backstay.console.tables import cell_order
 from backstay.console.values import is_secret, preview
 from backstay.console.visits import Visit
-from backstay.kube.objects.inventory import beginning
 from backstay.sources import Selection, key_bytes, key_text
 from backstay.sources.deleted import DeletedKey, deleted_keys, last_readable
 from backstay.values import Revision
 
-ROWS = 100
-_MOST_FOLDERS = 30
+_MOST_FOLDERS = 500
+_PLACES = ("", "names", "values")
+"""Where a text is searched: at the beginning of keys, anywhere in keys, or in values."""
 
 
 class Row(NamedTuple):
@@ -33,7 +33,8 @@ class Row(NamedTuple):
     value: str
     versions: int
     revision: int
-    is_deleted: bool
+    size: int | None
+    """None for a deleted key."""
 
 
 class _Found(NamedTuple):
@@ -45,6 +46,7 @@ class _Found(NamedTuple):
     """The end of the heading."""
     options: Words
     arguments: Words
+    place: str
 
 
 def page(visit: Visit) -> Answer:
@@ -52,22 +54,26 @@ def page(visit: Visit) -> Answer:
     wanted = visit.given("prefix") or visit.given("q")
     with visit.state() as state:
         visit.book.has_objects = state.has_objects
-        found = _found(state, wanted, with_deleted=bool(visit.given("deleted")))
+        found = _found(state, wanted, visit.given("in"), with_deleted=bool(visit.given("deleted")))
         words = visit.command("keys", "SOURCE", *found.options, given=found.arguments)
         if form := visit.given("as"):
             return Output((*words[:1], "--values", *words[1:]), form, f"keys.{form}")
         alive, gone = found.alive, found.gone
-        rows, following = _rows(visit, state, alive, gone)
+        rows, part = _rows(visit, state, alive, gone)
+        folders, more = _folders(visit, state, wanted, gone)
         values: dict[str, Any] = {
             "moment": visit.moment,
             "revision": state.objects.revision,
-            "folders": _folders(visit, state, wanted, gone),
+            "folders": folders,
+            "more_folders": more,
+            "titles": _titles(visit),
             "rows": rows,
-            "following": following,
+            "part": part,
             "alive": len(alive),
             "gone": len(gone),
             "wanted": wanted,
             "where": found.where,
+            "wider": _PLACES[_PLACES.index(found.place) + 1 :] if wanted and not wanted.endswith("/") else (),
             "with_deleted": "--deleted" in found.options,
             "earlier": [] if alive or gone else visit.earlier(),
         }
@@ -75,23 +81,33 @@ def page(visit: Visit) -> Answer:
     return visit.page("keys.html", "Keys", current="keys", words=words, ruler=ruler, **values)
 
 
-def _found(state: State, wanted: str, *, with_deleted: bool) -> _Found:
+def _found(state: State, wanted: str, place: str, *, with_deleted: bool) -> _Found:
     """The keys that begin with `wanted` or match it; otherwise the keys that contain it, or else those whose values contain it.
 
-    If no existing key has such a name, deleted keys are searched too.
+    With a `place` of `_PLACES`, the search starts there. If no existing key has such a name, deleted keys are searched too, and
+    then names with other capital letters.
     """
+    tries = [] if place else [(wanted, f" below {wanted}" if wanted else "", "")]
+    tries += [(f"**{wanted}**", f" with {wanted} in the name", "names")] if place != "values" else []
     for has_deleted in (with_deleted, True) if wanted else (with_deleted,):
-        for text, where in (
-            (wanted, f" below {wanted}" if wanted else ""),
-            (f"**{wanted}**", f" with {wanted} in the name"),
-        ):
+        for text, where, searched in tries:
             selection = Selection.parse(text)
             alive = _matching(state.index, selection)
             gone = deleted_keys(state.objects.source, selection, state.objects.settings.at) if has_deleted else []
             if alive or gone or not wanted:
-                return _Found(alive, gone, where, ("--deleted",) if has_deleted else (), (text,) if text else ())
+                return _Found(
+                    alive, gone, where, ("--deleted",) if has_deleted else (), (text,) if text else (), searched
+                )
+    spelled = state.index.spelling(key_bytes(wanted)) if tries else None
+    if spelled is not None and spelled != key_bytes(wanted):
+        return _found(state, _literal(spelled), place, with_deleted=with_deleted)
     rows = [row for key in _with_value(state, wanted) if (row := state.index.row(key)) is not None]
-    return _Found(rows, [], f" with {wanted} in the value", ("--containing", wanted), ())
+    return _Found(rows, [], f" with {wanted} in the value", ("--containing", wanted), (), "values")
+
+
+def _literal(key: bytes) -> str:
+    """A key as the text of a selection, in which an asterisk is no pattern."""
+    return key_text(key).replace("*", r"\*")
 
 
 def _matching(index: Index, selection: Selection) -> Sequence[int]:
@@ -107,62 +123,86 @@ def _with_value(state: State, wanted: str) -> Iterator[bytes]:
             yield item.key
 
 
-def _rows(visit: Visit, state: State, alive: Sequence[int], gone: Sequence[DeletedKey]) -> tuple[list[Row], str]:
-    """The rows of this page, and the address of the next page. If the address has a key `after`, the rows follow this key."""
-    after = key_bytes(visit.given("after"))
-    if after:
-        alive = alive[bisect_right(alive, after, key=state.index.key) :]
-        gone = gone[bisect_right(gone, after, key=lambda each: each.key) :]
-    living: Iterator[tuple[bytes, int, DeletedKey | None]] = ((state.index.key(row), row, None) for row in alive)
-    dead: Iterator[tuple[bytes, int, DeletedKey | None]] = ((each.key, -1, each) for each in gone)
-    found = list(itertools.islice(heapq.merge(living, dead, key=lambda each: each[0]), ROWS + 1))
-    following = visit.here(after=key_text(found[ROWS - 1][0])) if len(found) > ROWS else ""
-    found = found[:ROWS]
-    living_keys = [key for key, _, deleted in found if deleted is None]
-    previews = {
-        item.key: preview(item, state.objects, show_secrets=state.show_secrets) for item in state.items(living_keys)
-    }
-    return [_row(visit, state, key, row, deleted, previews.get(key, "")) for key, row, deleted in found], following
-
-
-def _row(visit: Visit, state: State, key: bytes, row: int, deleted: DeletedKey | None, value: str) -> Row:
-    name = key_text(key)
-    if deleted is None:
-        index = state.index
-        return Row(name, visit.link("key", k=name), value, index.versions[row], index.revisions[row], False)
-    source = state.objects.source
-    revision = last_readable(source, deleted)
-    item = source.get(key, Revision(revision)) if revision is not None else None
-    text = "" if item is None else preview(item, state.objects, show_secrets=state.show_secrets)
-    return Row(name, visit.link("key", k=name), text, 0, deleted.revision, True)
-
-
-def _folders(visit: Visit, state: State, wanted: str, gone: Sequence[DeletedKey]) -> list[Facet]:
-    """Links to the folders in the shown folder, or else to the first parts of all keys. `gone` are the deleted keys."""
-    counts: Counter[str] = Counter()
-    index = state.index
-    inside = key_bytes(wanted) if wanted.endswith("/") and "*" not in wanted else b""
-    for folder in index.folders:
-        counts[_folder(index.key(folder.first), inside)] += folder.keys
-    for each in gone:
-        counts[_folder(each.key, inside)] += 1
-    total = len(index) + len(gone)
-    found = [Facet("all", total, visit.here(prefix=None, q=None, after=None), not wanted)]
-    above = wanted[: wanted.rstrip("/").rfind("/") + 1]
-    if len(above) > 1:
-        found.append(
-            Facet(above, len(index.below(key_bytes(above))), visit.here(prefix=above, q=None, after=None), False)
-        )
-    return found + [
-        Facet(name, count, visit.here(prefix=name, q=None, after=None), name == wanted)
-        for name, count in counts.most_common(_MOST_FOLDERS)
-        if name
+def _titles(visit: Visit) -> list[Title]:
+    return [
+        title_of(visit, "Key"),
+        Title("Value", "", ""),
+        title_of(visit, "Versions", is_number=True, is_wide=True),
+        title_of(visit, LAST_WRITE, is_number=True, is_wide=True),
+        title_of(visit, BYTES, is_number=True, is_wide=True),
     ]
 
 
-def _folder(key: bytes, inside: bytes) -> str:
-    """The folder of `key` directly in the folder `inside`, or `inside` for a key without another folder; empty for other keys."""
-    if not inside:
-        return beginning(key)
-    name, slash, _ = key.removeprefix(inside).partition(b"/")
-    return "" if not key.startswith(inside) else key_text(inside + name + slash if slash else inside)
+def _rows(visit: Visit, state: State, alive: Sequence[int], gone: Sequence[DeletedKey]) -> tuple[list[Row], Part]:
+    """The rows of this page, and their position. If the address has a key `after`, the rows follow this key."""
+    index, after = state.index, key_bytes(visit.given("after"))
+    column, is_descending = chosen_order(visit)
+
+    def key(each: int | DeletedKey) -> bytes:
+        return index.key(each) if isinstance(each, int) else each.key
+
+    numbers = {BYTES: index.sizes, LAST_WRITE: index.revisions, "Versions": index.versions}.get(column)
+
+    def order(each: int | DeletedKey) -> Any:
+        if numbers is None:
+            return cell_order(key_text(key(each)))
+        if isinstance(each, int):
+            return numbers[each]
+        return each.revision if column == LAST_WRITE else 0
+
+    ordered: Sequence[int | DeletedKey] = alive
+    if gone:
+        ordered = [*alive, *gone]
+        ordered.sort(key=key)
+    if not column:
+        begin = bisect_right(ordered, after, key=key) if after else 0
+    else:
+        ordered = sorted(ordered, key=order, reverse=is_descending)
+        begin = next((place for place, each in enumerate(ordered, 1) if key(each) == after), 0) if after else 0
+    shown = ordered[begin : begin + ROWS]
+    items = state.items(sorted(key(each) for each in shown if isinstance(each, int)))
+    previews = {item.key: preview(item, state.objects, show_secrets=state.show_secrets) for item in items}
+    rows = [_row(visit, state, each, previews.get(key(each), "")) for each in shown]
+    return rows, part_of(visit, begin, len(ordered), lambda place: key(ordered[place]))
+
+
+def _row(visit: Visit, state: State, each: int | DeletedKey, value: str) -> Row:
+    if isinstance(each, int):
+        index = state.index
+        name = key_text(index.key(each))
+        return Row(
+            name, visit.link("key", k=name), value, index.versions[each], index.revisions[each], index.sizes[each]
+        )
+    name, source = key_text(each.key), state.objects.source
+    revision = last_readable(source, each)
+    item = source.get(each.key, Revision(revision)) if revision is not None else None
+    text = "" if item is None else preview(item, state.objects, show_secrets=state.show_secrets)
+    return Row(name, visit.link("key", k=name), text, 0, each.revision, None)
+
+
+def _folders(visit: Visit, state: State, wanted: str, gone: Sequence[DeletedKey]) -> tuple[list[Facet], int]:
+    """Links to the folders above and in the shown folder, and how many small folders were left out. `gone` are the deleted keys."""
+    index, selection = state.index, Selection.parse(wanted)
+    inside = selection.prefix if wanted.endswith("/") and selection.pattern is None else b""
+    counts: Counter[bytes] = Counter()
+    for folder in index.folders:
+        counts[_folder(index.key(folder.first), inside)] += folder.keys
+    counts.update(_folder(each.key, inside) for each in gone)
+    del counts[b""]
+
+    def link(name: bytes, count: int, label: str) -> Facet:
+        target = visit.here(prefix=_literal(name), q=None, after=None, **{"in": None})
+        return Facet(label, count, target, name == inside and bool(inside or not wanted))
+
+    above = [inside[: place + 1] for place, each in enumerate(inside) if each == ord("/") and (place or inside == b"/")]
+    found = [link(b"", len(index) + len(gone), "all")]
+    found += [link(each, len(index.below(each)), key_text(each)) for each in above]
+    largest = sorted(counts.most_common(_MOST_FOLDERS))
+    found += [link(name, count, ("… " if inside else "") + key_text(name[len(inside) :])) for name, count in largest]
+    return found, len(counts) - len(largest)
+
+
+def _folder(key: bytes, inside: bytes) -> bytes:
+    """The folder of `key` that is directly in the folder `inside`; empty if there is none. A first slash is not a folder."""
+    end = key.find(b"/", max(1, len(inside))) if key.startswith(inside) else -1
+    return key[: end + 1]

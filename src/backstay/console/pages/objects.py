@@ -2,33 +2,31 @@
 
 from __future__ import annotations
 
-import heapq
-import itertools
-import re
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from datetime import datetime
 from typing import Any, NamedTuple
 
+from backstay import errors
 from backstay.console.addresses import address
 from backstay.console.answers import Answer, Output, Words
-from backstay.console.finding import WITHOUT_NAMESPACE, Found, find, is_about, is_label
+from backstay.console.finding import WITHOUT_NAMESPACE, Found, Search, is_about
+from backstay.console.listing import listing
+from backstay.console.question import Question, read_question
 from backstay.console.scale import ruler_of
-from backstay.console.states import Group, State
+from backstay.console.states import State
+from backstay.console.tables import Table
 from backstay.console.verdict import Drop, largest_drop
 from backstay.console.visits import Elsewhere, Visit
 from backstay.kube.categories import Category
-from backstay.kube.printing.columns import Column, Context, text
-from backstay.kube.printing.sections import section_of
-from backstay.kube.printing.tables import cells_of
-from backstay.kube.resources import SPECIAL, Resource
+from backstay.kube.resources import Resource
 from backstay.kube.values import Identity
-from backstay.sources import key_bytes, key_text
+from backstay.sources import key_bytes
 
-ROWS = 100
-_ORDER = list(Category)
-_NUMBER = re.compile(r"-?[0-9][0-9.,]*%?")
-_AGE = re.compile(r"(?:[0-9]+[ydhms])+")
+_BY_SIZE = 12
+"""If there are more namespaces than this, they are sorted by name instead of by their number of objects."""
+_MOST_FOLLOWED = 2000
+"""For a longer list, the page does not say how many of its objects were deleted later."""
 
 
 class Facet(NamedTuple):
@@ -40,79 +38,94 @@ class Facet(NamedTuple):
     is_chosen: bool
 
 
-class Cell(NamedTuple):
-    """A cell of the list; the first cell of a row links to the object."""
-
-    text: str
-    is_number: bool
-
-
-class Row(NamedTuple):
-    """An object of the list."""
-
-    target: str
-    cells: Sequence[Cell]
-    size: int
-    about: str = ""
-    """Kind and namespace, for a narrow window that does not show their columns."""
-
-
-class Listing(NamedTuple):
-    """One part of the list. `after` is the address of the next part."""
-
-    titles: Sequence[str]
-    rows: Sequence[Row]
-    after: str
-
-
 def page(visit: Visit) -> Answer:
     """The page `/CLUSTER/objects`."""
     kind, namespace, wanted = visit.given("kind"), visit.given("ns"), visit.given("q").strip()
-    words = _words(visit, kind, namespace, wanted)
     if (form := visit.given("as")) == "manifests":
         export = visit.command("kube", "export", "SOURCE", "-n", namespace, "-o", "-")
         return Output(export, form, f"{namespace}.yaml")
-    if form:
-        return Output(words, form, f"{'-'.join(filter(None, (namespace, kind))) or 'objects'}.{form}")
-    moment = visit.moment
+    name = f"{'-'.join(filter(None, (namespace, kind))) or 'objects'}.{form}"
+    if form and not wanted:
+        return Output(_list_words(visit, kind), form, name)
     with visit.state() as state:
-        groups = [each for each in state.groups if each.identity.resource and each.identity.resource not in SPECIAL]
-        visit.book.has_objects = bool(groups)
-        if not groups and not wanted:
-            raise Elsewhere(visit.link("keys"))
-        resource = state.objects.find(kind) if kind else None
-        chosen = [each for each in groups if is_about(each.identity, resource, namespace)]
-        found = _find(visit, state, wanted, resource, namespace) if wanted else None
-        values: dict[str, Any] = {
-            "moment": moment,
-            "revision": state.objects.revision,
-            "heading": _heading(resource, namespace, wanted),
-            "count": sum(each.folder.keys for each in chosen),
-            "value_bytes": sum(each.folder.value_bytes for each in chosen),
-            "namespaces": _namespaces(visit, groups, resource, namespace),
-            "kinds": _kinds(visit, groups, resource, namespace),
-            "listing": None if wanted else _listing(visit, state, chosen, resource, namespace),
-            "found": found,
-            "since": _since(visit, namespace),
-            "drop": _drop_after(visit) if wanted else None,
-            "earlier": visit.earlier() if found is not None and not found.hits else [],
-            "wanted": wanted,
-            "kind": kind,
-            "namespace": namespace,
-        }
+        visit.book.has_objects = bool(state.object_groups)
+        if not state.object_groups or (wanted.startswith("/") and state.index.below(key_bytes(wanted))):
+            raise Elsewhere(visit.link("keys", q=wanted))
+        question = read_question(wanted, state.objects.resources)
+        if form:
+            return Output(_search_words(visit, question), form, name)
+        values, keys = _contents(visit, state, question)
         ruler = ruler_of(visit, state)._replace(time=_time(visit, state))
+    values |= {"kind": kind, "namespace": namespace, "wanted": wanted, "lost": _deleted_later(visit, keys)}
+    words = _search_words(visit, question) if wanted else _list_words(visit, kind)
     return visit.page("objects.html", values["heading"], current="objects", words=words, ruler=ruler, **values)
+
+
+def _contents(visit: Visit, state: State, question: Question) -> tuple[dict[str, Any], list[bytes]]:
+    """The values of the template, and the keys of all objects in a list that is not too long."""
+    namespace, wanted, index = visit.given("ns"), visit.given("q").strip(), state.index
+    resource = state.objects.find(visit.given("kind")) if visit.given("kind") else None
+    now = visit.moment.time or _time(visit, state) or visit.site.clock.now()
+    table = None if resource is None else Table(state, resource, now, bool(visit.given("wide")), not namespace)
+    found = _found(visit, Search(state, question, table, namespace)) if wanted else None
+    counts: Counter[Identity] = Counter()
+    if found is None:
+        chosen = [each.folder for each in state.object_groups if is_about(each.identity, resource, namespace)]
+        rows: Sequence[int] = list(index.rows(chosen))
+        for each in state.object_groups:
+            counts[each.identity] += each.folder.keys
+    else:
+        rows = found.rows
+        counts.update(found.counts)
+    is_in_vain = found is not None and not rows
+    values = {
+        "moment": visit.moment,
+        "revision": state.objects.revision,
+        "heading": _heading(resource, namespace, wanted),
+        "count": len(rows),
+        "value_bytes": sum(map(index.sizes.__getitem__, rows)),
+        "namespaces": _namespaces(visit, counts, resource, namespace),
+        "kinds": _kinds(visit, state, counts, resource, namespace),
+        "listing": listing(visit, state, rows, table, found.places if found is not None else None),
+        "found": found,
+        "since": _since(visit, namespace),
+        "drop": _drop_after(visit) if wanted else None,
+        "earlier": visit.earlier() if is_in_vain else [],
+        "has_keys": bool(wanted) and _is_in_other_keys(state, wanted),
+    }
+    return values, [index.key(row) for row in rows] if len(rows) <= _MOST_FOLLOWED else []
+
+
+def _found(visit: Visit, search: Search) -> Found:
+    def find() -> Found:
+        return search.find(in_values=bool(visit.given("values")), with_deleted=bool(visit.given("deleted")))
+
+    return visit.remembered(search.state, find, "found", without=("sort", "after"))
+
+
+def _is_in_other_keys(state: State, wanted: str) -> bool:
+    """Whether a key that is not an object contains `wanted`."""
+    text = key_bytes(wanted).lower()
+    others = state.index.rows([each.folder for each in state.groups if not each.identity.resource])
+    return any(text in state.index.key(row).lower() for row in others)
+
+
+def _deleted_later(visit: Visit, keys: Sequence[bytes]) -> int:
+    """How many of `keys` are missing in the newest backup."""
+    backups = visit.site.backups(visit.book)
+    if not keys or not backups or visit.moment.at == backups[-1].at or backups[-1].keys is None:
+        return 0
+    try:
+        with visit.shelf.state(visit.book, backups[-1].at) as newest:
+            return sum(newest.index.row(each) is None for each in keys)
+    except errors.BackstayError:  # an older backup is needed most when the newest one is damaged
+        return 0
 
 
 def _time(visit: Visit, state: State) -> datetime | None:
     """About when the shown objects existed, if the moment has no time itself. None for the present state of a running etcd."""
     is_now = visit.book.is_live and not visit.moment.revision
     return None if is_now or visit.moment.time is not None else state.time
-
-
-def _find(visit: Visit, state: State, wanted: str, resource: Resource | None, namespace: str) -> Found:
-    in_values, with_deleted = bool(visit.given("values")), bool(visit.given("deleted"))
-    return find(state, wanted, resource, namespace, in_values=in_values, with_deleted=with_deleted)
 
 
 def _drop_after(visit: Visit) -> Drop | None:
@@ -130,21 +143,43 @@ def _since(visit: Visit, namespace: str) -> str:
     return address(visit.book.name, "changes", **{"from": moment.at, "to": backups[-1].at, "ns": inside})
 
 
-def _words(visit: Visit, kind: str, namespace: str, wanted: str) -> Words:
-    where = ("-n", namespace) if namespace not in ("", WITHOUT_NAMESPACE) else ()
-    if wanted:
-        label = ("--label", wanted) if is_label(wanted) else ()
-        given = [each for each in (kind, "" if label else wanted) if each]
-        return visit.command("kube", "search", "SOURCE", *label, *where, "--ignore-case", given=given)
+def _where(visit: Visit) -> Words:
+    return ("-n", visit.given("ns")) if visit.given("ns") not in ("", WITHOUT_NAMESPACE) else ()
+
+
+def _list_words(visit: Visit, kind: str) -> Words:
     if not kind:
-        return visit.command("kube", "counts", "SOURCE", *where)
-    return visit.command("kube", "get", "SOURCE", *(where or ("-A",)), given=(kind,))
+        return visit.command("kube", "counts", "SOURCE", *_where(visit))
+    return visit.command("kube", "get", "SOURCE", *(_where(visit) or ("-A",)), given=(kind,))
+
+
+def _search_words(visit: Visit, question: Question) -> Words:
+    """The command that is closest to a search. `kube search` takes one text, and looks for it in names and values."""
+    named = next(iter(question.kinds), "")
+    kind, rest = visit.given("kind") or named, [each for each in question.words if each != named]
+    text = question.in_values()[1] if not named or " " in question.text else "".join(rest[-1:])
+    options: list[str] = []
+    for option, is_field in (("--label", False), ("--field", True)):
+        if found := [each.text for each in question.conditions if each.is_field is is_field]:
+            options.append(f"{option}={','.join(found)}")
+    if not text and not options:
+        return _list_words(visit, kind)
+    given = [kind, text] if kind or options else [text]
+    return visit.command(
+        "kube",
+        "search",
+        "SOURCE",
+        *options,
+        *_where(visit),
+        "--ignore-case",
+        given=given if text else given[: bool(kind)],
+    )
 
 
 def _heading(resource: Resource | None, namespace: str, wanted: str) -> str:
-    what = _plural(resource) if resource is not None else "All objects"
+    what = _plural(resource) if resource is not None else "all objects" if wanted else "All objects"
     where = " without a namespace" if namespace == WITHOUT_NAMESPACE else f" in {namespace}" if namespace else ""
-    return f"“{wanted}” in {what[0].lower()}{what[1:]}{where}" if wanted else f"{what}{where}"
+    return f"“{wanted}” in {what}{where}" if wanted else f"{what}{where}"
 
 
 def _plural(resource: Resource) -> str:
@@ -154,102 +189,44 @@ def _plural(resource: Resource) -> str:
     return kind[:same] + resource.resource[same:] if same >= len(kind) - 1 else kind
 
 
-def _namespaces(visit: Visit, groups: Sequence[Group], resource: Resource | None, chosen: str) -> list[Facet]:
-    counts: Counter[str] = Counter()
-    for each in groups:
-        if is_about(each.identity, resource, ""):
-            counts[each.identity.namespace] += each.folder.keys
-    return [
+def _namespaces(visit: Visit, found: Mapping[Identity, int], resource: Resource | None, chosen: str) -> list[Facet]:
+    """A link for each namespace with objects in `found`, after the link to all namespaces."""
+    counts: Counter[str] = Counter({chosen: 0} if chosen else {})
+    for identity, count in found.items():
+        if is_about(identity, resource, ""):
+            counts[identity.namespace or WITHOUT_NAMESPACE] += count
+    names = sorted(counts, key=lambda name: (-counts[name] if len(counts) <= _BY_SIZE else name != chosen, name))
+    links = [
         Facet(
-            name or "none (cluster)",
-            count,
-            visit.here(ns=None if _value(name) == chosen else _value(name), after=None),
-            _value(name) == chosen,
+            "none (cluster)" if name == WITHOUT_NAMESPACE else name,
+            counts[name],
+            visit.here(ns=name, after=None),
+            name == chosen,
         )
-        for name, count in sorted(counts.items(), key=lambda pair: (-pair[1], pair[0]))
+        for name in names
     ]
-
-
-def _value(namespace: str) -> str:
-    return namespace or WITHOUT_NAMESPACE
+    return [Facet("all", counts.total(), visit.here(ns=None, after=None), not chosen), *links]
 
 
 def _kinds(
-    visit: Visit, groups: Sequence[Group], resource: Resource | None, namespace: str
+    visit: Visit, state: State, found: Mapping[Identity, int], resource: Resource | None, namespace: str
 ) -> list[tuple[str, list[Facet]]]:
-    counts: dict[Category, Counter[str]] = {}
-    for each in groups:
-        if is_about(each.identity, None, namespace):
-            counts.setdefault(each.category, Counter())[each.identity.group_resource] += each.folder.keys
+    """A link for each kind with objects in `found`, by category. If two kinds have the same name, their groups are shown too."""
     chosen = resource.group_resource if resource is not None else ""
-    return [
-        (
-            category.value[0].upper() + category.value[1:],
-            [
-                Facet(
-                    name.partition(".")[0],
-                    count,
-                    visit.here(kind=None if name == chosen else name, after=None),
-                    name == chosen,
-                )
-                for name, count in sorted(counts[category].items(), key=lambda pair: (-pair[1], pair[0]))
-            ],
+    categories = {each.identity.group_resource: each.category for each in state.object_groups}
+    counts: Counter[str] = Counter({chosen: 0} if chosen in categories else {})
+    for identity, count in found.items():
+        if is_about(identity, None, namespace):
+            counts[identity.group_resource] += count
+    short = Counter(name.partition(".")[0] for name in categories)
+    links: dict[Category, list[Facet]] = {each: [] for each in Category}
+    for name, count in sorted(counts.items(), key=lambda pair: (-pair[1], pair[0])):
+        label = name if short[name.partition(".")[0]] > 1 else name.partition(".")[0]
+        links[categories[name]].append(
+            Facet(label, count, visit.here(kind=name, after=None, sort=None), name == chosen)
         )
-        for category in Category
-        if category in counts
+    every = Facet("all", counts.total(), visit.here(kind=None, after=None, sort=None), not chosen)
+    return [
+        ("Kind", [every]),
+        *((each.value[0].upper() + each.value[1:], links[each]) for each in Category if links[each]),
     ]
-
-
-def _listing(visit: Visit, state: State, groups: Sequence[Group], resource: Resource | None, namespace: str) -> Listing:
-    index = state.index
-    folders = [each.folder for each in sorted(groups, key=lambda each: _ORDER.index(each.category))]
-    if is_by_size := visit.given("sort") == "size":
-        skipped = visit.number("skip")
-        rows = heapq.nlargest(skipped + ROWS + 1, index.rows(folders), key=index.sizes.__getitem__)[skipped:]
-        following = visit.here(skip=skipped + ROWS) if len(rows) > ROWS else ""
-    else:
-        rows = list(itertools.islice(index.rows(folders, key_bytes(visit.given("after"))), ROWS + 1))
-        following = visit.here(after=key_text(index.key(rows[ROWS - 1]))) if len(rows) > ROWS else ""
-    rows = rows[:ROWS]
-    if resource is None:
-        return _mixed(visit, state, rows, following)
-    rows.sort()
-    sizes = {_name(state, row): index.sizes[row] for row in rows}
-    section = section_of(resource, state.read([index.key(row) for row in rows]), state.objects)
-    columns = [each._replace(wide=False) for each in section.columns if not each.wide or each.title == "Images"]
-    if resource.namespaced and not namespace:
-        columns.insert(1, Column("Namespace", lambda item, _: text(item, "metadata", "namespace")))
-    now = visit.moment.time or _time(visit, state) or visit.site.clock.now()
-    titles, items = cells_of(section._replace(columns=tuple(columns)), Context(now))
-    numbers = [all(_is_number(cells[place]) for _, cells in items) for place in range(len(titles))]
-    found = []
-    for item, cells in items:
-        name, where = text(item, "metadata", "name"), text(item, "metadata", "namespace")
-        identity = Identity(resource.group, "", resource.resource, resource.kind, where, name)
-        shown = [Cell(cell, is_number) for cell, is_number in zip(cells, numbers, strict=True)]
-        found.append(Row(visit.object(identity), shown, sizes.get((where, name), 0)))
-    if is_by_size:
-        found.sort(key=lambda row: -row.size)
-    return Listing(titles, found, following)
-
-
-def _is_number(cell: str) -> bool:
-    return _NUMBER.fullmatch(cell) is not None or _AGE.fullmatch(cell) is not None
-
-
-def _name(state: State, row: int) -> tuple[str, str]:
-    identity = state.objects.layout.identify(state.index.key(row))
-    return (identity.namespace, identity.name) if identity is not None else ("", "")
-
-
-def _mixed(visit: Visit, state: State, rows: Sequence[int], following: str) -> Listing:
-    """A list of objects of several kinds. It has only their names, kinds and namespaces, so no value is read."""
-    found = []
-    for row in rows:
-        identity = state.objects.layout.identify(state.index.key(row))
-        if identity is not None:
-            cells = (identity.name, identity.kind or identity.resource, identity.namespace)
-            shown = [Cell(each, False) for each in cells]
-            about = ", ".join(filter(None, cells[1:]))
-            found.append(Row(visit.object(identity), shown, state.index.sizes[row], about))
-    return Listing(("Name", "Kind", "Namespace"), found, following)

@@ -18,7 +18,7 @@ from backstay.console.visits import Moment, Visit
 from backstay.console.ways_back import keys_back, object_back
 from backstay.formats.mvcc import Record
 from backstay.sources import key_bytes, key_text
-from backstay.values import hex_id
+from backstay.values import LeaseId, hex_id
 
 _MOST_LINES = 5000
 
@@ -70,6 +70,8 @@ def page(visit: Visit) -> Answer:
             "size": len(puts[-1].item.value) if puts else 0,
             "version": puts[-1].item.version if puts else 0,
             "lease": hex_id(puts[-1].item.lease) if puts and puts[-1].item.lease else "",
+            "lease_time": _lease_time(state, shown[-1]),
+            "created": puts[-1].item.create_revision if puts else 0,
             "is_deleted": shown[-1].revision.tombstone,
             "versions": _versions(visit, state, records, here, holding),
             "pairs": [],
@@ -85,6 +87,21 @@ def page(visit: Visit) -> Answer:
         values["older"], values["newer"] = puts[-2], puts[-1]
     words = visit.command("get", "SOURCE", "--history", given=(name,))
     return visit.page("key.html", key_text(key), current="keys", words=words, ruler=ruler, **values)
+
+
+def _lease_time(state: State, record: Record) -> str:
+    """How long the lease of a key still lasts; empty if it has none, or if the source is not a running etcd."""
+    if state.live is None or not record.item.lease:
+        return ""
+    try:
+        found = state.live.lease(LeaseId(record.item.lease))
+    except errors.BackstayError:  # etcd may refuse a user who cannot read all keys of the lease
+        return ""
+    if found.ttl_seconds < 0:
+        return "The lease has expired."
+    return (
+        f"Its TTL is {found.granted_ttl_seconds:,} s; it expires in {found.ttl_seconds:,} s unless a client renews it."
+    )
 
 
 def _way_back(visit: Visit, state: State, key: bytes, moment: Moment, *, overwrites: bool) -> str:

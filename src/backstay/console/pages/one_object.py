@@ -10,18 +10,20 @@ from typing import Any, NamedTuple
 from backstay import errors
 from backstay.console.answers import Answer, Output, Words
 from backstay.console.differences import side_by_side
+from backstay.console.relatives import events_of, relatives
 from backstay.console.scale import ruler_of
 from backstay.console.states import State
 from backstay.console.texts import estimate
+from backstay.console.values import decoded_data
 from backstay.console.versions import versions_of
 from backstay.console.visits import Moment, Visit
 from backstay.console.ways_back import object_back
 from backstay.kube.objects import Past
 from backstay.kube.objects.moments import Moments, moments_around
-from backstay.kube.printing.columns import items, text
 from backstay.kube.printing.objects import without_managed_fields
 from backstay.kube.printing.yaml_text import yaml_of
 from backstay.kube.reading import mapping
+from backstay.kube.redaction import is_secret
 from backstay.kube.resources import Resource
 from backstay.kube.tracing.biography import Event, chapters
 from backstay.kube.tracing.writers import line_writers
@@ -65,6 +67,7 @@ def page(visit: Visit) -> Answer:
         key, past = _past(state, resource, namespace, name)
         found = list(chapters(((each.revision, each.object) for each in past), show_secrets=state.show_secrets))
         deleted = moments_around(state.objects, (each.revision for each in found if each.object is None))
+        resources = state.objects.resources
         compacted = state.objects.source.compact_revision
         holding = functools.partial(visit.moment_holding, [each.revision for each in past], compacted)
     with visit.state() as state:
@@ -86,6 +89,7 @@ def page(visit: Visit) -> Answer:
         words = visit.command("kube", "get", "SOURCE", *where, given=(kind, name), moment=at)
         return Output(words, form, f"{name}.{form}")
     shown = visit.shown(each)
+    related = relatives(visit, resources, identity, shown.json or {}, at)
     versions = versions_of(found, deleted, here, functools.partial(_version_link, visit, holding))
     has_changed = any(one.revision > here and not one.is_quiet for one in versions)
     last = next((one for one in reversed(past) if one.object is not None), None)
@@ -103,7 +107,7 @@ def page(visit: Visit) -> Answer:
         "gone": _deletion(past, deleted),
         "restore": restore,
         "replace": object_back(visit, identity, moment, overwrites=True) if has_changed and not restore else "",
-        "related": _related(shown.json),
+        "related": related,
     }
     if visit.given("from"):
         return _difference(visit, past, each, values, where, holding)
@@ -115,6 +119,8 @@ def page(visit: Visit) -> Answer:
         words=visit.command("kube", "history", "SOURCE", *where, given=(kind, name), moment=_newest(visit)),
         **values,
         **_lines(text_of, item),
+        events=events_of(visit, identity, at),
+        decoded=decoded_data(item) if visit.site.show_secrets and is_secret(identity, item) else [],
     )
 
 
@@ -165,11 +171,6 @@ def _deletion(past: Sequence[Past], deleted: dict[Revision, Moments]) -> str | N
     if not past or past[-1].object is not None:
         return None
     return estimate(*deleted.get(past[-1].revision, ("", "")))
-
-
-def _related(item: JsonObject | None) -> list[tuple[str, str]]:
-    """The owners of the object: kind and name."""
-    return [(text(each, "kind"), text(each, "name")) for each in items(item, "metadata", "ownerReferences")]
 
 
 def _difference(

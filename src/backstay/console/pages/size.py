@@ -7,9 +7,9 @@ from datetime import timedelta
 from typing import NamedTuple
 
 from backstay.console.answers import Answer, Output
+from backstay.console.backup_list import Backup
 from backstay.console.drawing import Tile, tiles
 from backstay.console.scale import ruler_of
-from backstay.console.site import Backup
 from backstay.console.texts import span
 from backstay.console.visits import Visit
 from backstay.kube.objects.usage import Share, Usage, usage_of
@@ -141,4 +141,4 @@ def _target(visit: Visit, name: str) -> str:
     if name.endswith("/"):
         return visit.link("keys", prefix=name)
     is_kind = name not in SPECIAL and " " not in name
-    return visit.link("objects" if visit.book.has_objects else "keys", kind=name if is_kind else None, sort="size")
+    return visit.link("objects" if visit.book.has_objects else "keys", kind=name if is_kind else None, sort="-Bytes")

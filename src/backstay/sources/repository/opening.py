@@ -16,11 +16,21 @@ from backstay.sources.repository.source import RepositorySource
 
 
 def open_point(
-    repository: Repository, *, at: str = LATEST, cluster: str = "", close: Callable[[], None] | None = None
+    repository: Repository,
+    *,
+    at: str = LATEST,
+    cluster: str = "",
+    close: Callable[[], None] | None = None,
+    in_part: bool = False,
 ) -> RepositorySource:
-    """The point for `at` in an open repository. Raises the errors of `choose` and of reading."""
-    points = read_candidates(repository, at, cluster).require_sound().of_cluster(cluster)
-    chosen = choose(repository, points, at)
+    """The point for `at` in an open repository. Raises the errors of `choose` and of reading.
+
+    With `in_part`, the complete id of a listed point opens it despite damage elsewhere in the list, as in a restore.
+    """
+    catalogue = read_candidates(repository, at, cluster)
+    if not (in_part and catalogue.is_named(at)):
+        catalogue.require_sound()
+    chosen = choose(repository, catalogue.of_cluster(cluster), at)
     return RepositorySource(
         PointView(open_chosen(repository, chosen)),
         chosen.revision,

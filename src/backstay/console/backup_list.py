@@ -1,0 +1,83 @@
+"""Reads the list of a cluster's backups from the manifests and notes of its repository. No backup is opened."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import dataclass, field
+from datetime import datetime
+
+from backstay import errors
+from backstay.console.texts import stamp
+from backstay.repository.lineage.catalogue import read_catalogue, readable_facts
+from backstay.repository.lineage.manifest import Manifest
+from backstay.repository.notes.facts import newest_by_point, read_facts
+from backstay.repository.notes.tags import read_tags, tags_by_point
+from backstay.repository.repository import Repository
+from backstay.repository.retention.holds import Hold, read_holds
+
+
+@dataclass(frozen=True, slots=True)
+class Backup:
+    """One backup. `revision`, `keys` and `file_bytes` are None if no given identity can read them."""
+
+    id: str
+    time: datetime
+    at: str
+    """How addresses and commands name the backup: its time, or its id if the time would be ambiguous or refused."""
+    revision: int | None
+    keys: int | None
+    file_bytes: int | None
+    level: str
+    """The highest level to which the backup was verified; empty if it was never verified."""
+    tags: tuple[str, ...] = ()
+    verified_at: datetime | None = None
+    """When it was last verified to `level`."""
+    added_bytes: int = 0
+    """The stored bytes that no earlier backup in the list needs."""
+    stored_bytes: int = 0
+    """All stored bytes that a restore reads. Other backups share most of them."""
+    writer: str = ""
+    """The label of the host that made it."""
+    source: Mapping[str, str] = field(default_factory=dict, compare=False)
+    """What the backup says about the etcd that it was made from."""
+    holds: tuple[Hold, ...] = ()
+
+
+def read_backups(repository: Repository, cluster: str) -> tuple[Backup, ...]:
+    """The backups of one cluster, oldest first. If the signed list is damaged, the backups after the damage are missing."""
+    catalogue = read_catalogue(repository)
+    points = [each for each in catalogue.points if cluster in ("", each.cluster)]
+    verified = newest_by_point(read_facts(repository))
+    tags = tags_by_point(read_tags(repository))
+    times = Counter(stamp(each.time) for each in points)
+    is_sound = not catalogue.damage  # after damage, a backup can be opened only by its id
+    holds: tuple[Hold, ...] = ()
+    with suppress(errors.BackstayError):  # a damaged hold must not hide the backups
+        holds = read_holds(repository)
+    seen: set[str] = set()
+
+    def backup(point: Manifest) -> Backup:
+        facts, time = readable_facts(repository, point), stamp(point.time)
+        new = {each.name: each.size for each in point.runs if each.name not in seen}
+        seen.update(new)
+        writer = repository.trust.writer(point.writer)
+        return Backup(
+            point.id,
+            point.time,
+            time if times[time] == 1 and is_sound else point.id,
+            None if facts is None else facts.revision,
+            None if facts is None else facts.keys,
+            None if facts is None else facts.file.size,
+            verified[point.id][1].level if point.id in verified else "",
+            tuple(dict.fromkeys((*(facts.tags if facts is not None else ()), *tags.get(point.id, ())))),
+            verified[point.id][0].time if point.id in verified else None,
+            sum(new.values()),
+            point.stored_bytes,
+            "" if writer is None else writer.label,
+            {} if facts is None else facts.source,
+            tuple(each for each in holds if point.id in each.points),
+        )
+
+    return tuple(map(backup, points))

@@ -1,0 +1,33 @@
+"""One backup: what it is, who made it, how far it was verified, and the commands that restore it."""
+
+from __future__ import annotations
+
+from backstay.console.answers import Answer, Output
+from backstay.console.templates import command_text
+from backstay.console.verdict import failed_ids, proof
+from backstay.console.visits import Elsewhere, Visit
+
+
+def page(visit: Visit) -> Answer:
+    """The page `/CLUSTER/backup?at=...`."""
+    backup = visit.moment.backup
+    if backup is None:
+        raise Elsewhere(visit.link("objects"))
+    source, now = visit.book.source, visit.site.clock.now()
+    words = visit.complete(("show", source, "--at", backup.id))
+    if form := visit.given("as"):
+        return Output(words, form)
+    restore = ("restore", source, "--at", backup.id, "--to")
+    return visit.page(
+        "backup.html",
+        f"Backup {backup.id}",
+        words=words,
+        backup=backup,
+        now=now,
+        proof=proof(backup),
+        is_damaged=backup.id in failed_ids(visit.site.status_of(visit.book)),
+        holds=[each for each in backup.holds if each.is_active(now)],
+        to_file=command_text(visit.complete((*restore, "restored.db"))),
+        to_directory=command_text(visit.complete((*restore, "restored/"))),
+        verify=command_text(visit.complete(("verify", source, "--at", backup.id, "--level", "rebuilt"))),
+    )

@@ -1,0 +1,72 @@
+"""The columns of one kind of objects, as `kubectl get` prints them, and the order of their cells."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from datetime import datetime
+from typing import NamedTuple
+
+from backstay.clock import SystemClock
+from backstay.console.states import State
+from backstay.kube.printing.columns import Column, Context, text
+from backstay.kube.printing.sections import section_of
+from backstay.kube.printing.tables import cells_of
+from backstay.kube.quantities import quantity
+from backstay.kube.reading import mapping
+from backstay.kube.resources import Resource
+
+_AT_ONCE = 1000
+_NUMBER = re.compile(r"-?[0-9][0-9.,]*%?")
+_AGE = re.compile(r"(?:[0-9]+[ydhms])+")
+_SECONDS = {"y": 365 * 86400, "d": 86400, "h": 3600, "m": 60, "s": 1}
+_DIGITS = re.compile(r"[0-9]+")
+_LABELS = Column(
+    "Labels",
+    lambda item, _: ", ".join(f"{name}={value}" for name, value in mapping(item, "metadata", "labels").items()),
+)
+
+
+class Table(NamedTuple):
+    """The table of `resource`. Ages count from `now`; None means the present. With `is_wide`, it has the columns of `-o wide`."""
+
+    state: State
+    resource: Resource
+    now: datetime | None = None
+    is_wide: bool = True
+    with_namespace: bool = False
+
+    def cells(self, rows: Sequence[int]) -> Iterator[tuple[int, dict[str, str]]]:
+        """Each of these rows of the index with its cells by their titles, in no special order."""
+        state, ordered, context = self.state, sorted(rows), Context(self.now or SystemClock().now())
+        for first in range(0, len(ordered), _AT_ONCE):
+            part = ordered[first : first + _AT_ONCE]
+            found = list(state.read([state.index.key(row) for row in part]))
+            section = section_of(self.resource, found, state.objects)
+            titles, items = cells_of(section._replace(columns=self._columns(section.columns)), context)
+            known = {(each.namespace, each.name): row for row in part if (each := state.identity(row))}
+            for item, cells in items:
+                row = known.get((text(item, "metadata", "namespace"), text(item, "metadata", "name")))
+                if row is not None:
+                    yield row, dict(zip(titles, cells, strict=True))
+
+    def _columns(self, given: Sequence[Column]) -> tuple[Column, ...]:
+        found = [each._replace(wide=False) for each in given if self.is_wide or not each.wide or each.title == "Images"]
+        if self.with_namespace and self.resource.namespaced:
+            found.insert(1, Column("Namespace", lambda item, _: text(item, "metadata", "namespace")))
+        return (*found, _LABELS) if self.is_wide else tuple(found)
+
+
+def is_number(cell: str) -> bool:
+    """Whether a cell is a number or an age."""
+    return _NUMBER.fullmatch(cell) is not None or _AGE.fullmatch(cell) is not None
+
+
+def cell_order(cell: str) -> tuple[int, float, str]:
+    """The sort key of a cell: ages, numbers and quantities by their size, and texts so that `web-2` comes before `web-10`."""
+    if _AGE.fullmatch(cell):
+        return 0, sum(int(number) * _SECONDS[unit] for number, unit in re.findall(r"([0-9]+)(.)", cell)), ""
+    size = quantity(cell.partition(" (")[0]) if cell[:1].isdigit() else None  # restarts are written `3 (5m ago)`
+    if size is not None:
+        return 0, float(size), ""
+    return 1, 0, _DIGITS.sub(lambda found: found[0].zfill(20), cell.lower())

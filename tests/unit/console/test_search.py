@@ -1,0 +1,127 @@
+"""The search understands what people type, and every long list can be sorted and read to its end."""
+
+from __future__ import annotations
+
+import html
+import json
+import re
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+
+from backstay.console.tables import cell_order
+from tests.support.backing_up import Cluster
+from tests.support.console_server import Visitor, served, site_of
+from tests.unit.console.test_pages import text_of
+from tests.unit.console.test_plain_keys import follow
+
+MANY = 205
+
+
+def put(cluster: Cluster, place: str, kind: str, metadata: dict[str, Any] | None = None, **more: Any) -> None:
+    """Store an object as JSON below `/registry/PLACE`."""
+    *_, namespace, name = place.split("/")
+    version = {"Deployment": "apps/v1", "Policy": "kyverno.io/v1"}.get(kind, "v1")
+    item = {"apiVersion": version, "kind": kind, "metadata": {"name": name, "namespace": namespace, **(metadata or {})}}
+    cluster.put(f"/registry/{place}".encode(), json.dumps(item | more).encode())
+
+
+@pytest.fixture(scope="module")
+def console(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Visitor]:
+    directory, cluster = tmp_path_factory.mktemp("search"), Cluster()
+    for namespace in ("shop", "other"):
+        put(cluster, f"deployments/{namespace}/web", "Deployment", spec={"selector": {"matchLabels": {"app": "web"}}})
+    owner = {"ownerReferences": [{"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"}]}
+    for name, restarts in (("web-1", 9), ("web-2", 10)):
+        status = {"phase": "Running", "containerStatuses": [{"name": "c", "restartCount": restarts}]}
+        labels = {"labels": {"app": "web", "number": name[-1]}}
+        put(cluster, f"pods/shop/{name}", "Pod", labels | owner, spec={"nodeName": f"node-{name[-1]}"}, status=status)
+    ending = {"deletionTimestamp": "2026-12-24T10:00:00Z", "annotations": {"team": "blue"}}
+    put(cluster, "pods/shop/cart", "Pod", ending, status={"phase": "Running"})
+    put(cluster, "kyverno.io/policies/shop/strict", "Policy")
+    put(cluster, "configmaps/shop/settings", "ConfigMap", data={"text": "level=debug on Db.Example.Org"})
+    put(cluster, "secrets/shop/login", "Secret", data={"password": "c2VjcmV0"})
+    for number in range(MANY):
+        put(cluster, f"serviceaccounts/many/robot-{number}", "ServiceAccount")
+    for number in range(40):
+        cluster.put(b"/calico/Block%d/address" % number, b"x" * number)
+    with served(site_of(cluster.file(directory / "k.db"), directory / "state")) as found:
+        yield found
+
+
+def names(console: Visitor, target: str) -> list[str]:
+    answer = console.get(target)
+    assert answer.status == 200
+    return re.findall(r'<a class="name" href="/k.db/object/[^/]*/([^"?]+)', answer.body)
+
+
+def link(console: Visitor, target: str, text: str) -> str:
+    """The address of the link with this text; empty if the page has none."""
+    found = re.search(rf'href="([^"]+)">{re.escape(text)}<', console.get(target).body)
+    return html.unescape(found[1]) if found else ""
+
+
+@pytest.mark.parametrize(
+    ("wanted", "found"),
+    [
+        ("pod", "shop/cart shop/web-1 shop/web-2"),
+        ("Deployment+web", "other/web shop/web"),
+        ("deploy/shop/web", "shop/web"),
+        ("WEB-*", "shop/web-1 shop/web-2"),
+        ("kyverno", "shop/strict"),
+        ("app=web,number!=1", "shop/web-2"),
+        ("pods+number+in+(1,+3)", "shop/web-1"),
+        ("team=blue", "shop/cart"),
+        ("spec.nodeName=node-2", "shop/web-2"),
+        ("db.example.org", "shop/settings"),
+        ("level=debug", "shop/settings"),
+        ("pods+terminating", "shop/cart"),
+        ("c2VjcmV0", ""),
+        ("data.password=c2VjcmV0", ""),
+    ],
+)
+def test_the_search_takes_kinds_names_labels_fields_and_texts(console: Visitor, wanted: str, found: str) -> None:
+    assert names(console, f"/k.db/objects?q={wanted}") == found.split()
+
+
+def test_a_search_stays_in_its_namespace_and_offers_only_kinds_with_matches(console: Visitor) -> None:
+    page = console.get("/k.db/objects?ns=shop&q=web").body
+    assert 'name="ns" value="shop"' in page.partition("</header>")[0]
+    assert "Kind all 3 Workloads pods 2 deployments 1 “web”" in text_of(page)
+
+
+def test_keys_beside_the_objects_are_found(console: Visitor) -> None:
+    assert "40 keys below /calico/" in follow(console, "/k.db/objects?q=/calico/")
+    assert link(console, "/k.db/objects?q=block7", "Keys that are not objects have this text in their name")
+    assert "1 key with Block7 in the name" in follow(console, "/k.db/keys?q=block7")
+    assert follow(console, "/k.db/keys?prefix=/calico/").count("… Block") == 2 * 40  # beside the list, and for phones
+
+
+@pytest.mark.parametrize("query", ["ns=many", "q=robot", "kind=sa&sort=-Name"])
+def test_a_long_list_is_read_to_its_end_and_back(console: Visitor, query: str) -> None:
+    first = f"/k.db/objects?{query}"
+    second, last = link(console, first, "Next"), link(console, first, "Last")
+    assert len({each for target in (first, second, last) for each in names(console, target)}) == MANY
+    assert (link(console, last, "Previous"), link(console, last, "Next")) == (second, "")
+
+
+def test_a_click_on_a_column_sorts_by_it(console: Visitor) -> None:
+    by_restarts = link(console, "/k.db/objects?kind=pods", "Restarts")
+    assert names(console, by_restarts) == ["shop/web-2", "shop/web-1", "shop/cart"]
+    assert names(console, link(console, by_restarts, "Restarts ↓"))[0] == "shop/cart"
+    largest = follow(console, link(console, "/k.db/keys?prefix=/calico/", "Bytes"))
+    assert largest.index("Block39/address") < largest.index("Block38/address")
+
+
+@pytest.mark.parametrize(
+    "cells", [["59s", "5m3s", "2d", "1y"], ["500Mi", "2Gi"], ["9 (1m ago)", "10 (2s ago)"], ["web-2", "Web-10"]]
+)
+def test_cells_are_sorted_by_what_they_mean(cells: list[str]) -> None:
+    assert sorted(reversed(cells), key=cell_order) == cells
+
+
+def test_an_object_leads_to_its_pods_and_its_owner(console: Visitor) -> None:
+    deployment = "/k.db/object/deployments.apps/shop/web"
+    assert names(console, link(console, deployment, "Its Pods")) == ["shop/web-1", "shop/web-2"]
+    assert link(console, "/k.db/object/pods/shop/web-1", "web") == deployment

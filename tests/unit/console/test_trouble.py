@@ -1,0 +1,92 @@
+"""The first page when something is wrong: an attempt failed, the list of backups is damaged, or a storage is gone."""
+
+from __future__ import annotations
+
+import shutil
+import socket
+from collections.abc import Iterator
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+
+import pytest
+
+from backstay.assembly.connection_settings import resolve
+from backstay.assembly.repositories import Access
+from backstay.assembly.sources import NO_CACHE, Sources
+from backstay.blobs.local import LocalStore
+from backstay.cli.reporting import Reporting
+from backstay.cli.sites import made_site
+from backstay.console.pages.backups import contents
+from backstay.console.site import Site
+from backstay.durable import LocalDisk
+from backstay.jobs.automation.journal import CopyMemory, RunJournal, RunMemory
+from backstay.kube.objects import Settings
+from backstay.policy.schedule import Run
+from tests.support.backing_up import Cluster, Place
+from tests.support.console_server import served
+from tests.unit.console.test_plain_keys import follow
+
+
+@pytest.fixture
+def directory(tmp_path: Path) -> Iterator[Path]:
+    """Two repositories with three backups of the last minutes, and their configuration. Nobody asks its endpoint."""
+    for name in ("near", "far"):
+        (tmp_path / name).mkdir()
+        place, cluster = Place(LocalStore(tmp_path / name), plaintext=True, spill=tmp_path), Cluster()
+        for minutes in (9, 6, 3):
+            place.now = datetime.now(UTC) - timedelta(minutes=minutes)
+            cluster.put(b"/minutes", b"%d" % minutes)
+            place.back_up(cluster)
+    with socket.create_server(("127.0.0.1", 0)) as own:
+        (tmp_path / "backstay.toml").write_text(
+            "".join(f'[repositories.{name}]\nlocation = "{tmp_path / name}"\n' for name in ("near", "far"))
+            + f'[clusters.prod]\nendpoints = ["http://127.0.0.1:{own.getsockname()[1]}"]\n'
+            + 'repositories = ["near", "far"]\ntier = "production"\n'
+        )
+        yield tmp_path
+
+
+def site_in(directory: Path, source: str = "") -> Site:
+    environment = {"BACKSTAY_STATE_DIR": str(directory / "state"), "TMPDIR": str(directory)}
+    access = Access.from_arguments((), environment, config=str(directory / "backstay.toml"))
+    return made_site(source, Sources(resolve({}, {}), access, cache=NO_CACHE), Settings(), Reporting(quiet=True))
+
+
+@pytest.mark.parametrize(("minutes", "is_told"), [(1, True), (4, False)])
+def test_a_failed_attempt_is_shown_until_a_backup_follows_it(directory: Path, minutes: int, is_told: bool) -> None:
+    time = datetime.now(UTC) - timedelta(minutes=minutes)
+    failed = CopyMemory().after(Run(time, time, good=False), "authentication-failed")
+    RunJournal(directory / "state", "prod", LocalDisk()).save(RunMemory({"near": failed}))
+    site = site_in(directory)
+    found = contents(site, site.books["prod"], "")
+    assert found["heading"].endswith("but the last attempt failed") is is_told
+    assert any("authentication-failed" in each.evidence for each in found["findings"]) is is_told
+
+
+@pytest.mark.skipif(not Path("/proc/locks").exists(), reason="only Linux lists its locks")
+def test_a_running_backup_is_noticed(tmp_path: Path) -> None:
+    journal = RunJournal(tmp_path, "prod", LocalDisk())
+    with journal.alone():
+        assert journal.is_running
+    assert not journal.is_running
+
+
+def test_the_backups_before_a_damaged_entry_are_listed_and_can_be_opened(directory: Path) -> None:
+    damaged = sorted(directory.glob("near/manifests/*/*"))[-1]
+    damaged.unlink()
+    damaged.write_bytes(b"half")
+    with served(site := site_in(directory, str(directory / "near"))) as console:
+        page = follow(console, "/prod")
+        assert "The backups are damaged" in page
+        assert "2 of 2" in page
+        assert "/minutes 6" in follow(console, "/prod/keys")
+        assert f"--at {site.books['prod'].backups[-1].id} --to restored.db" in follow(console, "/prod/backup")
+
+
+def test_if_the_first_storage_is_gone_the_page_leads_to_the_other(directory: Path) -> None:
+    shutil.rmtree(directory / "near")
+    with served(site_in(directory)) as console:
+        page = follow(console, "/prod")
+    assert "! cannot be read" in page
+    assert "backstay console far" in page
+    assert "Make one with" not in page
