@@ -22,7 +22,7 @@ from backstay.snapshot.opened import OpenedStore
 from backstay.sources.newest import NativePlaces, Place, Places, PlainPlaces, keys_to_compare
 from backstay.sources.selection import Selection
 from backstay.sources.sieve import Sieve
-from backstay.sources.source import Entry
+from backstay.sources.source import Entry, EntryFields
 from backstay.values import LeaseId, Revision
 
 _LENGTH_BITS = 32
@@ -170,6 +170,13 @@ def entries(store: OpenedStore, alive: Places) -> Iterator[Entry]:
     make, whole = tuple.__new__, len(Entry._fields)
     for each in alive.entries():
         yield make(Entry, each) if len(each) == whole else entry_of(each[0], _bytes(store, each[1]))
+
+
+def entry_fields(store: OpenedStore, alive: Places) -> Iterator[EntryFields]:
+    """Like `entries`, but as plain tuples, which take a third less time."""
+    if not isinstance(alive, NativePlaces):
+        return _plain_entries(store, alive)
+    return (entry_of(each[0], _bytes(store, each[1])) if len(each) == 2 else each for each in alive.entries())
 
 
 def _plain_entries(store: OpenedStore, alive: Places) -> Iterator[Entry]:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from types import TracebackType
-from typing import NamedTuple, Protocol, Self
+from typing import NamedTuple, Protocol, Self, TypeAlias
 
 from backstay.findings import Finding
 from backstay.formats.mvcc import KeyValue, Record
@@ -30,6 +30,10 @@ class Entry(NamedTuple):
     version: int
     lease: LeaseId
     size: int | None
+
+
+EntryFields: TypeAlias = tuple[bytes, int, int, int, int, int | None]
+"""An `Entry`, or a plain tuple with its fields."""
 
 
 class Counts(NamedTuple):

@@ -19,7 +19,7 @@ from backstay.sources import lookup, places
 from backstay.sources.newest import Places, chosen
 from backstay.sources.selection import Selection
 from backstay.sources.sieve import Sieve
-from backstay.sources.source import FIRST, NEWEST, Counts, Entry
+from backstay.sources.source import FIRST, NEWEST, Counts, Entry, EntryFields
 from backstay.values import Revision
 
 _ALL = Selection()
@@ -55,6 +55,10 @@ class StoredSource(Closing):
         alive = self._alive(selection, revision)
         found = places.entries(self._store, alive)
         return found if sizes else (entry._replace(size=None) for entry in found)
+
+    def key_fields(self, revision: Revision) -> Iterator[EntryFields]:
+        """All `keys` as plain tuples, for an index."""
+        return places.entry_fields(self._store, self._alive(_ALL, revision))
 
     def count(self, selection: Selection, revision: Revision = NEWEST, *, sizes: bool = True) -> Counts:
         alive = self._alive(selection, revision)

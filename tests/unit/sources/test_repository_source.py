@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import random
 from pathlib import Path
 
@@ -10,9 +11,11 @@ import pytest
 from backstay import errors
 from backstay.errors import BackstayError
 from backstay.formats.mvcc import decode_key_value, decode_revision
+from backstay.repository.points import view
 from backstay.repository.retention.pins import explaining_sweeps
 from backstay.sources import Selection
 from backstay.sources.repository import RepositorySource, open_point
+from backstay.sources.source import NEWEST
 from backstay.values import Revision
 from tests.crash.test_maintenance_killed import StoreWithEvents, nothing, ready
 from tests.support.backing_up import Cluster, Place
@@ -127,3 +130,26 @@ def test_what_a_sweep_takes_away_while_it_is_read_is_not_called_missing() -> Non
     with pytest.raises(BackstayError) as damage:
         read(StoreWithEvents(place.store, 0, nothing))
     assert damage.value.kind is errors.OBJECT_MISSING
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_backups_that_share_runs_are_compared_as_if_both_were_read(
+    seed: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(view, "_NEAR_FRAMES", -1)  # so that each key is a range of its own
+    place, told, sources = Place(spill=tmp_path), Told(seed), []
+    told.cluster.put(b"large", told.source.randbytes(20_000))  # so that small changes do not cause a new base
+    for _ in range(4):
+        told.live(4)
+        if told.source.random() < 0.6:
+            told.cluster.compact(told.cluster.revision)  # deletions leave no tombstone
+        sources.append(open_point(place.repository(), at=place.back_up(told.cluster).manifest.id))
+    for first, second in itertools.product(sources, repeat=2):
+        old, new = ({item.key: item for item in each.items(ALL)} for each in (first, second))
+        wanted = [(key, old.get(key), new.get(key)) for key in sorted(old | new) if old.get(key) != new.get(key)]
+        found = first.differing_items(NEWEST, second, NEWEST)
+        assert found is not None
+        assert list(found) == wanted
+        since = Revision(first.revision + 1)
+        assert list(second.records(ALL, since)) == [each for each in second.records(ALL) if each.revision.main >= since]
+        assert list(second.items_of(sorted(KEYS))) == [new[key] for key in sorted(KEYS) if key in new]

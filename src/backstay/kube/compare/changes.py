@@ -55,6 +55,13 @@ def differing(before: Objects, after: Objects, selection: Selection) -> Iterator
     if isinstance(before.source, StoredSource) and isinstance(after.source, StoredSource):
         found = before.source.differing_items(selection, at, after.source, at_after)
         return (Pair(*each) for each in found)
+    if selection == Selection() and not isinstance(before.source, StoredSource):
+        from backstay.sources.repository.source import RepositorySource  # most sources are files
+
+        if isinstance(before.source, RepositorySource) and isinstance(after.source, RepositorySource):
+            shared = before.source.differing_items(at, after.source, at_after)
+            if shared is not None:
+                return (Pair(*each) for each in shared)
     return _merged(before.source, at, after.source, at_after, selection)
 
 

@@ -7,14 +7,15 @@ from collections.abc import Set
 from backstay.kube.objects.cluster import Objects
 from backstay.kube.objects.moments import Moments, moments_around
 from backstay.sources.selection import Selection
+from backstay.sources.source import FIRST
 from backstay.values import Revision
 
 
-def deletions(objects: Objects, keys: Set[bytes]) -> dict[bytes, Moments]:
-    """The times between which each of `keys` was deleted. Keys whose deletion was compacted are left out."""
+def deletions(objects: Objects, keys: Set[bytes], since: Revision = FIRST) -> dict[bytes, Moments]:
+    """The times between which each of `keys` was deleted. Deletions that are compacted, or before `since`, are left out."""
     revisions: dict[bytes, Revision] = {}
     for prefix in objects.layout.prefixes if keys else ():
-        for record in objects.source.records(Selection(f"{prefix}/".encode())):
+        for record in objects.source.records(Selection(f"{prefix}/".encode()), since):
             if record.revision.tombstone and record.item.key in keys:
                 revisions[record.item.key] = Revision(record.revision.main)
     moments = moments_around(objects, revisions.values())

@@ -28,6 +28,7 @@ from backstay.kube.reading import mapping, text
 from backstay.kube.release import Release
 from backstay.kube.resources import Resource
 from backstay.kube.values import KubernetesObject
+from backstay.sources.stored import StoredSource
 
 _BY_ITSELF = frozenset({Left.MADE, Left.OWNED, Left.TOKEN, Left.OVER, Left.ENDING})
 
@@ -69,13 +70,16 @@ def lost(before: Objects, after: Objects, *, resources: Sequence[Resource] = (),
     """The changes from `before` to `after`, without objects that came back or will come back."""
     answer = Lost(iter(()))
     found = changes(before, after, resources=resources, namespace=namespace, noise=STANDARD)
-    answer.changes = _judged(answer, found, before, after)
+    is_listed = not resources and all(isinstance(each.source, StoredSource) for each in (before, after))
+    answer.changes = _judged(answer, found, before, after, by_key=is_listed)
     return answer
 
 
-def _judged(answer: Lost, found: Iterator[ObjectChange], before: Objects, after: Objects) -> Iterator[ObjectChange]:
+def _judged(
+    answer: Lost, found: Iterator[ObjectChange], before: Objects, after: Objects, *, by_key: bool
+) -> Iterator[ObjectChange]:
     release = max(before.release, after.release)
-    at_first, at_last = _surroundings(before, release), _surroundings(after, release)
+    at_first, at_last = (_surroundings(each, release, by_key=by_key) for each in (before, after))
     for change in found:
         _note_volume(answer, change, before, after)
         if change.change is Change.DELETED:
@@ -97,8 +101,8 @@ def _judged(answer: Lost, found: Iterator[ObjectChange], before: Objects, after:
         yield change
 
 
-def _surroundings(objects: Objects, release: Release) -> Surroundings:
-    return Surroundings(exists=Names(objects).has, has_selector=selects_pods(objects), release=release)
+def _surroundings(objects: Objects, release: Release, *, by_key: bool) -> Surroundings:
+    return Surroundings(exists=Names(objects, by_key=by_key).has, has_selector=selects_pods(objects), release=release)
 
 
 def _comes_by_itself(each: KubernetesObject | None, surroundings: Surroundings) -> bool:

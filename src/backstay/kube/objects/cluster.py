@@ -86,6 +86,11 @@ class Objects(Closing):
         self._sample = evidence.sample(source, settings.prefixes or PREFIXES, settings.at)
         self.layout = Layout(settings.prefixes or evidence.used_prefixes(self._sample, PREFIXES))
 
+    @property
+    def has_sampled_objects(self) -> bool:
+        """Whether the few records that were read on opening include an object. They may be of any revision."""
+        return any((found := self.layout.identify(each.key)) is not None and found.resource for each in self._sample)
+
     @functools.cached_property
     def release(self) -> Release:
         """The release of Kubernetes in whose form objects are shown."""

@@ -7,8 +7,11 @@ their digest is compared with the recorded digest. For other reads of keys, only
 
 from __future__ import annotations
 
+import heapq
+from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property
+from itertools import groupby, repeat
 
 from backstay.formats import mvcc
 from backstay.formats.mvcc import KeyValue
@@ -17,6 +20,9 @@ from backstay.repository.points.key_history import by_revision
 from backstay.repository.points.reading import PointReader, vanished_records
 from backstay.repository.records import StoredRecord
 from backstay.repository.run.reader import RunReader
+
+_NEAR_FRAMES = 4
+"""Reading this many frames costs no more than a second search in every run."""
 
 
 class PointView:
@@ -42,12 +48,53 @@ class PointView:
             return (record for record in records if not record.tombstone)
         return _newest_of_each(self.records(first, end), at)
 
-    def records(self, first: bytes = b"", end: bytes = b"") -> Iterator[StoredRecord]:
-        """All records of the source (puts and deletions) for keys from `first` up to but excluding `end`, in the order of keys."""
-        if not first and not end:
+    def records(self, first: bytes = b"", end: bytes = b"", *, since: int = 0) -> Iterator[StoredRecord]:
+        """All records of the source (puts and deletions) for keys from `first` up to but excluding `end`, in the order of keys.
+
+        Runs that end before the revision `since` are not read, so older records may be missing.
+        """
+        readers = [each for each in self._readers if since <= 1 or each.footer.end >= since]
+        if not first and not end and len(readers) == len(self._readers):
             return self.point.everything()
-        merged = merging.merged(reader.within(first, end) for reader in self._readers)
+        merged = merging.merged(reader.within(first, end) if first or end else reader.records() for reader in readers)
         return merging.everything(merged, self.point.facts.rule, self._vanished)
+
+    def neighbours(self, keys: Sequence[bytes]) -> Iterator[tuple[bytes, bytes]]:
+        """Divides sorted keys into ranges of keys that are close in the base. Yields the first and the last key of each."""
+        frames = self._chain[0].footer.frames
+        first, last, before = b"", b"", -1
+        for key in keys:
+            frame = bisect_right(frames, key, key=lambda each: each.first)
+            if before >= 0 and frame > before + _NEAR_FRAMES:
+                yield first, last
+                before = -1
+            first, last, before = key if before < 0 else first, key, frame
+        if keys:
+            yield first, last
+
+    def shares_base(self, other: PointView) -> bool:
+        """Whether both are whole backups that continue the same base, so that `differing` can compare them."""
+        return self.point.has_digest and other.point.has_digest and self._chain[0].name == other._chain[0].name
+
+    def differing(self, other: PointView) -> Iterator[tuple[StoredRecord | None, StoredRecord | None]]:
+        """The newest record in this point and in `other` for each key that differs, in order. None stands for a missing key.
+
+        Runs that both points need are read only once. The SHA-256 in the name of each run proves the records.
+        """
+        mine, others = ({each.name: each for each in view._chain} for view in (self, other))
+        marked = (
+            zip(reader.records(), repeat((name in mine, name in others))) for name, reader in (mine | others).items()
+        )
+        for _, group in groupby(heapq.merge(*marked), key=lambda each: each[0].key):
+            old = new = None
+            for record, (is_mine, is_other) in group:
+                old, new = record if is_mine else old, record if is_other else new
+            old, new = self._if_alive(old), other._if_alive(new)
+            if old is not new and old != new:
+                yield old, new
+
+    def _if_alive(self, record: StoredRecord | None) -> StoredRecord | None:
+        return None if record is None or record.tombstone or record[1:3] in self._vanished else record
 
     def versions(self, key: bytes) -> list[StoredRecord]:
         """All records of one key in all runs, oldest first. They include records that etcd compacted after an earlier backup.
@@ -76,7 +123,7 @@ class PointView:
             for record in (reader.newest(key),) if footer.end <= at else reader.of_key(key):
                 if record is not None and record.main <= at and (found is None or record[1:3] > found[1:3]):
                     found = record
-        return None if found is None or found.tombstone or found[1:3] in self._vanished else found
+        return self._if_alive(found)
 
     def _state(self, first: bytes, end: bytes) -> Iterator[StoredRecord]:
         records = merging.merged(reader.within(first, end) for reader in self._chain)

@@ -86,8 +86,26 @@ class RepositorySource(Closing):
 
     def items_of(self, keys: Sequence[bytes], revision: Revision = NEWEST) -> Iterator[KeyValue]:
         wanted, at = frozenset(keys), self._checked(revision)
-        found = self._view.alive(at, keys[0], keys[-1] + b"\0") if keys else iter(())
+        found = (
+            each for first, last in self._view.neighbours(keys) for each in self._view.alive(at, first, last + b"\0")
+        )
         return (mvcc.decode_key_value(each.value) for each in found if each.key in wanted and self._shows(each))
+
+    def differing_items(
+        self, revision: Revision, other: RepositorySource, other_revision: Revision
+    ) -> Iterator[tuple[bytes, KeyValue | None, KeyValue | None]] | None:
+        """The keys that differ between two backups, with both records, in order. None unless they are whole and share runs."""
+        is_whole = (self._checked(revision), other._checked(other_revision)) == (
+            self._view.revision,
+            other._view.revision,
+        )
+        if not is_whole or not self._view.shares_base(other._view):
+            return None
+        pairs = ((self._item(old), other._item(new)) for old, new in self._view.differing(other._view))
+        return ((known.key, old, new) for old, new in pairs if (known := old or new) is not None)
+
+    def _item(self, record: StoredRecord | None) -> KeyValue | None:
+        return mvcc.decode_key_value(record.value) if record is not None and self._shows(record) else None
 
     def history(self, key: bytes) -> Iterator[Record]:
         if key:
@@ -99,7 +117,8 @@ class RepositorySource(Closing):
     def records(self, selection: Selection, first: Revision = FIRST) -> Iterator[Record]:
         matches = selection.matches
         with RecordSorter(by_revision, self._spill, self._entropy) as found:
-            for record in self._view.records(selection.prefix, after_prefix(selection.prefix)):
+            view, prefix = self._view, selection.prefix
+            for record in view.records(prefix, after_prefix(prefix), since=first):
                 if record.main >= first and self._shows(record) and matches(record.key):
                     found.add(record)
             yield from (_record(record) for record in found)
