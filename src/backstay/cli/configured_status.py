@@ -76,7 +76,11 @@ def _of_cluster(cluster: Cluster, promise: Promised, wiring: Wiring) -> ClusterS
 
 
 def _with_attempts(copy: CopyStatus, memory: CopyMemory) -> CopyStatus:
-    """`copy` with the failed runs of this host, unless somebody has made a backup after them."""
+    """`copy` with the runs of this host. Failed runs are no longer a finding when somebody has made a backup after them."""
+    own = (
+        each for each in memory.runs if each.ended > each.started or not each.good
+    )  # others' backups have no duration
+    copy = replace(copy, runs=tuple(sorted(own, key=lambda each: each.started, reverse=True)))
     last = max((each.started for each in memory.runs), default=None)
     newest = copy.state.newest if copy.state is not None else None
     if last is None or not memory.failures or (newest is not None and newest > last):

@@ -154,6 +154,15 @@ def _copy_plain(copy: CopyStatus) -> dict[str, Plain]:
         "system": copy.place.system,
         "object_store": copy.place.object_store,
         "problem": None if copy.failure is None else {"code": copy.failure.kind.code, "what": str(copy.failure)},
+        "runs": [
+            {
+                "started": time_plain(each.started),
+                "ended": time_plain(each.ended),
+                "good": each.good,
+                "problem": each.problem or None,
+            }
+            for each in copy.runs
+        ],
     }
     if state is None:
         return result

@@ -68,6 +68,8 @@ class Run:
     started: datetime
     ended: datetime
     good: bool
+    problem: str = ""
+    """The code of the error with which it failed, if it is known."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -117,6 +117,8 @@ class CopyState:
     """The time of the oldest point, if it is known."""
     store_keys: tuple[str, ...] = ()
     """The names of the keys with which `backstay serve` encrypted the values in the newest point, if they are known."""
+    listed: tuple[tuple[str, datetime, str], ...] = ()
+    """The id, the time and the highest level of each point, oldest first, if they were read anyway."""
 
 
 @dataclass(frozen=True, slots=True)

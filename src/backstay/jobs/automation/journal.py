@@ -14,6 +14,7 @@ from __future__ import annotations
 import contextlib
 import fcntl
 import hashlib
+import itertools
 import json
 import os
 from collections.abc import Iterator, Mapping
@@ -84,7 +85,7 @@ class CopyMemory:
         Only the runs that the schedule needs are kept. Runs with a later time than this one were dated by a clock that was ahead.
         They are removed: otherwise they would count as the newest ones later, and delay backups.
         """
-        runs = [each for each in (*self.runs, run) if each.started <= run.started]
+        runs = [each for each in (*self.runs, replace(run, problem=problem)) if each.started <= run.started]
         good = sorted((each for each in runs if each.good), key=lambda each: each.started)[-RECENT_RUNS:]
         failed = [each for each in runs if not each.good][-_FAILURES:]
         seen = max(filter(None, (self.seen, *(each.started for each in self.runs), run.started)))
@@ -275,6 +276,7 @@ def encode(memory: RunMemory) -> bytes:
         "copies": {
             name: {
                 "runs": [[_text(run.started), _text(run.ended), run.good] for run in copy.runs],
+                "run_problems": [run.problem for run in copy.runs],
                 "problem": copy.problem,
                 "cared": _text(copy.cared),
                 "levels": {level: _text(time) for level, time in copy.levels.items()},
@@ -312,8 +314,13 @@ def _copy(value: Mapping[str, Any]) -> CopyMemory:
     levels = {str(level): _time(time) for level, time in value["levels"].items()}
     seconds = value["rebuilt_seconds"]
     points = value.get("points")  # earlier releases did not store it
+    problems = itertools.chain(map(str, value.get("run_problems", ())), itertools.repeat(""))
     return CopyMemory(
-        tuple(Run(started, ended, good) for started, ended, good in runs if started and ended),
+        tuple(
+            Run(started, ended, good, problem)
+            for (started, ended, good), problem in zip(runs, problems, strict=False)
+            if started and ended
+        ),
         str(value["problem"]),
         _time(value["cared"]),
         {level: time for level, time in levels.items() if time is not None},

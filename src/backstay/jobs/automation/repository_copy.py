@@ -35,7 +35,16 @@ from backstay.quick_dataclass import dataclass
 from backstay.repository.archive.chains import newest_batch
 from backstay.repository.lineage.catalogue import Catalogue, read_catalogue
 from backstay.repository.lineage.manifest import Manifest
-from backstay.repository.notes.facts import DRILLED, LEVELS, Fact, PointFact, put_fact, rank, read_facts
+from backstay.repository.notes.facts import (
+    DRILLED,
+    LEVELS,
+    Fact,
+    PointFact,
+    newest_by_point,
+    put_fact,
+    rank,
+    read_facts,
+)
 from backstay.repository.points.name_conflicts import NAME_SHARED, conflicting_clusters
 from backstay.repository.points.store_keys import newest_store_keys
 from backstay.repository.repository import Entropy, Repository
@@ -155,11 +164,12 @@ class OpenRepositoryCopy:
         catalogue = read_catalogue(self._repository).require_sound()
         facts, points = read_facts(self._repository), self._points(catalogue)
         disputed = len(self._disputed(catalogue, facts, now))
-        shared = conflicting_clusters(self._repository, points)
+        shared, best = conflicting_clusters(self._repository, points), newest_by_point(facts)
         return replace(
             copy_state_of(Heads.of(points), facts, now), points=len(points), disputed=disputed, name_conflict=shared,
             archived=newest_batch(self._repository, points), oldest=min((each.time for each in points), default=None),
             store_keys=newest_store_keys(self._repository, points),
+            listed=tuple((each.id, each.time, best[each.id][1].level if each.id in best else "") for each in points),
         )  # fmt: skip
 
     def maintain(self, now: datetime, *, rebuild: bool, within: timedelta) -> MaintenanceResult:

@@ -17,6 +17,7 @@ from backstay.findings import Finding, Severity, declare
 from backstay.jobs.automation.copy import POINTS_DISPUTED, CopyState, Verified
 from backstay.jobs.automation.promised import Promised
 from backstay.policy.copies import CopyPlace, missing
+from backstay.policy.schedule import Run
 from backstay.quick_dataclass import dataclass
 from backstay.repository.points.name_conflicts import NAME_SHARED
 from backstay.values import span_text
@@ -150,6 +151,8 @@ class CopyStatus:
     failure: errors.BackstayError | None = None
     attempts: FailedAttempts | None = None
     """None if the last run of this host succeeded, or if the copy has received a backup since then."""
+    runs: tuple[Run, ...] = ()
+    """The last runs of this host, the newest first."""
 
 
 @dataclass(frozen=True, slots=True)
