@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 import signal
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
@@ -50,6 +51,7 @@ def command(
     """
     from backstay.cli.console_options import given_options, secret_variables
     from backstay.cli.sites import made_site
+    from backstay.console.templates import compile_templates
     from backstay.kube.objects import Settings
     from backstay.kube.release import Release
 
@@ -69,6 +71,8 @@ def command(
         with site.objects(first, "", 0):
             pass  # an unreadable file causes an error now, and not later in the browser
     environment = {**call.environment, **secret_variables(kube.sources.access)}
+    compile_templates()
+    gc.freeze()  # otherwise the collector walks all modules and templates again and again while an index is made
     asyncio.run(_serve(site, call, environment, port, opens=not no_browser))
 
 

@@ -14,10 +14,10 @@ from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property
 from typing import NamedTuple
 
-from backstay.sources.source import Entry
+from backstay.sources.source import EntryFields
 from backstay.values import after_prefix
 
-_AT_ONCE = 4096
+_AT_ONCE = 512
 
 
 class Folder(NamedTuple):
@@ -37,7 +37,7 @@ class Folder(NamedTuple):
 class Index:
     """The keys of a source, in their order. `entries` are sorted by key."""
 
-    def __init__(self, entries: Iterable[Entry]) -> None:
+    def __init__(self, entries: Iterable[EntryFields]) -> None:
         keys: list[bytes] = []
         self._ends = array("Q", [0])
         self.revisions = array("Q")
@@ -51,19 +51,29 @@ class Index:
             self._ends.extend(itertools.islice(itertools.accumulate(map(len, names), initial=self._ends[-1]), 1, None))
             self.revisions.extend(revisions)
             self.versions.extend(versions)
-            self.sizes.extend(each or 0 for each in sizes)
-        self._add_folders(keys)
+            self.sizes.extend([each or 0 for each in sizes])
         self._keys = b"".join(keys)
+        first = 0
+        while first < len(keys):
+            directory = keys[first][: keys[first].rfind(b"/") + 1]
+            end = self._end_of_folder(directory, first, keys)
+            self.folders.append(Folder(directory[:-1], first, end, sum(self.sizes[first:end])))
+            first = end
 
-    def _add_folders(self, keys: Sequence[bytes]) -> None:
-        directory, first = b"", 0
-        for row, key in enumerate(keys):
-            if not key.startswith(directory) or key.find(b"/", len(directory)) >= 0 or not row:
-                if row:
-                    self.folders.append(Folder(directory[:-1], first, row, sum(self.sizes[first:row])))
-                directory, first = key[: key.rfind(b"/") + 1], row
-        if keys:
-            self.folders.append(Folder(directory[:-1], first, len(keys), sum(self.sizes[first:])))
+    def _end_of_folder(self, directory: bytes, first: int, keys: Sequence[bytes]) -> int:
+        """The first row after `first` that is not directly in `directory`. Many rows are checked at once, by counting slashes."""
+        slashes, ends, end, step = directory.count(b"/"), self._ends, first + 1, 1
+        while step:
+            last = end + step
+            if (
+                last <= len(keys)
+                and keys[last - 1].startswith(directory)
+                and self._keys.count(b"/", ends[end], ends[last]) == slashes * step
+            ):
+                end, step = last, step * 2
+            else:
+                step //= 2
+        return end
 
     def __len__(self) -> int:
         return len(self.sizes)

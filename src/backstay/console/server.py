@@ -201,7 +201,7 @@ def prepare(site: Site, shelf: Shelf, book: Book) -> None:
     backups, _ = site.backups(book), site.status_of(book)
     if backups or not book.is_repository:
         with shelf.state(book, backups[-1].at if backups else "") as state:
-            book.has_objects = state.has_objects
+            book.has_objects = bool(state.object_groups)
 
 
 def answer_to(site: Site, shelf: Shelf, request: Request) -> Answer:

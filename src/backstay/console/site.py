@@ -25,6 +25,7 @@ from backstay.kube.objects import Objects, Settings
 from backstay.repository import names
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.repository import Repository
+from backstay.sources.live_members import MemberHealth, members_of
 from backstay.telemetry import SilentReporter
 from backstay.values import Revision
 
@@ -120,11 +121,12 @@ class Site:
         """The promise and the findings of a book; None for a file. Raises the errors of opening the repository."""
         if not book.is_repository:
             return None
-        read_at, status = self._statuses.get(book.name, (float("-inf"), None))
-        if self.clock.monotonic() - read_at > FRESH_SECONDS:
-            status = self._status(book)
-            self._statuses[book.name] = self.clock.monotonic(), status
-        return status
+        with book.lock:  # a page waits for the reading that the console began at its start, instead of repeating it
+            read_at, status = self._statuses.get(book.name, (float("-inf"), None))
+            if self.clock.monotonic() - read_at > FRESH_SECONDS:
+                status = self._status(book)
+                self._statuses[book.name] = self.clock.monotonic(), status
+            return status
 
     def repository(self, book: Book) -> AbstractContextManager[Repository]:
         """The repository of a book. Raises the errors of opening it."""
@@ -132,6 +134,11 @@ class Site:
         assert found is not None, "only a book of a repository asks for one"
         location, _, access = found
         return opened_repository(location, access, SilentReporter(), read_only=True)
+
+    def members(self) -> list[MemberHealth]:
+        """The members of the running etcd. No key is read, so this works without a quorum. Raises the errors of connecting."""
+        with self._sources.connect(SilentReporter()) as client:
+            return members_of(client)
 
     def quota(self, book: Book, objects: Objects) -> int | None:
         """etcd's quota in bytes for the database of a book; 0 if it has none, None if it is unknown."""

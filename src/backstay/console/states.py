@@ -28,6 +28,7 @@ from backstay.kube.resources import SPECIAL
 from backstay.kube.values import Identity, KubernetesObject
 from backstay.sources.live import LiveSource
 from backstay.sources.selection import Selection
+from backstay.sources.stored import StoredSource
 
 KEPT = 3
 REMEMBERED = 8
@@ -70,7 +71,8 @@ class State:
     @cached_property
     def index(self) -> Index:
         """The names and sizes of all keys."""
-        return Index(self.objects.source.keys(Selection(), self.objects.settings.at))
+        source, at = self.objects.source, self.objects.settings.at
+        return Index(source.key_fields(at) if isinstance(source, StoredSource) else source.keys(Selection(), at))
 
     @cached_property
     def groups(self) -> Sequence[Group]:
@@ -115,7 +117,9 @@ class State:
 
     @property
     def has_objects(self) -> bool:
-        """Whether any key is an object of Kubernetes."""
+        """Whether any key is an object of Kubernetes. Usually the sample of the source answers this, and no index is made."""
+        if "index" not in vars(self) and self.objects.has_sampled_objects:
+            return True
         return any(each.identity.resource for each in self.groups)
 
     def read(self, keys: Sequence[bytes]) -> Iterator[KubernetesObject]:

@@ -27,6 +27,13 @@ def filled(template: str, values: dict[str, Any]) -> bytes:
     return _environment().get_template(template).render(values).encode("utf-8", "replace")
 
 
+def compile_templates() -> None:
+    """Compile all templates now, so that no visitor waits for that."""
+    for each in files("backstay.console").joinpath("files").iterdir():
+        if each.name.endswith(".html"):
+            _environment().get_template(each.name)
+
+
 def command_text(words: Sequence[str]) -> str:
     """A command as people paste it into a shell."""
     return " ".join(["backstay", *(word if isinstance(word, Command) else quoted(word) for word in words)])

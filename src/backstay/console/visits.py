@@ -263,7 +263,7 @@ class Visit:
     def follows(self, page: str) -> bool:
         """Whether the page shows the present, so that the browser keeps it up to date. `page` is its name in the navigation."""
         if self.book.is_live:
-            return page in ("objects", "keys") and not self.given("rev") and self.is_cheap
+            return page == "members" or (page in ("objects", "keys") and not self.given("rev") and self.is_cheap)
         return self.book.is_repository and not self.parts
 
     def _navigation(self) -> list[tuple[str, str, str]]:
@@ -273,6 +273,7 @@ class Visit:
             ("keys", "Keys"),
             ("changes", "Changes"),
             ("size", "Size"),
+            *([("members", "Members")] if self.book.is_live else []),
         ]
         return [(name, label, self.link(name) if name else address(self.book.name)) for name, label in names]
 

@@ -14,13 +14,14 @@ from backstay.assembly.repositories import Access
 from backstay.blobs.local import LocalStore
 from backstay.console.answers import Options
 from backstay.console.backup_list import Backup
-from backstay.console.pages import clusters
+from backstay.console.pages import changes, clusters
 from backstay.console.pages.backups import contents
 from backstay.console.site import Book, Site, books_of
 from backstay.console.texts import ago, exact
 from backstay.console.verdict import verdict
 from backstay.jobs.automation.copy import CopyState, Verified
 from backstay.jobs.automation.status import ClusterStatus, CopyStatus, judge
+from backstay.kube.objects.moments import Moments
 from backstay.policy.copies import CopyPlace
 from tests.support.backing_up import Cluster, Place
 from tests.support.console_server import Visitor, served, site_of
@@ -151,3 +152,8 @@ def test_a_backup_of_the_future_does_not_hide_that_later_ones_are_missing() -> N
 def test_an_age_is_written_in_words() -> None:
     ages = [ago(NOW - each, NOW) for each in (timedelta(minutes=35), timedelta(hours=8.5), -timedelta(hours=1))]
     assert ages == ["35 min ago", "8 h ago", "1 h in the future"]
+
+
+def test_the_earliest_time_of_a_deletion_is_not_called_its_time() -> None:
+    assert changes._when(Moments("2026-12-24T10:00:00Z", "")).startswith("After Thu 24 Dec")
+    assert changes._when(Moments("2026-12-24T10:00:00Z", "2026-12-24T10:00:05Z")).startswith("On Thu 24 Dec")

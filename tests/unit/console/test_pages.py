@@ -135,7 +135,7 @@ def test_the_value_of_a_secret_is_on_no_page(console: Visitor) -> None:
     pages = [with_value, *(console.get(each).body for each in targets)]
     assert "redacted" in with_value
     assert "hidden" in text_of(pages[2])
-    for value in _values_of_secrets(console):
+    for value in values_of_secrets(console):
         assert not [page for page in pages if value in page or base64.b64encode(value.encode()).decode() in page]
 
 
@@ -148,11 +148,11 @@ def test_no_word_of_an_address_becomes_an_option(console: Visitor) -> None:
         "/prod/keys?prefix=--help&as=json",
     ):
         body = console.get(target).body
-        assert not [value for value in _values_of_secrets(console) if base64.b64encode(value.encode()).decode() in body]
+        assert not [value for value in values_of_secrets(console) if base64.b64encode(value.encode()).decode() in body]
         assert "Usage:" not in body
 
 
-def _values_of_secrets(console: Visitor) -> list[str]:
+def values_of_secrets(console: Visitor) -> list[str]:
     """The values of the Secret `opaque`, read past the pages."""
     site = console.console._site
     (book,) = site.books.values()

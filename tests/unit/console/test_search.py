@@ -95,7 +95,7 @@ def test_keys_beside_the_objects_are_found(console: Visitor) -> None:
     assert "40 keys below /calico/" in follow(console, "/k.db/objects?q=/calico/")
     assert link(console, "/k.db/objects?q=block7", "Keys that are not objects have this text in their name")
     assert "1 key with Block7 in the name" in follow(console, "/k.db/keys?q=block7")
-    assert follow(console, "/k.db/keys?prefix=/calico/").count("… Block") == 2 * 40  # beside the list, and for phones
+    assert follow(console, "/k.db/keys?prefix=/calico").count("… Block") == 2 * 40  # beside the list, and for phones
 
 
 @pytest.mark.parametrize("query", ["ns=many", "q=robot", "kind=sa&sort=-Name"])

@@ -61,6 +61,7 @@ def test_a_failed_attempt_is_shown_until_a_backup_follows_it(directory: Path, mi
     found = contents(site, site.books["prod"], "")
     assert found["heading"].endswith("but the last attempt failed") is is_told
     assert any("authentication-failed" in each.evidence for each in found["findings"]) is is_told
+    assert [(each.storage, each.run.problem) for each in found["runs"]] == [("near", "authentication-failed")]
 
 
 @pytest.mark.skipif(not Path("/proc/locks").exists(), reason="only Linux lists its locks")

@@ -73,9 +73,14 @@ document.querySelectorAll(".slide").forEach((form, number) => {
   const open = (place) => {
     const query = new URLSearchParams(new FormData(form));
     query.set("place", place);
-    location.assign(`?${query}#${slider.id}`);
+    sessionStorage.setItem("moved", slider.id); // the next page gives it the focus again, also after a page that waits
+    location.assign(`?${query}`);
   };
   form.hidden = false;
+  if (sessionStorage.getItem("moved") === slider.id) {
+    sessionStorage.removeItem("moved");
+    slider.focus({ preventScroll: true });
+  }
   slider.addEventListener("input", () => {
     const value = begin + (end - begin) * slider.value;
     flag.setAttribute("x", `${slider.value * 100}%`);
@@ -91,4 +96,3 @@ document.querySelectorAll(".slide").forEach((form, number) => {
     }
   });
 });
-if (location.hash.startsWith("#move-")) document.getElementById(location.hash.slice(1))?.focus({ preventScroll: true });

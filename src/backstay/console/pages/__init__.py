@@ -7,7 +7,18 @@ from http import HTTPStatus
 
 from backstay.console.addresses import address
 from backstay.console.answers import Answer, Page, Redirect
-from backstay.console.pages import backups, changes, clusters, keys, objects, one_backup, one_key, one_object, size
+from backstay.console.pages import (
+    backups,
+    changes,
+    clusters,
+    keys,
+    members,
+    objects,
+    one_backup,
+    one_key,
+    one_object,
+    size,
+)
 from backstay.console.scale import moved
 from backstay.console.site import Site
 from backstay.console.states import Shelf
@@ -21,6 +32,7 @@ _PAGES: dict[str, Callable[[Visit], Answer]] = {
     "keys": keys.page,
     "key": one_key.page,
     "changes": changes.page,
+    "members": members.page,
     "size": size.page,
 }
 

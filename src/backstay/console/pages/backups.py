@@ -7,6 +7,7 @@ from datetime import timedelta
 from itertools import pairwise
 from typing import Any, NamedTuple
 
+from backstay import errors
 from backstay.console.answers import Answer, Output, Page, Words
 from backstay.console.backup_list import Backup
 from backstay.console.drawing import Label, Timeline, marks, percent, timeline
@@ -15,6 +16,7 @@ from backstay.console.texts import counted, day, moment, span
 from backstay.console.verdict import Drop, failed_ids, largest_drop, proof, verdict
 from backstay.console.visits import Visit
 from backstay.jobs.automation.status import ClusterStatus
+from backstay.policy.schedule import Run
 from backstay.repository.notes.facts import rank
 
 ROWS = 20
@@ -31,6 +33,14 @@ class Row(NamedTuple):
     before: Backup | None = None
     gap: timedelta | None = None
     """The time since the backup `before`, if it is much longer than usual."""
+
+
+class Attempt(NamedTuple):
+    """A run of this host for the copy `storage`. `meaning` explains its error."""
+
+    storage: str
+    run: Run
+    meaning: str
 
 
 class Kept(NamedTuple):
@@ -108,10 +118,22 @@ def contents(site: Site, book: Book, before: str) -> dict[str, Any]:
         "promise": list(_promise(status)),
         "findings": sorted(status.findings, key=lambda each: -each.severity) if status is not None else [],
         "copies": status.copies if status is not None and status.promised is not None else (),
+        "runs": _runs(status),
         "is_running": status is not None and status.is_running,
         "stored": sum(each.added_bytes for each in backups),
         "now": now,
     }
+
+
+def _runs(status: ClusterStatus | None) -> list[Attempt]:
+    """The last runs of this host for all copies, the newest first."""
+    kinds = errors.catalogue()
+    found = [
+        Attempt(copy.name, each, kinds[each.problem].meaning if each.problem in kinds else "")
+        for copy in (status.copies if status is not None else ())
+        for each in copy.runs
+    ]
+    return sorted(found, key=lambda each: each.run.started, reverse=True)
 
 
 def _second(backups: Sequence[Backup]) -> str:

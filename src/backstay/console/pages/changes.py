@@ -22,9 +22,11 @@ from backstay.kube.compare.shown import shown
 from backstay.kube.exporting.deletions import deletions
 from backstay.kube.exporting.lost import Fate, Volume, lost
 from backstay.kube.exporting.short_lived import short_lived
+from backstay.kube.objects.moments import Moments
 from backstay.kube.tracing.biography import chapters
 from backstay.kube.values import Identity
 from backstay.sources import key_text
+from backstay.values import Revision
 
 MOST_ROWS = 200
 _MOST_FIELDS = 3
@@ -158,10 +160,16 @@ def compare(before: State, after: State, namespace: str | None) -> Comparison:
         else:
             listed += 1
             found.append(_difference(change if before.show_secrets else shown(change)))
-    times = deletions(after.objects, keys.keys())
-    namespaces = {name: times[key].before or times[key].after if key in times else "" for key, name in keys.items()}
+    times = deletions(after.objects, keys.keys(), Revision(min(before.objects.revision, after.objects.revision) + 1))
+    namespaces = {name: _when(times.get(key)) for key, name in keys.items()}
     brief = tuple(short_lived(before.objects, after.objects, namespace))
     return Comparison(tuple(found), counts, answer.by_itself, tuple(answer.volumes), namespaces, brief)
+
+
+def _when(found: Moments | None) -> str:
+    """The time of a deletion as a sentence, or empty. If nothing was written later, only its earliest time is known."""
+    time = None if found is None else read_stamp(found.before or found.after)
+    return "" if found is None or time is None else f"{'On' if found.before else 'After'} {full_moment(time)}. "
 
 
 def _difference(change: ObjectChange) -> Difference:
@@ -223,13 +231,8 @@ def _heading(found: Comparison, wanted: str) -> tuple[str, str]:
     gone = found.counts[Change.DELETED]
     place = f" in {wanted}" if wanted else ""
     if len(found.namespaces) == 1:
-        ((name, text),) = found.namespaces.items()
-        time = read_stamp(text)
-        when = f"On {full_moment(time)}. " if time is not None else ""
-        return (
-            f"Namespace {name} was deleted",
-            f"{when}{_NOBODY_KNOWN}",
-        )
+        ((name, when),) = found.namespaces.items()
+        return f"Namespace {name} was deleted", f"{when}{_NOBODY_KNOWN}"
     if found.namespaces:
         return f"{len(found.namespaces)} namespaces were deleted", f"{', '.join(found.namespaces)}. {_NOBODY_KNOWN}"
     if gone:

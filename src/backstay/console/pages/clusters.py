@@ -12,6 +12,7 @@ from backstay.console.site import Book, Site
 from backstay.console.texts import counted
 from backstay.console.verdict import Verdict, verdict
 from backstay.findings import Severity
+from backstay.jobs.automation.status import ClusterStatus
 
 
 class Line(NamedTuple):
@@ -45,11 +46,20 @@ def _place(line: Line) -> tuple[int, float, str]:
     return -line.verdict.rank, newest if line.verdict.rank else 0.0, line.book.name
 
 
+def _overview(site: Site, book: Book) -> tuple[Sequence[Backup], ClusterStatus | None]:
+    """The backups and the status. The status of a configured cluster lists its backups, so its repository is read only once."""
+    status = site.status_of(book) if book.config else None
+    own = next((each.state for each in status.copies if each.name == book.source), None) if status is not None else None
+    if own is None or not own.listed:
+        return site.overview(book)
+    return [Backup(name, time, name, None, None, None, level) for name, time, level in own.listed], status
+
+
 def _line(site: Site, book: Book) -> Line:
     if not book.is_repository:
         return Line(book, Verdict("A single state, without backups"), None, 0)
     try:
-        backups, status = site.overview(book)
+        backups, status = _overview(site, book)
     except errors.BackstayError as problem:
         return Line(book, Verdict(problem.what, 5), None, 0)
     tasks = sum(each.severity > Severity.NOTE for each in status.findings) if status is not None else 0

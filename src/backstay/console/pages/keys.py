@@ -183,7 +183,9 @@ def _row(visit: Visit, state: State, each: int | DeletedKey, value: str) -> Row:
 def _folders(visit: Visit, state: State, wanted: str, gone: Sequence[DeletedKey]) -> tuple[list[Facet], int]:
     """Links to the folders above and in the shown folder, and how many small folders were left out. `gone` are the deleted keys."""
     index, selection = state.index, Selection.parse(wanted)
-    inside = selection.prefix if wanted.endswith("/") and selection.pattern is None else b""
+    inside = selection.prefix if selection.pattern is None else b""
+    if inside and not inside.endswith(b"/"):  # people leave the last slash out, or stop in the middle of a name
+        inside = inside + b"/" if index.below(inside + b"/") else inside[: inside.rfind(b"/") + 1]
     counts: Counter[bytes] = Counter()
     for folder in index.folders:
         counts[_folder(index.key(folder.first), inside)] += folder.keys
@@ -192,7 +194,7 @@ def _folders(visit: Visit, state: State, wanted: str, gone: Sequence[DeletedKey]
 
     def link(name: bytes, count: int, label: str) -> Facet:
         target = visit.here(prefix=_literal(name), q=None, after=None, **{"in": None})
-        return Facet(label, count, target, name == inside and bool(inside or not wanted))
+        return Facet(label, count, target, wanted in (_literal(name), _literal(name).removesuffix("/")))
 
     above = [inside[: place + 1] for place, each in enumerate(inside) if each == ord("/") and (place or inside == b"/")]
     found = [link(b"", len(index) + len(gone), "all")]

@@ -1,0 +1,58 @@
+"""The members of a running etcd: which one leads, which ones do not answer, and their alarms."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from backstay.console.answers import Answer, Output
+from backstay.console.texts import counted
+from backstay.console.visits import Elsewhere, Visit
+from backstay.etcd.messages.results import MemberStatus
+from backstay.sources.live_members import MemberHealth
+from backstay.values import hex_id
+
+
+class Row(NamedTuple):
+    """A member. `status` is None if it did not answer, and `trouble` is empty if it is healthy."""
+
+    name: str
+    id: str
+    addresses: str
+    role: str
+    status: MemberStatus | None
+    trouble: str
+
+
+def page(visit: Visit) -> Answer:
+    """The page `/CLUSTER/members`."""
+    if not visit.book.is_live:
+        raise Elsewhere(visit.link())
+    words = ("ctl", "endpoint", "status", "--cluster", *visit.book.options.source)
+    if form := visit.given("as"):
+        return Output(words, form)
+    rows = [_row(each) for each in visit.site.members()]
+    return visit.page("members.html", _heading(rows), current="members", words=words, rows=rows)
+
+
+def _row(found: MemberHealth) -> Row:
+    member, health = found
+    status = None if health is None else health.status
+    if health is None:
+        trouble = "it has no address that this host can use" if member.client_urls else "it has not started yet"
+    elif health.problem is not None and not (member.is_learner and status is not None):  # a learner refuses reads
+        trouble = str(health.problem)
+    else:
+        trouble = ", ".join(f"alarm {each}" for each in health.alarms if each.member_id == member.member_id)
+    role = "learner" if member.is_learner else "" if status is None else "leader" if status.is_leader else "follower"
+    return Row(member.name, hex_id(member.member_id), ", ".join(member.client_urls), role, status, trouble)
+
+
+def _heading(rows: Sequence[Row]) -> str:
+    silent, troubled = sum(each.status is None for each in rows), sum(bool(each.trouble) for each in rows)
+    members = counted(len(rows), "member")
+    if silent:
+        return f"{silent} of {members} {'does' if silent == 1 else 'do'} not answer"
+    if troubled:
+        return f"{troubled} of {members} {'has' if troubled == 1 else 'have'} a problem"
+    return "The only member is healthy" if len(rows) == 1 else f"All {members} are healthy"
