@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import functools
 import hashlib
+import itertools
 import lzma
 import math
 import random
@@ -54,19 +55,23 @@ def templates() -> dict[str, list[bytes]]:
     return found
 
 
-def prepare(size: int, directory: Path, *, changed: bool = False) -> Path:
-    """The store of about `size` bytes; made when it is not in `directory` yet. `changed`: one object in a hundred differs."""
-    path = directory / f"kubernetes-{LAYOUT}-{size >> 20}MiB{'-changed' if changed else ''}.db"
+def prepare(size: int, directory: Path, *, changed: bool = False, earlier: bool = False) -> Path:
+    """The store of about `size` bytes; made when it is not in `directory` yet. `changed`: one object in a hundred differs.
+
+    `earlier`: the same store before its last writes, which were to one object in a hundred.
+    """
+    path = directory / f"kubernetes-{LAYOUT}-{size >> 20}MiB{'-changed' * changed}{'-earlier' * earlier}.db"
     if not path.exists():
         directory.mkdir(parents=True, exist_ok=True)
         part = path.with_suffix(".part")
-        _write(part, size, changed)
+        writes = (RECORDS_PER_GIB - earlier * LIVE_PER_GIB // 100) * size // GIB
+        _write(part, itertools.islice(_records(size, changed), writes))
         part.rename(path)
     return path
 
 
-def _write(path: Path, size: int, changed: bool) -> None:
-    records = (mvcc.encode_record(record) for record in _records(size, changed))
+def _write(path: Path, written: Iterator[Record]) -> None:
+    records = map(mvcc.encode_record, written)
     with path.open("wb+") as file:
         file.seek(2 * 4096)
         built = bbolt.build(((name, records if name == schema.KEY else ()) for name in schema.BUCKETS), file.writelines)
