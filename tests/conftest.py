@@ -98,12 +98,14 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 def pytest_terminal_summary(terminalreporter: Any) -> None:
     """Name each peer that is not here, the reason, and how many tests did not run for want of it."""
     skipped: dict[str, int] = {}
+    checks: list[str] = []
     for report in terminalreporter.stats.get("skipped", []):
         reason = report.longrepr[2] if isinstance(report.longrepr, tuple) else str(report.longrepr)
         _, found, rest = reason.partition(peers.NOT_FOUND)
         if found:
             name = rest.partition(":")[0]
             skipped[name] = skipped.get(name, 0) + 1
+            checks += [report.nodeid] if name in ("chromium", "axe-core") else []
     absent = peers.missing()
     if not absent and not skipped:
         return
@@ -111,6 +113,8 @@ def pytest_terminal_summary(terminalreporter: Any) -> None:
     for name in [*absent, *(name for name in skipped if name not in absent)]:
         reason = absent.get(name, "not here")
         terminalreporter.write_line(f"{name}: {skipped.get(name, 0)} tests did not run ({reason})")
+    for each in sorted(checks):
+        terminalreporter.write_line(f"check of the console left out: {each.rpartition('::')[2]}")
 
 
 @pytest.fixture(params=["python"] if native.absent else ["native", "python"])

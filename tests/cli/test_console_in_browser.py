@@ -1,28 +1,51 @@
-"""The console in a real browser: clicks, keys, windows of all sizes, and what the browser complains about."""
+"""The console in a real browser: clicks, keys, windows of all sizes, and what the browser complains about.
+
+A number in the name of a test is that of its check in the console's specification. Check 13, the times and the memory, is
+`python -m bench.console`.
+"""
 
 from __future__ import annotations
 
+import base64
+import json
 import re
+import subprocess
 from collections.abc import Iterator
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
 
 import pytest
 
+from backstay.console import server
+from backstay.jobs.automation.copy import CopyState, Verified
+from backstay.jobs.automation.status import CopyStatus, judge
+from backstay.policy.copies import CopyPlace
+from tests.support.backing_up import Cluster
 from tests.support.browser import PROGRAM, Browser, Page
 from tests.support.console_server import Visitor, served, site_of
 from tests.support.past_cluster import past_cluster
-from tests.support.peers import NOT_FOUND
+from tests.support.peers import NOT_FOUND, tool
 from tests.support.sampling import Sample
+from tests.unit.console.test_first_questions import site_with
+from tests.unit.console.test_many_backups import backups
+from tests.unit.console.test_pages import values_of_secrets
 
 PAGES = (
     "/prod", "/prod/objects", "/prod/objects?kind=deployments.apps&ns=staging", "/prod/objects?q=catalog", "/prod/changes",
     "/prod/object/deployments.apps/production/catalog", "/prod/size", "/prod/keys", "/prod/key?k=/registry/namespaces/default",
-    "/nobody",
+    "/nobody", "/prod/backup", "/prod/objects?q=nginx&values=1",
 )  # fmt: skip
 REACHABLE = """[...document.querySelectorAll('a[href], button, input:not([type=hidden]), summary, [tabindex="0"]')].filter(
     each => each.tabIndex >= 0 && each.checkVisibility() && (each.type != 'radio' || each.checked))"""
 """A script: everything that Tab must reach. Of several radio buttons with one name, Tab reaches only one."""
 FOCUSED = f"""(() => {{ const each = document.activeElement, style = getComputedStyle(each);
     return [{REACHABLE}.indexOf(each), style.outlineStyle != 'none', each.textContent.trim()]; }})()"""
+VIOLATIONS = (
+    "axe.run().then(found => found.violations.map(each => [each.id, each.nodes[0].html, each.nodes[0].failureSummary]))"
+)
+AGE = re.compile(r"\d+ min")
+"""The part of an age that may change between two requests."""
 WINDOWS = ((1440, False), (1440, True), (390, False), (380, True))
 
 
@@ -33,7 +56,9 @@ def console(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Visitor]:
     directory = tmp_path_factory.mktemp("browser")
     (directory / "near").mkdir()
     past_cluster(directory / "near", backups=7)
-    with served(site_of(directory / "near", directory / "state")) as found:
+    with served(
+        site_of(directory / "near", directory / "state"), {"BACKSTAY_STATE_DIR": str(directory / "state")}
+    ) as found:
         yield found
 
 
@@ -43,18 +68,40 @@ def browser(console: Visitor) -> Iterator[Browser]:
         yield found
 
 
+@pytest.fixture(scope="module")
+def window(browser: Browser) -> Page:
+    """All tests share one window, because a new window takes longer than most tests."""
+    return browser.open()
+
+
 @pytest.fixture
-def page(console: Visitor, browser: Browser) -> Page:
-    """A window that has followed the link from the terminal."""
-    return browser.open(f"{console.base}/?token={console.links[-1]}")
+def page(console: Visitor, window: Page) -> Iterator[Page]:
+    """The window, after it has followed the link from the terminal."""
+    window.look(1440)
+    enter(window, console, "/")
+    yield window
+    window.go("about:blank")  # an open page asks its console for news again and again
 
 
-def test_the_manifests_of_a_deleted_namespace_are_a_few_clicks_away(page: Page) -> None:
+@pytest.fixture(scope="module")
+def pages(console: Visitor) -> list[str]:
+    """`PAGES`, and the difference of two versions of an object."""
+    found = re.search(r'href="([^"]+)">What changed', console.get(PAGES[5]).body)
+    assert found is not None
+    return [*PAGES, found[1].replace("&amp;", "&")]
+
+
+def enter(page: Page, console: Visitor, target: str) -> None:
+    """Open `target` with the present token of a console."""
+    page.go(f"{console.base}{target}?token={console.links[-1]}")
+
+
+def test_01_the_manifests_of_a_deleted_namespace_are_two_clicks_away(page: Page, tmp_path: Path) -> None:
     page.click("What was deleted?")
     assert page.evaluate("document.querySelector('h1').textContent") == "Namespace production was deleted"
-    target = page.evaluate("[...document.querySelectorAll('a')].find(a => a.textContent == 'Download lost.yaml').href")
-    assert "as=yaml" in target
-    assert "ns=production" in target
+    manifests = page.download("Download lost.yaml", tmp_path)
+    assert "kind: Deployment" in manifests
+    assert "namespace: production" in manifests
 
 
 def test_the_change_of_a_deployment_is_found_by_its_name(page: Page) -> None:
@@ -67,8 +114,10 @@ def test_the_change_of_a_deployment_is_found_by_its_name(page: Page) -> None:
     assert page.evaluate("document.querySelectorAll('.diff .change').length") > 0
 
 
-def test_every_page_fits_its_window_and_the_policy(console: Visitor, page: Page, sample: Sample) -> None:
-    for target in sample(PAGES, 3):
+def test_08_11_every_page_fits_its_window_and_the_policy(
+    console: Visitor, page: Page, sample: Sample, pages: list[str]
+) -> None:
+    for target in sample(pages, 4):
         page.go(console.base + target)
         for width, dark in WINDOWS:
             page.look(width, dark=dark)
@@ -77,21 +126,21 @@ def test_every_page_fits_its_window_and_the_policy(console: Visitor, page: Page,
         assert {re.match(r"https?://[^/]+", each)[0] for each in page.requests()} == {console.base}  # type: ignore[index]
 
 
-def test_every_page_works_without_scripts(console: Visitor, page: Page, sample: Sample) -> None:
+def test_05_every_page_works_without_scripts(console: Visitor, page: Page, sample: Sample, pages: list[str]) -> None:
     page.look(1440, scripts=False)
     page.go(f"{console.base}/prod")
     page.click("What was deleted?")
     page.click("See them as they were")
     assert "production" in page.evaluate("document.querySelector('h1').textContent")
-    for target in sample(PAGES, 3):
+    for target in sample(pages, 4):
         page.go(console.base + target)
         assert page.evaluate("document.querySelector('main').innerText.length") > 20, target
 
 
-def test_tab_reaches_everything_on_every_page_and_its_place_is_visible(
-    console: Visitor, page: Page, sample: Sample
+def test_06_tab_reaches_everything_on_every_page_and_its_place_is_visible(
+    console: Visitor, page: Page, sample: Sample, pages: list[str]
 ) -> None:
-    for target in sample(PAGES, 3):
+    for target in sample(pages, 4):
         page.go(console.base + target)
         reached = set()
         while True:
@@ -104,7 +153,7 @@ def test_tab_reaches_everything_on_every_page_and_its_place_is_visible(
         assert len(reached) == page.evaluate(f"{REACHABLE}.length"), target
 
 
-def test_enter_follows_what_tab_has_reached(console: Visitor, page: Page) -> None:
+def test_06_enter_follows_what_tab_has_reached(console: Visitor, page: Page) -> None:
     page.go(f"{console.base}/prod")
     while page.evaluate(FOCUSED)[2] != "What was deleted?":
         page.press("Tab")
@@ -112,17 +161,21 @@ def test_enter_follows_what_tab_has_reached(console: Visitor, page: Page) -> Non
     assert "/prod/changes" in page.evaluate("location.href")
 
 
-def test_every_address_shows_the_same_in_a_fresh_browser(
-    console: Visitor, page: Page, browser: Browser, sample: Sample
+def test_03_every_address_shows_the_same_in_a_fresh_browser(
+    console: Visitor, page: Page, browser: Browser, sample: Sample, pages: list[str]
 ) -> None:
-    for target in sample(PAGES, 3):
+    other = browser.open(f"{console.base}/?token={console.links[-1]}")
+    for target in sample(pages, 4):
         page.go(console.base + target)
-        other = browser.open(f"{console.base}/?token={console.links[-1]}")
         other.go(page.evaluate("location.href"))
-        assert other.evaluate("document.body.innerText") == page.evaluate("document.body.innerText"), target
+        assert AGE.sub("", other.text) == AGE.sub("", page.text), target
+    other.go("about:blank")
 
 
-def test_the_flag_on_the_ruler_is_moved_by_mouse_and_by_arrow_keys(console: Visitor, page: Page) -> None:
+def test_the_flag_on_the_ruler_is_moved_by_mouse_and_by_arrow_keys(
+    console: Visitor, page: Page, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(server, "PATIENCE_SECONDS", 0)  # every page is slow
     page.go(f"{console.base}/prod/objects?ns=staging")
     newest = page.evaluate("document.querySelector('.when b').textContent")
     page.drag(".slide [type=range]", 1, 0.1)
@@ -134,3 +187,109 @@ def test_the_flag_on_the_ruler_is_moved_by_mouse_and_by_arrow_keys(console: Visi
     assert page.evaluate("document.querySelector('.when b').textContent") not in (dragged, newest)
     page.press("ArrowLeft", loads=True)
     assert page.evaluate("document.querySelector('.when b').textContent") == dragged
+
+
+def test_02_the_heading_tells_of_a_damaged_a_missing_and_a_late_backup(page: Page, tmp_path: Path) -> None:
+    now = datetime.now(UTC)
+    good = backups(9, until=now)
+    state = CopyState(good[-1].id, good[-1].time, None, None, Verified(good[-1].id, "none", now, ""))
+    copy = CopyStatus("near", "repository", "near", CopyPlace("", "", object_store=False, plain=False), state)
+    site = site_with(
+        tmp_path, {"good": good, "damaged": good, "missing": [], "late": backups(9, until=now - timedelta(days=2))}
+    )
+    site._status = lambda book: judge(book.name, None, [copy], now) if book.name == "damaged" else None
+    with served(site) as console:
+        enter(page, console, "/")
+        for name, said in (
+            ("good", "is good"),
+            ("damaged", "is damaged"),
+            ("missing", "is no backup"),
+            ("late", "for 50 h"),
+        ):
+            page.go(f"{console.base}/{name}")
+            assert page.evaluate("document.querySelector('h1').textContent").endswith(said)
+
+
+def test_04_yesterday_becomes_an_absolute_time(console: Visitor, page: Page) -> None:
+    page.go(f"{console.base}/prod/objects?at=yesterday")
+    assert re.fullmatch(r"\?at=\d{4}-\d\d-\d\dT[\d:]{8}Z", page.evaluate("location.search"))
+
+
+def test_07_axe_finds_nothing(console: Visitor, page: Page, sample: Sample, pages: list[str]) -> None:
+    script = subprocess.run([tool("axe-core").program], capture_output=True, text=True, check=True).stdout
+    for target in sample(pages, len(pages)):
+        page.go(console.base + target)
+        page.evaluate(script)
+        for width, dark in sample([(390, True), (390, False), (1440, True), (1440, False)], 3):
+            page.look(width, dark=dark)
+            assert not page.evaluate(VIOLATIONS), (target, width, dark)
+
+
+def test_09_15_text_stays_text_and_a_deleted_key_is_found(page: Page, tmp_path: Path) -> None:
+    name, cluster = "<script>alert(1)<", Cluster()
+    data = {"link": '<a href="javascript:alert(2)">x</a><img src=x onerror=alert(3)>'}
+    item = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name, "namespace": "a"}, "data": data}
+    cluster.put(f"/registry/configmaps/a/{name}".encode(), json.dumps(item).encode())
+    cluster.put(b"/limits\x1b", b"the last\x00value")
+    cluster.delete(b"/limits\x1b")
+    with served(site_of(cluster.file(tmp_path / "k.db"), tmp_path / "state")) as console:
+        enter(page, console, "/k.db/objects")
+        page.click(name)  # a dialog would block the page
+        assert data["link"] in page.text
+        assert page.evaluate("document.querySelectorAll('main script, main img, [href^=javascript]').length") == 0
+        page.go(f"{console.base}/k.db/keys?q=limits")
+        page.click("/limits\\x1b")
+        assert "This key is deleted" in page.text
+        assert "the last\\x00value" in page.text
+
+
+def test_10_the_value_of_a_secret_is_on_no_page_and_in_no_download(
+    console: Visitor, page: Page, tmp_path: Path
+) -> None:
+    values = values_of_secrets(console)
+    values += [base64.b64encode(each.encode()).decode() for each in values]
+    page.go(f"{console.base}/prod/object/secrets/staging/opaque")
+    seen = [page.text, page.download("Download YAML", tmp_path)]
+    for target in (
+        "/prod/object/secrets/staging/opaque?from=2184&whole=1",
+        "/prod/objects?kind=secrets&q=opaque&values=1",
+    ):
+        page.go(console.base + target)
+        assert "opaque" in page.text
+        seen.append(page.evaluate("document.documentElement.outerHTML"))
+    assert not [each for each in values if each in "".join(seen)]
+    page.go(f"{console.base}/prod/objects?kind=secrets&q={values[-1]}")
+    assert "Nothing was found" in page.text
+
+
+def test_12_a_stranger_gets_no_data(console: Visitor, page: Page, browser: Browser) -> None:
+    used = console.links[-2]
+    stranger = browser.open()
+    for target in ("/prod", f"/prod?token={used}"):
+        stranger.go(console.base + target)
+        assert stranger.evaluate("performance.getEntriesByType('navigation')[0].responseStatus") == 403
+        assert "prod" not in stranger.text
+    assert (
+        console.get("/prod", Host="evil.example").status == 403
+    )  # a browser cannot send this header without that name in DNS
+
+
+def test_14_a_thousand_backups_are_drawn_with_their_hole(page: Page, tmp_path: Path) -> None:
+    with served(site_with(tmp_path, {"shop": backups(1008)})) as console:
+        enter(page, console, "/shop")
+        assert "1,000 backups since" in page.text
+        assert page.evaluate("document.querySelector('.timeline .hole').getBoundingClientRect().width") > 5
+        assert page.evaluate("performance.getEntriesByType('navigation')[0].decodedBodySize") < 300_000
+
+
+def test_an_open_page_shows_a_new_backup_and_says_when_the_console_has_ended(page: Page, tmp_path: Path) -> None:
+    site = site_with(tmp_path, {"shop": backups(3)})
+    with served(site) as console:
+        enter(page, console, "/shop")
+        book = site.books["shop"]
+        book.backups += (replace(book.backups[-1], id="a-9", at="a-9"),)
+        page.evaluate("follow()")
+        assert "4 backups since" in page.text
+        page.call("Network.setBlockedURLs", urls=["*"])
+        page.evaluate("follow()")
+        assert page.evaluate("'stale' in document.querySelector('main').dataset")

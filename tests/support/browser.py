@@ -77,7 +77,7 @@ class Browser:
         until = time.monotonic() + SECONDS
         while time.monotonic() < until:
             for found in self.events:
-                if found.get("method") == event and found.get("sessionId") == session:
+                if found.get("method") == event and found.get("sessionId", "") == session:
                     self.events.remove(found)
                     return found
             self.events.append(self._next())
@@ -123,8 +123,9 @@ class Page:
         self.call(
             "Emulation.setDeviceMetricsOverride", width=width, height=height, deviceScaleFactor=1, mobile=width < 500
         )
+        still = {"name": "prefers-reduced-motion", "value": "reduce"}  # colours must not be read while they fade
         value = "dark" if dark else "light"
-        self.call("Emulation.setEmulatedMedia", features=[{"name": "prefers-color-scheme", "value": value}])
+        self.call("Emulation.setEmulatedMedia", features=[{"name": "prefers-color-scheme", "value": value}, still])
         self.call("Emulation.setScriptExecutionDisabled", value=not scripts)
 
     def go(self, address: str) -> None:
@@ -141,6 +142,10 @@ class Page:
 
     def click(self, text: str) -> None:
         """Click the first visible link or button with this text, and wait for the next page."""
+        self._press_on(text)
+        self._loaded()
+
+    def _press_on(self, text: str) -> None:
         place = self.evaluate(
             f"""(() => {{ const found = [...document.querySelectorAll('a, button, summary')].find(
             each => each.textContent.trim().startsWith({json.dumps(text)}) && each.getClientRects().length);
@@ -151,7 +156,6 @@ class Page:
         self._browser.events.clear()
         for kind in ("mousePressed", "mouseReleased"):
             self.call("Input.dispatchMouseEvent", type=kind, x=place[0], y=place[1], button="left", clickCount=1)
-        self._loaded()
 
     def enter(self) -> None:
         """Press Enter, and wait for the next page."""
@@ -184,6 +188,24 @@ class Page:
                 "Input.dispatchMouseEvent", type=kind, x=place, y=y + height / 2, button="left", buttons=1, clickCount=1
             )
         self._loaded()
+
+    def download(self, text: str, directory: Path) -> str:
+        """Click the link with this text, and return the file that the browser saves in `directory`."""
+        context = self.call("Target.getTargetInfo")["targetInfo"]["browserContextId"]
+        self._browser.call(
+            "Browser.setDownloadBehavior", behavior="allowAndName", downloadPath=str(directory), browserContextId=context,
+            eventsEnabled=True,
+        )  # fmt: skip
+        self._press_on(text)
+        while (found := self._browser.wait_for("Browser.downloadProgress", "")["params"])["state"] == "inProgress":
+            pass
+        assert found["state"] == "completed"
+        return (directory / str(found["guid"])).read_text(encoding="utf-8")
+
+    @property
+    def text(self) -> str:
+        """Everything that a visitor can read on the page."""
+        return str(self.evaluate("document.body.innerText"))
 
     def picture(self, path: Path, *, whole: bool = False) -> None:
         """Save what the window shows."""

@@ -126,7 +126,10 @@ def from_python(release: PeerRelease, scratch: Path) -> Path:
 
 
 def from_npm(release: PeerRelease, scratch: Path) -> Path:
-    """Install locked npm packages, none of whose scripts run, beside a program that starts the required one with node."""
+    """Install locked npm packages, none of whose scripts run, beside a program that starts the required one with node.
+
+    If the requirement is a script for browsers (`PACKAGE/FILE.js`), the program prints this script.
+    """
     for tool in ("node", "npm"):
         if shutil.which(tool) is None:
             raise Unavailable(f"`{tool}` is not on this machine (the release consists of npm packages)")
@@ -135,6 +138,8 @@ def from_npm(release: PeerRelease, scratch: Path) -> Path:
     run(["npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund", "--loglevel=error"], root, FETCH_SECONDS)
     (program,) = release.programs
     start = f'exec node "$(dirname "$0")/node_modules/.bin/{release.requirement}" "$@"'
+    if release.requirement.endswith(".js"):
+        start = f'exec cat "$(dirname "$0")/node_modules/{release.requirement}"'
     (root / program).write_text(f"#!/bin/sh\n{start}\n", encoding="utf-8")
     return root
 
