@@ -47,23 +47,29 @@ def test_it_prints_a_link_serves_a_file_and_ends_quietly(tmp_path: Path) -> None
         assert process.stderr.read() == b""
 
 
-def test_a_key_in_the_environment_opens_backups_and_appears_on_no_page(desk: Desk) -> None:
+@pytest.mark.parametrize("is_option", [True, False])
+def test_a_key_opens_backups_and_downloads_and_appears_on_no_page(desk: Desk, is_option: bool) -> None:
     desk.found()
     cluster = Cluster()
     cluster.put(b"/settings/limit", b"25")
     desk.back_up(cluster, "--cluster", "shop")
     secret = desk.key.read_text().splitlines()[-1]
-    words = ("console", str(desk.place), "--port", "0", "--no-browser", "-o", "json", "--quiet")
+    words: tuple[str, ...] = ("console", str(desk.place), "--port", "0", "--no-browser", "-o", "json", "--quiet")
     environment = {"BACKSTAY_STATE_DIR": str(desk.state), "BACKSTAY_IDENTITY": secret}
+    if is_option:
+        words += ("--identity", str(desk.key))
+        del environment["BACKSTAY_IDENTITY"]
     command = [sys.executable, "-m", "backstay", *words]
     with subprocess.Popen(command, stdout=subprocess.PIPE, env=environment) as process:
         assert process.stdout is not None
         told = json.loads(process.stdout.readline())
         opener = urllib.request.build_opener(urllib.request.ProxyHandler({}), urllib.request.HTTPCookieProcessor())
         base = f"http://127.0.0.1:{told['port']}"
-        pages = [opener.open(told["url"], timeout=60).read().decode()]
-        pages += [opener.open(f"{base}/shop/{each}", timeout=60).read().decode() for each in ("keys", "keys?as=json")]
-        process.send_signal(signal.SIGTERM)
+        try:
+            targets = (told["url"], f"{base}/shop/keys", f"{base}/shop/keys?as=json")
+            pages = [opener.open(each, timeout=60).read().decode() for each in targets]
+        finally:
+            process.send_signal(signal.SIGTERM)
         assert process.wait(60) == 0
     assert "1 backup" in pages[0] or "not verified yet" in pages[0]
     assert json.loads(pages[2])[0]["key"] == "/settings/limit"

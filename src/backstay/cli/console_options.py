@@ -10,6 +10,7 @@ from collections.abc import Iterator
 import click
 
 from backstay.assembly.repositories import Access
+from backstay.cli.options.given import TYPED
 from backstay.cli.options.shared import given_flags
 from backstay.console.answers import Options, Words
 
@@ -24,7 +25,7 @@ def given_options() -> Options:
     """The options of the running command, without secrets."""
     ctx = click.get_current_context()
     given = {
-        parameter.name or "": tuple(_words(parameter, ctx.params.get(parameter.name or "")))
+        parameter.name or "": tuple(_words(parameter, ctx.meta[TYPED].get(parameter.name or "")))
         for parameter in ctx.command.params
         if ctx.get_parameter_source(parameter.name or "") is click.core.ParameterSource.COMMANDLINE
     }
@@ -56,4 +57,5 @@ def _words(parameter: click.Parameter, value: object) -> Iterator[str]:
         yield option
     elif value not in (None, False):
         for each in value if isinstance(value, tuple) else (value,):
-            yield from (option, str(each))
+            if "AGE-SECRET-KEY-" not in str(each).upper():  # a key that was given instead of its file
+                yield from (option, str(each))

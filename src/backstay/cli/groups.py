@@ -142,6 +142,7 @@ class Command(click.Command):
 
     def invoke(self, ctx: click.Context) -> Any:
         try:
+            ctx.meta[given.TYPED] = ctx.params
             ctx.params = given.made(self.callback, ctx.params)
             return super().invoke(ctx)
         except errors.BackstayError as problem:

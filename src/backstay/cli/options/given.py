@@ -56,6 +56,8 @@ def made(function: object, arguments: Mapping[str, Any]) -> dict[str, Any]:
     return {name: value for name, value in values.items() if name in named or name not in taken}
 
 
+TYPED = "backstay.typed"
+"""The key in `click.Context.meta` for the values of a command's options, before `made` has combined them."""
 FLAGS = "backstay.flags"
 """The key in `click.Context.meta` for the values of options that may stand before or after the command."""
 

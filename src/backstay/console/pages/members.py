@@ -28,7 +28,8 @@ def page(visit: Visit) -> Answer:
     """The page `/CLUSTER/members`."""
     if not visit.book.is_live:
         raise Elsewhere(visit.link())
-    words = ("ctl", "endpoint", "status", "--cluster", *visit.book.options.source)
+    connection = (each for each in visit.book.options.source if each.startswith("--") and "=" in each)
+    words = ("ctl", "endpoint", "status", "--cluster", *connection)
     if form := visit.given("as"):
         return Output(words, form)
     rows = [_row(each) for each in visit.site.members()]
