@@ -181,6 +181,8 @@ class Console:
                 await exchange.write(first)
                 first = await process.stdout.read(1 << 16)
             exchange.end()
+            if not first:  # a signal to a command that is just ending would make asyncio warn in the terminal
+                await process.wait()
         finally:
             complaint.cancel()
             await _ended(process)
