@@ -27,7 +27,7 @@ def saved_key(environment: Mapping[str, str]) -> Credentials | None:
     section = environment.get(CHOICES[1]) or "default"
     parser = configparser.RawConfigParser(strict=False)
     try:
-        parser.read_string(saved_text(path.read_bytes()))
+        parser.read_file(saved_text(path.read_bytes()).splitlines())
     except OSError as problem:
         raise ValueError(f"{path} cannot be read: {type(problem).__name__}") from None
     except configparser.MissingSectionHeaderError:
