@@ -244,7 +244,10 @@ def _heading(found: Comparison, wanted: str) -> tuple[str, str]:
 
 def _groups(visit: Visit, first: Moment, gone: Sequence[Difference], namespace: str) -> list[Group]:
     kinds: dict[tuple[str, str], list[str]] = {}
-    for identity in sorted((each.identity for each in gone), key=_place):
+    counts = Counter(each.identity.group_resource for each in gone)
+    for identity in sorted(
+        (each.identity for each in gone), key=lambda each: (_place(each), -counts[each.group_resource])
+    ):
         kinds.setdefault((identity.kind or identity.resource, identity.group_resource), []).append(identity.name)
     found = []
     for (kind, resource), names in kinds.items():
