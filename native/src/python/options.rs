@@ -45,6 +45,7 @@ pub fn read_options(given: &Bound<'_, PyDict>) -> PyResult<Options> {
         waiting_calls: size("waiting_calls")?,
         waiting_bytes: size("waiting_bytes")?,
         unread_bytes: size("unread_bytes")?,
+        undelivered_bytes: size("undelivered_bytes")?,
         handshake: seconds("handshake_seconds")?.unwrap_or_default(),
         silence: seconds("silence_seconds")?.unwrap_or_default(),
         keepalive: seconds("keepalive_seconds")?,

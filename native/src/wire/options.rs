@@ -21,6 +21,8 @@ pub struct Options {
     pub waiting_bytes: usize,
     /// If more bytes than this wait for a client, the server reads no further messages of the stream.
     pub unread_bytes: usize,
+    /// If the answers that a client has not read have more bytes than this, its next calls wait.
+    pub undelivered_bytes: usize,
     /// How long a TLS handshake or the HTTP/2 preface may take.
     pub handshake: Duration,
     /// How long a new client may send nothing.

@@ -45,6 +45,11 @@ impl Call {
             has_grown: true,
         }
     }
+
+    /// Whether the client has sent the whole request, but the store has not got it (see `postponed`).
+    pub fn is_postponed(&self) -> bool {
+        self.end_stream && matches!(self.request, RequestState::Incomplete(..))
+    }
 }
 
 /// The client's side of a call.

@@ -15,6 +15,7 @@ impl Session {
             write_number(&mut self.out, kind::WINDOW_UPDATE, 0, increment);
         }
         let data = without_padding(&header, payload).ok_or(ErrorCode::ProtocolError)?;
+        let is_behind = self.is_behind();
         let Some(call) = self.calls.get_mut(&stream) else {
             if self.resets.contains(&stream) {
                 return Ok(()); // the client may have sent it before the RST_STREAM arrived
@@ -39,7 +40,7 @@ impl Session {
             RequestState::Incomplete(_, deframer) => {
                 // Nearly every request arrives whole, in one frame.
                 let is_whole = end_stream && deframer.is_empty() && is_one_message(data, limit);
-                if is_whole && call.expected_data.is_none_or(|left| left == 0) {
+                if is_whole && !is_behind && call.expected_data.is_none_or(|left| left == 0) {
                     call.end_stream = true;
                     let message = data[PREFIX..].to_vec().into();
                     self.complete_request(stream, Ok(message));

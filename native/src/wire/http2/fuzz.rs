@@ -52,6 +52,7 @@ pub(in crate::wire) fn shared(streams: u32) -> Arc<Shared> {
         waiting_calls: 100,
         waiting_bytes: 1 << 20,
         unread_bytes: 10_000,
+        undelivered_bytes: 10_000,
         handshake: Duration::from_secs(1),
         silence: Duration::from_secs(1),
         keepalive: None,
@@ -281,6 +282,7 @@ fn random_client(seed: u64) {
             session.receive(&more).unwrap();
         }
         session.pump();
+        session.start_postponed();
         data += check(&std::mem::take(&mut session.out), &mut headers);
         if received.is_err() {
             break;

@@ -9,7 +9,7 @@
 //! receive_window, header_encoder   parts of the state
 //! session                      the state of a connection, which the files below implement:
 //!   receiving, headers, data, settings   frames of the client
-//!   requests, sending                    the two sides of calls
+//!   requests, postponed, sending         the two sides of calls
 //! sessions, task               all connections; one connection and its socket
 //! http_requests                requests that are not gRPC, which Python serves
 //! ```
@@ -27,6 +27,7 @@ pub(crate) mod hpack;
 mod http_requests;
 mod huffman;
 mod ping;
+mod postponed;
 mod receive_window;
 mod receiving;
 mod request_head;

@@ -163,8 +163,7 @@ impl Session {
         let (place, kind) = (start.method.place, start.method.kind);
         let size = message.as_ref().map_or(0, Bytes::len);
         shared.traffic.received(place, size);
-        let is_full = self.undelivered > shared.options.unread_bytes || shared.inbox.is_full();
-        let message = message.and_then(|message| match is_full {
+        let message = message.and_then(|message| match shared.inbox.is_full() {
             true => Err(Status::TOO_MANY_REQUESTS),
             false => Ok(message),
         });
@@ -277,12 +276,18 @@ impl Session {
                 RequestState::Complete(_) | RequestState::Http(_) => false,
             };
             if is_incomplete && !has_grown {
-                stalled.push(*stream);
+                stalled.push((*stream, call.is_postponed()));
             }
         }
-        for stream in stalled {
-            self.refuse_incomplete(stream, Status::STALLED);
+        for (stream, is_postponed) in stalled {
+            let status = match is_postponed {
+                true => Status::TOO_MANY_REQUESTS,
+                false => Status::STALLED,
+            };
+            self.refuse_incomplete(stream, status);
         }
+        self.postponed
+            .retain(|stream| self.calls.contains_key(stream));
         self.count_incomplete();
         self.pass_on();
     }
@@ -303,6 +308,7 @@ impl Session {
 
     /// Handles END_STREAM from the client.
     pub(super) fn end_stream(&mut self, stream: u32) -> Result<(), Error> {
+        let is_behind = self.is_behind();
         let Some(call) = self.calls.get_mut(&stream) else {
             return Ok(());
         };
@@ -311,6 +317,7 @@ impl Session {
         }
         call.end_stream = true;
         match &mut call.request {
+            RequestState::Incomplete(..) if is_behind => self.postpone(stream),
             RequestState::Incomplete(_, deframer) => {
                 let limit = self.shared.options.message_bytes;
                 let message = deframer.whole().map_err(|problem| problem.status(limit));

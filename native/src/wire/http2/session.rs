@@ -56,6 +56,8 @@ pub struct Session {
     pub(super) resets: VecDeque<u32>,
     /// Streams whose next message is not read for now.
     pub(super) paused: VecDeque<u32>,
+    /// Calls that wait until the client has read more of its answers.
+    pub(super) postponed: VecDeque<u32>,
     pub(super) ping_policy: PingPolicy,
     /// The `:authority` of the last call.
     pub(super) authority: Bytes,
@@ -108,6 +110,7 @@ impl Session {
             last_stream: 0,
             resets: VecDeque::new(),
             paused: VecDeque::new(),
+            postponed: VecDeque::new(),
             ping_policy: PingPolicy::default(),
             authority: Bytes::new(),
             incomplete: 0,

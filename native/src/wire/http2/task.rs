@@ -133,6 +133,9 @@ impl Task<'_> {
             let Ok(is_written) = write(&mut self.socket, &mut session, cx) else {
                 return Poll::Ready(None);
             };
+            if session.start_postponed() {
+                continue; // to write the answers of calls that were refused
+            }
             if session.is_closing && session.calls.is_empty() && is_written {
                 return Poll::Ready(Some(ErrorCode::NoError));
             }

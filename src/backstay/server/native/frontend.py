@@ -39,6 +39,9 @@ OWN_FILES = 64
 MOST_STREAMS = 100_000
 """How many streams a connection may have open, unless `--max-concurrent-streams` allows fewer."""
 
+UNDELIVERED_BYTES = 64 << 20
+"""While a client has not read this many bytes of its answers, its next calls wait. Below it, a long list delays no other call."""
+
 Bound = Sequence[socket.socket]
 
 
@@ -176,6 +179,7 @@ def _options(calls: CallOptions) -> dict[str, object]:
         "waiting_calls": limits.calls,
         "waiting_bytes": limits.size_bytes,
         "unread_bytes": UNREAD_BYTES,
+        "undelivered_bytes": UNDELIVERED_BYTES,
         "handshake_seconds": timeouts.HANDSHAKE_SECONDS,
         "silence_seconds": timeouts.SILENCE_SECONDS,
         "keepalive_seconds": calls.keepalive_interval_seconds,
