@@ -275,6 +275,19 @@ def test_a_data_directory_of_its_own_is_followed(host: Host, name: str) -> None:
     assert found.server.snapshots == host.root / "fast/kubernetes/server/db/snapshots"
 
 
+def test_a_mistake_in_the_settings_of_k3s_is_a_finding(host: Host) -> None:
+    path = "etc/rancher/k3s/config.yaml"
+    found = host.write({path: "cluster-init: true\n\tdata-dir: /fast\n"}, f"{K3S}/token").find()
+    [finding] = found.findings
+    assert (finding.code, finding.subject) == ("installation-unreadable", str(host.root / path))
+    assert finding.evidence.startswith("line 2: ")
+
+
+@pytest.mark.parametrize("text", ["", "# nothing yet\n"])
+def test_empty_settings_of_k3s_are_no_mistake(host: Host, text: str) -> None:
+    assert host.write({"etc/rancher/k3s/config.yaml": text}, f"{K3S}/token").find().findings == ()
+
+
 def test_an_agent_of_k3s_is_no_server(host: Host) -> None:
     found = host.directory("var/lib/rancher/k3s/agent").find()
     assert (found.chosen, found.server) == (None, None)

@@ -15,6 +15,7 @@ from backstay.etcd.discovery import credentials, flags, units
 from backstay.etcd.discovery.credentials import Pair
 from backstay.etcd.discovery.host_files import HostFiles, Presence
 from backstay.etcd.discovery.installation import ETCD_DATASTORE, Installation, InstallationKind, KubernetesServer
+from backstay.formats.go_yaml import load_yaml
 
 DEFAULT_ENDPOINT = "https://127.0.0.1:2379"
 
@@ -44,7 +45,8 @@ class Server(NamedTuple):
     """A server with its settings, by the names of its flags. All paths are as the host sees them.
 
     `sources` are the files that can hold settings: first the configuration files, then the unit and its environment files.
-    `joined_in` are the configuration files that set `server:`.
+    `joined_in` are the configuration files that set `server:`. `unreadable` has the configuration files that exist but could not be
+    read, each with its error; their settings are missing from `settings`.
     """
 
     distribution: Distribution
@@ -53,6 +55,7 @@ class Server(NamedTuple):
     data_dir: str
     sources: Sequence[str]
     joined_in: Sequence[str]
+    unreadable: Mapping[str, OSError | ValueError]
 
     @property
     def joins(self) -> str:
@@ -85,11 +88,13 @@ def find_server(files: HostFiles, distribution: Distribution) -> Server | None:
     words = (service.arguments_of(distribution.program) if service is not None else None) or []
     variables = service.variables if service is not None else {}
     configurations = _configurations(files, distribution, words)
-    told = _configured(files, configurations) | _variables(distribution, variables) | flags.of_words(words)
+    configured, unreadable = _read_configurations(files, configurations)
+    told = {name: value for settings in configured.values() for name, value in settings.items()}  # the last file counts
+    told |= _variables(distribution, variables) | flags.of_words(words)
     data_dir = posixpath.normpath(told.get("data-dir") or told.get("d") or distribution.usual_directory)
     sources = [*configurations, *(service.files if service is not None else ())]
-    joined_in = [path for path in configurations if "server" in _configured(files, [path])]
-    found = Server(distribution, unit, told, data_dir, sources, joined_in)
+    joined_in = [path for path, settings in configured.items() if "server" in settings]
+    found = Server(distribution, unit, told, data_dir, sources, joined_in, unreadable)
     is_there = files.presence(found.directory) is not Presence.ABSENT or "server" in words
     return found if is_there else None
 
@@ -193,15 +198,21 @@ def _configurations(files: HostFiles, distribution: Distribution, words: list[st
     return [main, *files.names(f"{main}.d", "*.yaml")]
 
 
-def _configured(files: HostFiles, paths: Sequence[str]) -> dict[str, str]:
-    """The settings of the configuration files. If several files have the same setting, the last file counts."""
-    settings: dict[str, str] = {}
+def _read_configurations(
+    files: HostFiles, paths: Sequence[str]
+) -> tuple[dict[str, dict[str, str]], dict[str, OSError | ValueError]]:
+    """The settings of each configuration file, and the error of each file that cannot be read. A file may be missing or empty."""
+    configured: dict[str, dict[str, str]] = {}
+    unreadable: dict[str, OSError | ValueError] = {}
     for path in paths:
         try:
-            settings.update(flags.of_yaml(files.read(path)))
-        except (OSError, ValueError):
+            text = files.read(path)
+            configured[path] = flags.of_yaml(text) if load_yaml(text) is not None else {}
+        except (FileNotFoundError, NotADirectoryError):
             continue
-    return settings
+        except (OSError, ValueError) as problem:
+            unreadable[path] = problem
+    return configured, unreadable
 
 
 def _variables(distribution: Distribution, variables: Mapping[str, str]) -> dict[str, str]:

@@ -38,7 +38,7 @@ def discover(root: Path = Path("/"), *, files: HostFiles | None = None) -> EtcdH
     manifests = _manifests(files, servers)
     pods = tuple(kubelet.static_pods(files, manifests))
     found: list[Installation] = []
-    findings: list[Finding] = []
+    findings = [_unreadable(files, path, problem) for each in servers for path, problem in each.unreadable.items()]
     looked_at: list[str] = []
     for place, reader in _places(files, servers, manifests, pods):
         looked_at.append(place)
@@ -47,11 +47,7 @@ def discover(root: Path = Path("/"), *, files: HostFiles | None = None) -> EtcdH
         try:
             found.append(reader())
         except (OSError, ValueError) as problem:
-            why = str(problem)
-            if isinstance(problem, OSError) and problem.strerror:
-                is_itself = problem.filename in (None, str(files.path(place)))
-                why = problem.strerror if is_itself else f"{problem.filename}: {problem.strerror}"
-            findings.append(INSTALLATION_UNREADABLE.at(str(files.path(place)), why))
+            findings.append(_unreadable(files, place, problem))
     installations = _without_repetitions(found)
     chosen = min(installations, key=_rank, default=None)
     server = rancher.describe(files, servers[0]) if servers else None
@@ -71,6 +67,14 @@ def discover(root: Path = Path("/"), *, files: HostFiles | None = None) -> EtcdH
         server=server,
         manifests=files.path(kubelet.manifests_place(files)),
     )
+
+
+def _unreadable(files: HostFiles, place: str, problem: OSError | ValueError) -> Finding:
+    why = str(problem)
+    if isinstance(problem, OSError) and problem.strerror:
+        is_itself = problem.filename in (None, str(files.path(place)))
+        why = problem.strerror if is_itself else f"{problem.filename}: {problem.strerror}"
+    return INSTALLATION_UNREADABLE.at(str(files.path(place)), why)
 
 
 def _manifests(files: HostFiles, servers: Sequence[rancher.Server]) -> list[str]:
