@@ -83,7 +83,7 @@ def _correct_missing(facts: Facts, wrong: str, and_start: Command) -> str:
         "only if no other host has this address, because a copy of a member damages the cluster; this gives the host its old "
         "address until the next boot, so add it to the network settings too"
     )
-    give = "! ping -c 1 -W 2 {} && sudo ip address add {}/32 dev lo{}"
+    give = "ping -c 1 127.0.0.1 >/dev/null && ! ping -c 1 -W 2 {} && sudo ip address add {}/32 dev lo{}"
     return suggest(give, Command(wrong), Command(wrong), and_start, note=why)
 
 

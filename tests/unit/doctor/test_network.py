@@ -88,7 +88,7 @@ def test_members_that_have_swapped_their_addresses_keep_their_names(tmp_path: Pa
     of = unit(tmp_path, f"--name=a --listen-peer-urls=http://10.0.0.1:2380 {TWO}")
     own = replace(of.start, own=Metadata(MemberId(2), ClusterId(1)))
     of = replace(of, start=own, stored=of_members("http://10.0.0.1:2380", "http://10.0.0.2:2380"))
-    assert said(of).next_command.startswith("! ping -c 1 -W 2 10.0.0.1 && ")
+    assert said(of).next_command.startswith("ping -c 1 127.0.0.1 >/dev/null && ! ping -c 1 -W 2 10.0.0.1 && ")
 
 
 def test_exceptions_from_a_proxy_are_kept(tmp_path: Path) -> None:
