@@ -353,6 +353,17 @@ CAUSES = (
     Cause(22, "newer data", "3.7.3", upgrade("3.6.16"), "wrong-release"),
     Cause(22, "newer data on 3.5", "3.6.16", upgrade("3.5.35"), "wrong-release"),
     Cause(24, "database damaged", "3.7.3", lambda scene: break_database(scene.plane), "database-damaged"),
+    *(
+        Cause(
+            24,
+            f"database damaged beside raft snapshots of {version}",
+            version,
+            lambda scene: break_database(scene.plane),
+            "database-damaged",
+            flags=("--snapshot-count=10",),
+        )
+        for version in ("3.5.35", "3.6.16", "3.7.3")
+    ),
     Cause(
         25,
         "database older than raft snapshot",

@@ -111,10 +111,9 @@ def bring_back(facts: Facts) -> str:
             note="look for a backup; if there is none: backstay snapshot salvage",
         )
     if way.rest is Rest.LOG:
-        database = way.source / "member" / "snap" / "db"
         start = Command("") if is_pod(facts) else suggest(" && {}", control(facts.services, "restart", unit_of(facts)))
         why = "etcd rebuilds the database from its log, which is complete"
-        return suggest("sudo mv {} {}.damaged-$(date +%s){}", database, database, start, note=why)
+        return suggest("{}{}", _move_database(way), start, note=why)
     return restored(facts, way)
 
 
@@ -167,6 +166,9 @@ def bring_back_earlier(facts: Facts) -> str:
 
 def restored(facts: Facts, way: WayBack) -> str:
     """Restore from `way` with the tools for this kind of host."""
+    if way.rest in (Rest.LOG, Rest.LOG_WITH_SNAPSHOTS):
+        then = Command(restored(facts, WayBack(way.source, way.revision)))
+        return suggest("{} && {}", _move_database(way), then)
     source = _source_of(way)
     kind = facts.installation.kind if facts.installation is not None else None
     if kind in (InstallationKind.K3S, InstallationKind.RKE2):
@@ -178,6 +180,11 @@ def restored(facts: Facts, way: WayBack) -> str:
         stop = Command("sudo backstay recover --stand-by && " if runs else "")
         return suggest("{}sudo backstay recover --from {}{}{}", stop, source, _which_etcd(facts), _given_up(facts))
     return suggest("sudo backstay snapshot restore {} --data-dir {}.restored", source, facts.data_dir or way.source)
+
+
+def _move_database(way: WayBack) -> Command:
+    database = way.source / "member" / "snap" / "db"
+    return suggest("sudo mv {} {}.damaged-$(date +%s)", database, database)
 
 
 def _source_of(way: WayBack) -> Command:

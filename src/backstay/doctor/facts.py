@@ -146,6 +146,7 @@ class Rest(Enum):
     ALL = "database and log"
     DATABASE = "the database alone"
     LOG = "the log alone"
+    LOG_WITH_SNAPSHOTS = "the log, and raft snapshots, which keep etcd from rebuilding its database"
 
 
 @dataclass(frozen=True, slots=True)

@@ -40,15 +40,13 @@ def _parts(data_dir: Path, log_dir: Path | None, progress: Progress) -> Iterator
     database = data_dir / "member" / "snap" / "db"
     if (revision := _restorable_revision(database, None, progress)) is not None:
         yield WayBack(database, revision, Rest.DATABASE)
-    if any(database.parent.glob("*.snap")):
-        return  # the log is incomplete: the directory comes from a restore, or older entries are only in the database
     # A log that begins with its first entry has all data, so it can be read without the database.
     with tempfile.TemporaryDirectory() as place:
         for name in ("snap", "wal"):
             (Path(place) / "member" / name).mkdir(parents=True)
         revision = _restorable_revision(Path(place), log_dir or data_dir / "member" / "wal", progress)
     if revision is not None:
-        yield WayBack(data_dir, revision, Rest.LOG)
+        yield WayBack(data_dir, revision, Rest.LOG_WITH_SNAPSHOTS if any(database.parent.glob("*.snap")) else Rest.LOG)
 
 
 def _restorable_revision(source: Path, log_dir: Path | None, progress: Progress) -> int | None:

@@ -16,7 +16,7 @@ from backstay import errors
 from backstay.cli.main import run
 from backstay.errors import BackstayError
 from backstay.findings import Severity, worst
-from backstay.formats import hashkv, membership, schema, wal
+from backstay.formats import bbolt, hashkv, membership, schema, wal
 from backstay.formats.mvcc import KeyValue
 from backstay.formats.raft import EntryType, LogEntry
 from backstay.snapshot.opened import OpenedStore, open_directory
@@ -155,6 +155,16 @@ def test_a_directory_without_database_is_rebuilt_from_its_log_and_says_so(name: 
         buckets[schema.MEMBERS] = {key: without_client_urls(value) for key, value in buckets[schema.MEMBERS].items()}
         rebuilt[schema.MEMBERS] = {key: without_client_urls(value) for key, value in rebuilt[schema.MEMBERS].items()}
     assert rebuilt == buckets
+
+
+def test_the_empty_database_of_a_failed_start_counts_as_missing(tmp_path: Path) -> None:
+    directory = golden.unpack("3.5.1/killed", tmp_path / "data")
+    pages: list[bytes] = []
+    built = bbolt.build([(schema.META, ())], pages.extend)
+    (directory / "member/snap/db").write_bytes(built.meta_pages + b"".join(pages))
+    with open_directory(directory) as store:
+        assert "database-missing" in [finding.code for finding in store.findings]
+        assert store.revision == golden.expectation("3.5.1/killed")["revision"]
 
 
 def encode_without_password(value: bytes) -> bytes:

@@ -67,8 +67,7 @@ def open_directory(
     """
     member = member_directory(path)
     with contextlib.ExitStack() as opened:
-        file = _map(opened, member / "snap" / "db", missing_ok=True)
-        database = _open_database(file) if file is not None else empty_database()
+        file, database = _database_of(opened, member / "snap" / "db")
         store = OpenedStore(path, database, [file] if file is not None else [])
         consistent_index = _consistent_index(store)
         segments = list(map_segments(opened, wal_directory or member / "wal"))
@@ -93,7 +92,7 @@ def open_directory(
             found.append(
                 DATABASE_MISSING.at(
                     "member/snap/db",
-                    f"the file does not exist; its data was rebuilt from the log up to entry {log.last_index}",
+                    f"the file does not exist or is empty; its data was rebuilt from the log up to entry {log.last_index}",
                 )
             )
         for each in (file, *segments):
@@ -152,11 +151,27 @@ def map_segments(opened: contextlib.ExitStack, directory: Path) -> Iterator[Mapp
             yield file
 
 
-def _open_database(file: MappedFile) -> Database:
+def _database_of(opened: contextlib.ExitStack, path: Path) -> tuple[MappedFile | None, Database]:
+    """The mapped file and its database. If there is no database, no file and an empty database.
+
+    If the file is missing, etcd creates an empty one, also if it then refuses to start. Such a file counts as missing.
+    """
+    file = _map(opened, path, missing_ok=True)
+    if file is None:
+        return None, empty_database()
     try:
-        return bbolt.open_database(file.buffer)
+        database = bbolt.open_database(file.buffer)
     except FormatError as problem:
         raise FormatError(problem.what, offset=problem.offset, where=str(file.path), why=problem.why) from problem
+    return (None, empty_database()) if _is_unused(database) else (file, database)
+
+
+def _is_unused(database: Database) -> bool:
+    """Whether etcd has only created the database, and has not applied any entry to it."""
+    if set(database.buckets()) - {schema.META}:
+        return False
+    meta = database.bucket(schema.META)
+    return meta is None or meta.get(schema.CONSISTENT_INDEX) is None
 
 
 def empty_database() -> Database:
@@ -181,6 +196,10 @@ def _mismatch(log: Log, consistent_index: int, *, has_database: bool) -> str | N
         return f"the database ends at entry {consistent_index}, but the log continues with entry {log.entries[0].index}"
     if not has_database and not log.entries:
         return "`member/snap/db` does not exist, and the log has no entries"
+    if not has_database and (received := max((each.index for each in log.snapshots), default=0)) > log.last_index:
+        return (
+            f"the entries from {log.last_index + 1} to {received} were only in `member/snap/db`, which does not exist"
+        )
     founding = len(list(takewhile(lambda each: each.kind is not EntryType.NORMAL, log.entries)))
     if not has_database and wal.follows_a_restore(founding, log.snapshots):
         return "a restore created this directory, and the restored keys were only in `member/snap/db`, which does not exist"
