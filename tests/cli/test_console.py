@@ -31,13 +31,14 @@ def test_it_prints_a_link_serves_a_file_and_ends_quietly(tmp_path: Path) -> None
     cluster.put(b"/settings/limit", b"25")
     path = cluster.file(tmp_path / "settings.db")
     command = [sys.executable, "-m", "backstay", "console", str(path), "--port", "0", "--no-browser", "-o", "json"]
-    environment = {"BACKSTAY_STATE_DIR": str(tmp_path / "state"), "USER": "op"}
+    environment = {"BACKSTAY_STATE_DIR": str(tmp_path / "state"), "USER": "root", "SUDO_USER": "op"}
+    environment["SSH_CONNECTION"] = "192.0.2.1 50000 192.0.2.2 2222"
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, env=environment) as process:
         assert process.stdout is not None
         assert process.stderr is not None
         told = json.loads(process.stdout.readline())
         assert told["url"].startswith(f"http://127.0.0.1:{told['port']}/?token=")
-        assert f"{told['port']}:127.0.0.1:{told['port']} op@" in told["tunnel"]
+        assert f"{told['port']}:127.0.0.1:{told['port']} -p 2222 op@" in told["tunnel"]
         opener = urllib.request.build_opener(urllib.request.ProxyHandler({}), urllib.request.HTTPCookieProcessor())
         with opener.open(told["url"], timeout=60) as page:
             assert "/settings/limit" in page.read().decode()

@@ -128,16 +128,12 @@ async def _until_interrupted() -> None:
 
 def _tunnel(call: Call, port: int) -> Command:
     """The command that opens the console's port on another computer. Nobody can log in to a Pod with ssh."""
+    import getpass
     import socket
 
     if call.environment.get("KUBERNETES_SERVICE_HOST"):
         return suggest("kubectl port-forward -n NAMESPACE {} {}", socket.gethostname(), port)
-    return suggest("ssh -N -L {} {}", f"{port}:127.0.0.1:{port}", _login(call))
-
-
-def _login(call: Call) -> str:
-    """The user and the host, in the form USER@HOST for `ssh`."""
-    import getpass
-    import socket
-
-    return f"{call.environment.get('USER') or getpass.getuser()}@{socket.gethostname()}"
+    connection = call.environment.get("SSH_CONNECTION", "").split()  # its last word is the port of this host's sshd
+    option = suggest("-p {} ", connection[-1]) if connection and connection[-1] != "22" else Command("")
+    user = call.environment.get("SUDO_USER") or call.environment.get("USER") or getpass.getuser()
+    return suggest("ssh -N -L {} {}{}", f"{port}:127.0.0.1:{port}", option, f"{user}@{socket.gethostname()}")

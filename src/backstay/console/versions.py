@@ -10,7 +10,7 @@ from typing import Any, NamedTuple, TypeAlias
 from backstay.console.differences import parts
 from backstay.console.texts import moment, read_stamp
 from backstay.console.values import Value
-from backstay.kube.compare import MISSING, compare_objects
+from backstay.kube.compare import MISSING, FieldChange, compare_objects
 from backstay.kube.objects.moments import Moments
 from backstay.kube.printing.json_text import compact_json
 from backstay.kube.tracing.biography import Chapter, Event
@@ -91,21 +91,27 @@ def _version(
     time = read_stamp(chapter.time or (estimate.before or estimate.after if estimate is not None else ""))
     authors = ", ".join(dict.fromkeys(each.manager for each in chapter.authors))
     is_quiet = chapter.event is Event.CHANGED and all(each.path.startswith(_QUIET) for each in chapter.fields)
-    written = () if is_quiet else [each for each in chapter.fields if not each.path.startswith(_QUIET)]
-    fields = [field_of(each.path, each.before, each.after) for each in written]
+    fields, more = first_fields(chapter.fields)
     has_older = before is not None and before.object is not None and chapter.object is not None
     return Version(
         chapter.revision,
         chapter.event.value,
         moment(time) if time is not None else "",
         authors,
-        fields[:_MOST_FIELDS],
-        max(0, len(fields) - _MOST_FIELDS),
+        fields,
+        more,
         link(chapter.revision, 0, False) if chapter.object is not None else "",
         link(chapter.revision, before.revision, is_quiet) if has_older and before is not None else "",
         is_here,
         is_quiet,
     )
+
+
+def first_fields(changes: Sequence[FieldChange]) -> tuple[list[Field], int]:
+    """The first changed fields that people write, and how many more there are. The status and counters are left out."""
+    written = [each for each in changes if not each.path.startswith(_QUIET)]
+    fields = [field_of(each.path, each.before, each.after) for each in written[:_MOST_FIELDS]]
+    return fields, len(written) - len(fields)
 
 
 def field_of(path: str, before: Any, after: Any) -> Field:

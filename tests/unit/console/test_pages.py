@@ -101,6 +101,21 @@ def test_an_object_shows_who_wrote_it_and_all_its_versions(console: Visitor) -> 
     assert "backstay kube restore" in said
 
 
+def test_a_difference_begins_with_who_changed_which_field(console: Visitor) -> None:
+    page = console.get("/prod/object/deployments.apps/production/catalog").body
+    target = html.unescape(re.findall(r'href="([^"]+)">What changed', page.partition("changed by roller")[2])[0])
+    assert re.search(r"roller changed it: image …/catalog:\s*2\.0 2\.1", text_of(console.get(target).body))
+
+
+def test_a_backup_leads_to_the_changes_since_the_backup_before(console: Visitor) -> None:
+    backups = re.findall(r'href="(/prod/backup\?[^"]+)"', console.get("/prod").body.partition("<tbody>")[2])
+    pages = [console.get(html.unescape(each)).body for each in backups]
+    links = [re.findall(r'href="([^"]+)">What changed since the backup before', each) for each in pages]
+    assert links[-1] == []
+    headings = [text_of(console.get(html.unescape(link)).body) for [link] in links[:-1]]
+    assert sum("Namespace production was deleted" in each for each in headings) == 1
+
+
 def test_the_difference_of_an_object_has_its_command(console: Visitor) -> None:
     page = console.get("/prod/object/deployments.apps/production/catalog").body
     target = next(html.unescape(each) for each in re.findall(r'href="([^"]+)">What changed', page))

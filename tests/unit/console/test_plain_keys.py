@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import shlex
 from collections.abc import Iterator
 from pathlib import Path
@@ -47,6 +48,10 @@ def test_a_deleted_folder_is_found_with_the_command_that_restores_it(console: Vi
     assert "restore-keys" in said
     assert "--prefix=/search/ --revision 11" in said
     assert "+ /payments/flags/new on" in said
+
+
+def test_a_folder_counts_the_deleted_keys_that_the_list_shows(console: Visitor) -> None:
+    assert re.search(r"all 10 /search/ 7\b", follow(console, "/settings.db/keys?prefix=/search/&deleted=1"))
 
 
 def test_one_key_is_restored_by_its_name(console: Visitor) -> None:

@@ -198,7 +198,9 @@ def _folders(visit: Visit, state: State, wanted: str, gone: Sequence[DeletedKey]
 
     above = [inside[: place + 1] for place, each in enumerate(inside) if each == ord("/") and (place or inside == b"/")]
     found = [link(b"", len(index) + len(gone), "all")]
-    found += [link(each, len(index.below(each)), key_text(each)) for each in above]
+    for name in above:
+        deleted = sum(each.key.startswith(name) for each in gone)
+        found.append(link(name, len(index.below(name)) + deleted, key_text(name)))
     largest = sorted(counts.most_common(_MOST_FOLDERS))
     found += [link(name, count, ("… " if inside else "") + key_text(name[len(inside) :])) for name, count in largest]
     return found, len(counts) - len(largest)

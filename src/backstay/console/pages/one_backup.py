@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from itertools import takewhile
+
 from backstay.console.answers import Answer, Output
 from backstay.console.templates import command_text
 from backstay.console.verdict import failed_ids, proof
@@ -18,11 +20,13 @@ def page(visit: Visit) -> Answer:
     if form := visit.given("as"):
         return Output(words, form)
     restore = ("restore", source, "--at", backup.id, "--to")
+    earlier = list(takewhile(lambda each: each.id != backup.id, visit.site.backups(visit.book)))
     return visit.page(
         "backup.html",
         f"Backup {backup.id}",
         words=words,
         backup=backup,
+        before=earlier[-1] if earlier else None,
         now=now,
         proof=proof(backup),
         is_damaged=backup.id in failed_ids(visit.site.status_of(visit.book)),

@@ -15,9 +15,10 @@ from backstay.console.scale import ruler_of
 from backstay.console.states import State
 from backstay.console.texts import estimate
 from backstay.console.values import decoded_data
-from backstay.console.versions import versions_of
+from backstay.console.versions import first_fields, versions_of
 from backstay.console.visits import Moment, Visit
 from backstay.console.ways_back import object_back
+from backstay.kube.compare import compare_objects
 from backstay.kube.objects import Past
 from backstay.kube.objects.moments import Moments, moments_around
 from backstay.kube.printing.objects import without_managed_fields
@@ -196,8 +197,9 @@ def _difference(
             for author in chapter.authors
         )
     )
-    texts = [yaml_of(_compared(visit.shown(one).json or {}, with_status=with_status)) for one in (older, each)]
-    pairs = side_by_side(*(each.splitlines() for each in texts), whole=bool(visit.given("whole")))
+    before, after = (_compared(visit.shown(one).json or {}, with_status=with_status) for one in (older, each))
+    pairs = side_by_side(yaml_of(before).splitlines(), yaml_of(after).splitlines(), whole=bool(visit.given("whole")))
+    fields, more = first_fields(compare_objects(before, after))
     command = _same(
         visit, f"{values['resource']}/{values['name']}", where, holding(older.mod_revision), holding(each.mod_revision)
     )
@@ -208,6 +210,8 @@ def _difference(
         words=command,
         pairs=pairs,
         authors=authors,
+        fields=fields,
+        more=more,
         has_changes=any(pair.is_change for pair in pairs),
         with_status=with_status,
         older=older.mod_revision,
