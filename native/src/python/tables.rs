@@ -41,13 +41,14 @@ pub fn records<'py>(
     packed: &[Bound<'py, PyInt>],
     table: &Bound<'py, PyDict>,
 ) -> PyResult<Vec<Option<Bound<'py, PyTuple>>>> {
-    const FIELDS: usize = 6;
+    // How many cache lines to load of each field: the key, three numbers, the value, and the lease.
+    const LINES: [usize; 6] = [2, 1, 1, 1, 4, 1];
     let found = look_up(table, packed)?.into_iter();
     let records = found.map(|record| Ok(record.map(Bound::cast_into::<PyTuple>).transpose()?));
     let records = records.collect::<PyResult<Vec<_>>>()?;
     for record in records.iter().flatten() {
-        for place in 0..FIELDS {
-            prefetch(record.get_borrowed_item(place)?.as_ptr(), 4);
+        for (place, lines) in LINES.into_iter().enumerate() {
+            prefetch(record.get_borrowed_item(place)?.as_ptr(), lines);
         }
     }
     Ok(records)

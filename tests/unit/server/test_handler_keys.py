@@ -16,7 +16,7 @@ from backstay.server.calls.methods import Op
 from backstay.server.handler.decoding import request_of
 from backstay.server.handler.encoding import range_response
 from backstay.store.answers import RangeAnswer
-from tests.unit.server.served import CLUSTER, CONN, MEMBER, TERM, Served
+from tests.unit.server.served import CLUSTER, CONN, MEMBER, TERM, Served, grant_everything_to_root
 
 
 def update(key: bytes, mod_revision: int, value: bytes) -> rpc.TxnRequest:
@@ -59,6 +59,26 @@ def test_puts_and_ranges_as_tuples() -> None:
     reply = served.range(b"a", b"\0", bits=descending)
     assert isinstance(reply, tuple) and len(reply) == 4 and [row.key for row in reply[1]] == [b"a", b"b"]
     assert len(served.journal) == 3
+
+
+@pytest.mark.parametrize("has_logins", [False, True])
+@pytest.mark.parametrize(
+    "last",
+    [
+        (b"a", b"", 0, 0, 0), (b"a", b"", 1, 0, 1), (b"gone", b"", 0, 0, 0), (b"never", b"", 0, 0, 0), (b"", b"", 0, 0, 0),
+        (b"a", b"c", 0, 0, 0), (b"a", b"", 0, 2, 0), (b"a", b"", 0, 99, 0), (b"a", b"", 0, 0, KEYS_ONLY),
+    ],
+)  # fmt: skip
+def test_gets_in_one_batch_are_answered_as_if_each_came_alone(last: tuple[object, ...], has_logins: bool) -> None:
+    served = Served()
+    for key, value in ((b"a", b"1"), (b"b", b"2"), (b"a", b"3"), (b"gone", b"4")):
+        served.put(key, value)
+    served.ask(Op.DELETE_RANGE, rpc.DeleteRangeRequest(key=b"gone"), rpc.DeleteRangeResponse)
+    if has_logins:
+        grant_everything_to_root(served)
+    calls = [(Op.RANGE, CONN, None, key, b"", 0, 0, 0) for key in (b"b", b"a", b"a", b"b")]
+    calls.append((Op.RANGE, CONN, None, *last))
+    assert served.handle(*calls) == [served.handle(call)[0] for call in calls]
 
 
 def test_the_list_is_handled_in_order() -> None:

@@ -32,7 +32,7 @@ from backstay.store.refusals import Refused
 _RANGE, _PUT = int(Op.RANGE), int(Op.PUT)
 _LAST_WITH_ONE_ANSWER = 99
 _PREFETCHED_FROM = 4
-"""From this many calls on, a batch is faster if the records of its keys are prefetched."""
+"""From this many calls on, a batch is faster if the records of its keys are prefetched, and if gets are read together."""
 _OPEN, _MESSAGE, _HALF_CLOSE = int(Op.OPEN), int(Op.MESSAGE), int(Op.HALF_CLOSE)
 
 
@@ -76,6 +76,9 @@ class StoreHandler:
         put, read, answers = self._kv.put, self._kv.range, self._answers
         if len(calls) >= _PREFETCHED_FROM:
             self.context.engine.state.prefetch([call[3] for call in calls if len(call) == 7 or len(call) == 8])
+            if calls[0][0] == _RANGE and (found := self._kv.get_all(calls)) is not None:
+                self.times.handled(calls, refused, perf_counter() - begun)
+                return found, self.context.take_entries()
         for call in calls:
             op = call[0]
             reply: Reply = None

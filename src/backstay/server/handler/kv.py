@@ -6,7 +6,7 @@ Simple puts, reads of one key, and Kubernetes' update transaction use faster met
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 from google.protobuf.message import DecodeError
 
@@ -23,6 +23,7 @@ from backstay.server.calls.contract import (
     SERIALIZABLE,
     SORT_ORDER_SHIFT,
     SORT_TARGET_SHIFT,
+    Call,
     CallId,
     Conn,
     PutCall,
@@ -106,6 +107,21 @@ class KvService:
         answer = self._engine.execute(body, identity).answer
         assert isinstance(answer, RangeAnswer)
         return answer.revision, list(answer.items), answer.more, answer.total
+
+    def get_all(self, calls: Sequence[Call]) -> list[Reply] | None:
+        """The replies to a batch in which each call reads the newest value of one existing key; None for any other batch."""
+        state = self._access_of
+        if state.access.enabled or state.sealing is not None:
+            return None
+        keys = [each[3] for each in calls if len(each) == 8 and not each[4] and not each[6] and each[7] <= SERIALIZABLE]
+        if len(keys) < len(calls):
+            return None
+        try:
+            items = state.read_all(keys)
+        except FormatError:
+            return None  # `range` gives the error only to the calls for the damaged record
+        revision = state.revision
+        return [(revision, [item], False, 1) for item in items] if len(items) == len(keys) else None
 
     def range_raw(self, conn: Conn, token: Token, body: bytes, call: CallId) -> Reply:
         """Range, for a call that arrives as protobuf: over many keys, with revision bounds, or with unknown options."""
