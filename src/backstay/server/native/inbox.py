@@ -21,6 +21,8 @@ if TYPE_CHECKING:
 FIRST_NUMBER = 1 << 48
 """The lowest number of a connection, call or stream of the wire. Connections and calls of HTTP/1.1 have lower numbers."""
 
+FIRST_BATCH = 32
+"""The most calls in the first batch after a pause. The wire then sends their answers while the handler works on the next calls."""
 TURN_SECONDS = 0.002
 """After this time, the event loop gets a turn for its other work, even if more batches are waiting."""
 WAIT_SECONDS = 0.0003
@@ -111,7 +113,7 @@ class WireInbox(Inbox):
     def _work(self) -> None:
         super()._work()
         until = perf_counter() + TURN_SECONDS
-        calls = self._wire.take(LIST_LIMIT, 0.0)
+        calls = self._wire.take(FIRST_BATCH, 0.0)
         while calls:
             replies, entries = self._handler(calls)
             self._wire.reply(replies)
@@ -125,7 +127,7 @@ class WireInbox(Inbox):
             # Calls that are already waiting come first. Their events then go into the same messages.
             if not (calls := self._wire.take(LIST_LIMIT, 0.0)):
                 self._send_events()
-                calls = self._wire.take(LIST_LIMIT, WAIT_SECONDS)
+                calls = self._wire.take(FIRST_BATCH, WAIT_SECONDS)
         # The wire wakes the event loop when the next batch arrives.
 
     def _send_events(self) -> None:
