@@ -115,7 +115,7 @@ def play(store: Etcd, directory: Path, far: FarPlace, objects: int) -> None:
     scene(f"20:10  `run --once`, {FASTER} times faster; it knows by itself when it is due")
     with busy(store):
         look_until_run(directory, runs=2)
-        say(f"\nNothing has changed since a moment ago, so it says: {look(directory)[1].strip()}")
+        say(f"\nStarted again at once, it says: {look(directory)[1].strip()}")
 
         scene("21:00  The storage elsewhere is gone")
         far.stop()
@@ -151,18 +151,7 @@ def play(store: Etcd, directory: Path, far: FarPlace, objects: int) -> None:
 
 def look(directory: Path) -> tuple[int, str]:
     """One look, as the timer makes them; status and words."""
-    command = [
-        sys.executable,
-        "-m",
-        "backstay",
-        "run",
-        "--once",
-        "--cluster",
-        "shop",
-        "--scale",
-        str(FASTER),
-        "--quiet",
-    ]
+    command = [sys.executable, "-m", "backstay", "run", "--once", "--cluster", "shop", "--scale", str(FASTER)]
     done = subprocess.run(command, cwd=directory, capture_output=True, text=True, check=False)
     return done.returncode, done.stdout
 
