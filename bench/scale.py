@@ -29,8 +29,8 @@ from bench.server.sides import Served, Side, sides
 PREFIX = b"/registry/pods/"
 EVENTS = 5
 WATCHES, COMPACTIONS = 15, 3
-CALM_SECONDS = 1.5
-"""A server that used no processor for so long has finished."""
+CALM_SECONDS, CALM_SHARE = 1.5, 0.1
+"""A server has finished if it used less than this share of a processor for so long. The gets alone cost etcd up to 5 %."""
 
 
 class Figures(NamedTuple):
@@ -107,7 +107,7 @@ def _settle(served: Served) -> None:
     while time.monotonic() - calm_since < CALM_SECONDS:
         time.sleep(0.1)
         now = served.processor_seconds()
-        if now - used > 0.05:
+        if now - used > CALM_SHARE * CALM_SECONDS:
             calm_since, used = time.monotonic(), now
 
 
