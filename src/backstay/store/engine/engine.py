@@ -355,7 +355,9 @@ class Engine:
             if now >= stream.next_notes:
                 if stream.next_notes:
                     notes += self.hub.progress_notes(stream)
-                stream.next_notes = now + self.options.progress_interval * (1 + self._random.random() / 10)
+                # Count from the time that was due. Otherwise each late tick would make the interval longer.
+                interval = self.options.progress_interval * (1 + self._random.random() / 10)
+                stream.next_notes = max((stream.next_notes or now) + interval, now + interval / 2)
         return notes
 
     def _expire(self, lease: LeaseId) -> bytes | None:

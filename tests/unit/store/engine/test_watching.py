@@ -143,6 +143,17 @@ def test_notes_of_progress_go_to_quiet_watchers_only() -> None:
     assert [watcher.watch_id for (watcher,), _ in store.progress_notes()] == [0, 1]
 
 
+def test_late_ticks_do_not_make_notes_of_progress_rarer() -> None:
+    clock = HandClock()
+    store = engine(clock)
+    store.watch(store.hub.open_stream(), WatchSpec(b"a", progress_notify=True))
+    notes = 0
+    for _ in range(100):
+        notes += len(store.progress_notes())
+        clock.seconds += store.options.progress_interval * 1.02
+    assert notes >= 90
+
+
 def test_history_is_the_same_by_revision_and_by_key(monkeypatch: pytest.MonkeyPatch) -> None:
     chance = random.Random(7)
     store = engine()
