@@ -8,20 +8,21 @@ from __future__ import annotations
 from typing import Any
 
 KEPT_BYTES = 16 << 20
-"""How much freed memory is kept: enough for some dozens of long answers, or for the pieces of a file in transfer.
-Blocks larger than a quarter of this size are not kept: the system gets them back as soon as they are freed."""
+"""How much freed memory is kept: enough for the pieces of a file in transfer."""
+SERVER_KEPT_BYTES = 128 << 20
+"""The same for a server: enough for ten lists of 5 MB and their copies. With new memory for each, it is half as fast."""
 TRIM_THRESHOLD, MMAP_THRESHOLD = -1, -3
 
 
-def keep_small_blocks() -> None:
-    """Keep freed small blocks for reuse, and return large blocks to the system at once.
+def keep_small_blocks(kept_bytes: int = KEPT_BYTES) -> None:
+    """Keep up to `kept_bytes` of freed blocks for reuse. Blocks larger than a quarter of this go back to the system at once.
 
-    If small blocks were not kept, a server would request new memory for every long answer, page by page, which takes an eighth of
+    If small blocks were not kept, a server would request new memory for every long answer, page by page, which takes much of
     its time. If large blocks were kept, a backup would waste memory: each table that grows leaves its old block as an unused gap.
     """
     if (mallopt := _c_function("mallopt")) is not None:
-        mallopt(TRIM_THRESHOLD, KEPT_BYTES)
-        mallopt(MMAP_THRESHOLD, KEPT_BYTES // 4)
+        mallopt(TRIM_THRESHOLD, kept_bytes)
+        mallopt(MMAP_THRESHOLD, kept_bytes // 4)
 
 
 def give_memory_back() -> None:

@@ -153,6 +153,10 @@ class Served:
     def ask(self, op: Op, request: Message, response: type[Response], token: Token = None) -> Response:
         """One call that must be answered."""
         reply = self.call(op, request, token)
+        if op is Op.RANGE and isinstance(reply, tuple) and len(reply) == 4:
+            revision, rows, more, count = reply
+            rest = rpc.RangeResponse(header=self.handler.context.header(revision), more=more, count=count)
+            reply = rest.SerializeToString() + rows
         assert isinstance(reply, bytes), reply
         return response.FromString(reply)
 

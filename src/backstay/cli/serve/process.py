@@ -19,7 +19,7 @@ from typing import Protocol
 
 from backstay.cli.serve import notify
 from backstay.errors import BackstayError
-from backstay.freed_memory import keep_small_blocks
+from backstay.freed_memory import SERVER_KEPT_BYTES, keep_small_blocks
 from backstay.telemetry.log import fields
 
 SWITCH_SECONDS = 0.0005
@@ -29,7 +29,7 @@ SWITCH_SECONDS = 0.0005
 def prepare_process() -> None:
     """Switch threads often, keep some freed memory, and allow as many open files as possible: each connection needs three."""
     sys.setswitchinterval(SWITCH_SECONDS)
-    keep_small_blocks()
+    keep_small_blocks(SERVER_KEPT_BYTES)
     _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     with contextlib.suppress(OSError, ValueError):  # some systems report a hard limit that cannot be set
         resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))

@@ -7,6 +7,7 @@ Simple puts, reads of one key, and Kubernetes' update transaction use faster met
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 
 from google.protobuf.message import DecodeError
 
@@ -134,6 +135,7 @@ class KvService:
             assert isinstance(total, RangeAnswer)
             if self.long_ranges.begin(call, asked, total.total):
                 return None
+            return self._engine.page(replace(asked, limit=MANY_KEYS), identity)  # the whole range fits on this page
         answer = self._engine.execute(asked, identity).answer
         assert isinstance(answer, RangeAnswer)
         return range_response(self._context.header(answer.revision), answer).SerializeToString()
