@@ -38,6 +38,7 @@ FINDING_MODULES: tuple[str, ...] = (
     "backstay.doctor.checks.large_keys",
     "backstay.doctor.checks.kubelet",
     "backstay.doctor.checks.last_words",
+    "backstay.doctor.checks.mounts",
     "backstay.doctor.checks.machine",
     "backstay.doctor.checks.manifests",
     "backstay.doctor.checks.members",
