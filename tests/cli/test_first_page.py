@@ -21,7 +21,7 @@ def test_backstay_alone_fits_a_terminal_and_every_command_on_it_parses(capsys: p
     assert page.strip() == FIRST_PAGE.strip()
     assert len(page.splitlines()) <= 24
     commands = re.findall(r"^  (?:sudo )?backstay (.*?)  ", page, re.MULTILINE)
-    assert len(commands) == 11
+    assert len(commands) == 12
     for line in commands:
         parse(build_root(), line.split())
 

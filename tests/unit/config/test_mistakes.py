@@ -122,10 +122,10 @@ PERIODS = [
 PATHS = [
     Case(
         line("location"),
-        'location = "s3://b/p?endpoint=https://h&path-style=true"',
+        'location = "s3://b/p?endpoint=https://h&path-style=maybe"',
         "see docs/reference/configuration.md",
     ),
-    Case(line("location"), 'location = "s3://b/p?endpoint=http://h"', "see docs/reference/configuration.md"),
+    Case(line("location"), 'location = "s3://b/p?endpoint=http://h"', "add `allow-http=yes`"),
     Case(line("location"), 'location = "s3://b/p?endpoint=h:9000"', "write `endpoint=https://h:9000`"),
     Case(line("user"), 'companions = ["kubadm"]', '"kubeadm"'),
     Case(line("user"), 'companions = "kubeadm"', '["kubeadm"]'),

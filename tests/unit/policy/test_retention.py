@@ -216,7 +216,7 @@ def test_days_are_those_of_the_zone_and_weeks_begin_on_monday() -> None:
     "text", ["", "15", "0m", "m", "15m:", ":7d", "7 d", "1x:1d", "15m:7d:1", "-1d:7d", "999999h:1d"]
 )
 def test_a_rule_that_means_nothing_is_refused(text: str) -> None:
-    with pytest.raises(ValueError, match=r"is not a|must be one whole number"):
+    with pytest.raises(ValueError, match=r"is not a|must be one whole number|rules count time and not backups"):
         Rule.parse(text)
 
 
