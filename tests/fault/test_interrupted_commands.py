@@ -93,6 +93,19 @@ def test_ctrl_c_while_a_command_is_loaded_prints_no_traceback() -> None:
     assert (done.returncode, done.stdout, done.stderr) == (130, "", "")
 
 
+def test_ctrl_c_while_protobuf_makes_its_first_class_does_not_crash() -> None:
+    code = (
+        "import os, signal, sys\n"
+        "class Finder:\n"
+        "    def find_spec(name, *_):\n"
+        "        if name.endswith('.well_known_types'): os.kill(os.getpid(), signal.SIGINT)\n"
+        "sys.meta_path.insert(0, Finder)\n"
+        "from backstay.etcd.pb.kv_pb2 import KeyValue"
+    )
+    done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=False)
+    assert done.returncode == -signal.SIGINT, done.stderr
+
+
 @pytest.fixture(scope="module")
 def live(desk: Path) -> Iterator[str]:
     """A server of the same store."""

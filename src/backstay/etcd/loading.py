@@ -69,6 +69,9 @@ def _new_class(message: Descriptor) -> type[Message]:
         from google.protobuf.message_factory import GetMessageClass
 
         return GetMessageClass(message)
+    # The fast implementation imports this module itself, but crashes the process if Ctrl-C interrupts that import.
+    import google.protobuf.internal.well_known_types  # noqa: F401
+
     module = message.file.name.removesuffix(".proto").replace("/", ".") + "_pb2"
     made: type[Message] = _fast.MessageMeta(message.name, (Message,), {"DESCRIPTOR": message, "__module__": module})
     return made
