@@ -6,6 +6,7 @@ import base64
 from collections.abc import Iterator
 from pathlib import Path
 
+import grpc
 import pytest
 
 from backstay import errors
@@ -103,6 +104,16 @@ def test_a_plugin_that_does_not_answer_is_named(tmp_path: Path) -> None:
     with pytest.raises(BackstayError) as caught:
         keys_from(configuration(away), "keys")
     assert caught.value.kind is errors.KMS_PLUGIN_FAILED and str(tmp_path) in str(caught.value.where)
+
+
+def test_a_plugin_that_is_back_is_reached_although_an_earlier_connection_failed(tmp_path: Path) -> None:
+    socket = tmp_path / "kms.sock"
+    with grpc.insecure_channel(f"unix:{socket}") as earlier:  # open, like a closed one that gRPC has not yet freed
+        with pytest.raises(grpc.RpcError):
+            earlier.unary_unary("/v2.KeyManagementService/Status")(b"", timeout=30)
+        with running_plugin(socket) as plugin:
+            keys_from(configuration(plugin.provider), "keys")
+    assert plugin.asked == ["Status"]
 
 
 def test_a_plugin_that_stops_answering_is_reported_once_a_minute(

@@ -13,11 +13,14 @@ import grpc
 
 from backstay import errors
 
+# By default, all channels of a process share their connections. A new channel would then repeat the error of an earlier one.
+_OWN_CONNECTION = (("grpc.use_local_subchannel_pool", 1),)
+
 
 def call(endpoint: str, method: str, request: bytes, timeout_seconds: float) -> bytes:
     """The answer of the plugin. Each call opens a connection, because calls are rare. Raises `KMS_PLUGIN_FAILED`."""
     try:
-        with grpc.insecure_channel(_target(endpoint)) as channel:
+        with grpc.insecure_channel(_target(endpoint), _OWN_CONNECTION) as channel:
             unary: grpc.UnaryUnaryMultiCallable[bytes, bytes] = channel.unary_unary(method)
             return unary(request, timeout=timeout_seconds)
     except grpc.RpcError as problem:
