@@ -7,10 +7,12 @@ from __future__ import annotations
 
 import json
 import os
+import subprocess
 import tempfile
 import time
 from collections.abc import Iterator
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -18,6 +20,7 @@ from tests.support import causes_of_one, peers
 from tests.support.causes import CAUSES, Cause
 from tests.support.causes_of_one import OneOfThree, count, stop, write
 from tests.support.peers import Peer
+from tests.support.recovering import save
 from tests.support.refusing_etcd import LOGS, SKIPPED, Scene, type_on
 from tests.support.sampling import few
 from tests.support.three_hosts import Hosts, command
@@ -69,13 +72,8 @@ def test_thirty_causes_are_named_without_the_log_of_etcd() -> None:
 @pytest.fixture(scope="module")
 def hosts(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Hosts]:
     """Three members with some keys; each test leaves them in health."""
-    found = Hosts(tmp_path_factory.mktemp("hosts"), peers.newest(), 3, are_apart=True)
-    for plane in found:
-        for name in ("kube-apiserver", "kube-controller-manager", "kube-scheduler"):
-            (plane.manifests / f"{name}.yaml").unlink()
-    with found:
-        for plane in found:
-            plane.wait_for(lambda plane=plane: count(plane) >= 0, "etcd does not serve")
+    with _only_etcd(Hosts(tmp_path_factory.mktemp("hosts"), peers.newest(), 3, are_apart=True)) as found:
+        _wait_serving(found)
         write(found, "first")
         yield found
 
@@ -160,9 +158,53 @@ def test_learners_that_stayed_on_disk_are_corrected_by_the_release_that_is_named
                 plane.wait_for(lambda plane=plane: count(plane) == before, "writes are missing")
 
 
-def _doctor(plane: object) -> dict[str, str]:
-    _, out, _ = command(plane, "doctor", "--quiet", "-o", "json", "--skip", SKIPPED)  # type: ignore[arg-type]
-    said: dict[str, str] = json.loads(out)
+@pytest.mark.soak
+@pytest.mark.parametrize("later_keys", [0, 30])
+def test_hosts_that_each_restored_a_backup_become_one_cluster_again(later_keys: int, tmp_path: Path) -> None:
+    """Without --initial-cluster, etcd's tool gives every host the same cluster id and the same member id."""
+    with _only_etcd(Hosts(tmp_path, peers.newest(), 3, are_apart=True)) as apart:
+        cp1, cp2, cp3 = apart
+        _wait_serving(apart)
+        write(apart, "first")
+        backup = save(cp1, tmp_path / "backup.db")
+        apart.power_cut()
+        apart.wipe()
+        for plane in apart:
+            restoring = [str(plane.peer.etcdutl), "snapshot", "restore", str(backup), f"--data-dir={plane.data}"]
+            subprocess.run(restoring, check=True, capture_output=True)
+        apart.power_on()
+        _wait_serving(apart)
+        write(apart, "later", later_keys)
+        assert _doctor(cp1, "--endpoints", ",".join(each.endpoint for each in apart))["cause"] == "two-clusters"
+        for plane in (cp2, cp3):
+            assert _doctor(cp1)["next_command"].startswith(f"ssh {plane.name} sudo backstay doctor")
+            said = _doctor(plane)
+            assert said["cause"] == "two-clusters", said
+            done = type_on(plane, said["next_command"])
+            assert done.returncode == 0, done.stderr
+        (remedy,) = (each["remedy"] for each in _doctor(cp1)["findings"] if each["code"] == "peer-url-default")
+        assert type_on(cp1, remedy.split("`")[1]).returncode == 0
+        assert "peer-url-default" not in {each["code"] for each in _doctor(cp1)["findings"]}
+        assert [_doctor(plane)["cause"] for plane in apart] == ["none"] * 3
+        assert apart.voters() == ["cp1", "cp2", "cp3"]
+        assert [count(plane) for plane in apart] == [30 + later_keys] * 3
+
+
+def _only_etcd(hosts: Hosts) -> Hosts:
+    for plane in hosts:
+        for name in ("kube-apiserver", "kube-controller-manager", "kube-scheduler"):
+            (plane.manifests / f"{name}.yaml").unlink()
+    return hosts
+
+
+def _wait_serving(hosts: Hosts) -> None:
+    for plane in hosts:
+        plane.wait_for(lambda plane=plane: count(plane) >= 0, "etcd does not serve")
+
+
+def _doctor(plane: object, *words: str) -> dict[str, Any]:
+    _, out, _ = command(plane, "doctor", "--quiet", "-o", "json", "--skip", SKIPPED, *words)  # type: ignore[arg-type]
+    said: dict[str, Any] = json.loads(out)
     return said
 
 

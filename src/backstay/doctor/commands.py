@@ -127,7 +127,7 @@ def _go_on_alone(facts: Facts, other: OtherMember) -> str:
     ]  # a member that has never started has no name there
     found = suggest("{} && sudo backstay recover --from {}{}", stand_by, place, options("--gone", gone))
     why = f"{other.name} has all data, and can work alone after this; then run the last command of its report on this host"
-    return suggest("{} && {}", stand_by, on_host(_host_of(other.name, facts), found), note=why)
+    return suggest("{} && {}", stand_by, on_host(host_of(other.name, facts), found), note=why)
 
 
 def _from_repository(facts: Facts, way: WayBack | None) -> str:
@@ -247,7 +247,7 @@ def bring_back_quorum(facts: Facts) -> str:
     if not facts.survivors:
         has_ssh = "ssh" not in facts.missing_programs
         where = f"etcd on {silent[0]}" if has_ssh else f"on {silent[0]}, whose etcd"
-        rest = f"; then on {', '.join(_host_of(each, facts) for each in silent[1:])}" if silent[1:] else ""
+        rest = f"; then on {', '.join(host_of(each, facts) for each in silent[1:])}" if silent[1:] else ""
         lost = (
             "if most are lost for good: run `sudo backstay recover --stand-by` on each host that still has its disk; then, on "
             "the host whose line has the greatest `last=`, `sudo backstay recover --from DATA-DIRECTORY`, with --seen and the "
@@ -259,11 +259,11 @@ def bring_back_quorum(facts: Facts) -> str:
         if words is not None and blocked(words.lines):
             rest += f"; if etcd runs there, a firewall blocks its port: {open_ports(facts)}"
         again = suggest("sudo backstay doctor", note=f"{where} must start again{rest}; {lost}")
-        return on_host(_host_of(silent[0], facts), again) if has_ssh else again
+        return on_host(host_of(silent[0], facts), again) if has_ssh else again
     if (running := _in_use(facts)) is not None:
         why = "this stops etcd, so that doctor can read its data; then run `backstay doctor` again, with --seen for each host"
         stand_by = suggest("sudo backstay recover --stand-by --for {}", running.name, note=why)
-        return stand_by if running is facts.survivors[0] else on_host(_host_of(running.name, facts), stand_by)
+        return stand_by if running is facts.survivors[0] else on_host(host_of(running.name, facts), stand_by)
     chosen = best(facts.survivors)
     if chosen is None:
         way = best_way_back(facts)
@@ -274,15 +274,15 @@ def bring_back_quorum(facts: Facts) -> str:
     if (free := next((each for each in others if not each.stands_by), None)) is not None:
         why = f"then run `backstay doctor` again, with --seen and the printed line, to recover the cluster on {chosen.name}"
         vote = suggest("sudo backstay recover --stand-by --for {}", chosen.name, note=why)
-        return vote if free is facts.survivors[0] else on_host(_host_of(free.name, facts), vote)
+        return vote if free is facts.survivors[0] else on_host(host_of(free.name, facts), vote)
     seen = options("--seen", map(str, others))
     gone = options("--gone", sorted({each.name for each in facts.others} - {each.name for each in facts.survivors}))
     then = "the report ends with the command for the other hosts"
     found = suggest("sudo backstay recover --from {}{}{}", facts.data_dir or Path("DIRECTORY"), gone, seen, note=then)
-    return found if chosen is facts.survivors[0] else on_host(_host_of(chosen.name, facts), found)
+    return found if chosen is facts.survivors[0] else on_host(host_of(chosen.name, facts), found)
 
 
-def _host_of(name: str, facts: Facts) -> str:
+def host_of(name: str, facts: Facts) -> str:
     """The host to log in to for the member `name`. If a member has never started, `name` is its id or its address.
 
     k3s and RKE2 add eight digits to the host's name.
@@ -307,26 +307,6 @@ def describe_best(facts: Facts) -> str:
 def _in_use(facts: Facts) -> Survivor | None:
     """A member that runs without a majority: its data cannot be read yet."""
     return next((each for each in facts.survivors if each.data == IN_USE), None)
-
-
-def stop_other_cluster(facts: Facts) -> str:
-    """Let the hosts of the cluster with less history join the other cluster.
-
-    The cluster with less history was left over from a recovery, or was created on an emptied disk.
-    """
-    own = facts.own_member
-    strangers = [each for each in facts.others if each.is_apart_from(own)]
-    best = max(strangers, key=lambda each: each.revision, default=None)
-    is_more = best is not None and (best.revision, len(best.lists)) > (own.revision, len(own.lists))
-    if best is not None and is_more and facts.installation is not None:
-        why = "the cluster of this host has less data than the other one; the old data is moved to another directory"
-        name = facts.installation.name
-        return suggest("sudo backstay recover --join {} --cluster-name {}", best.url, name, note=why)
-    then = "then run `backstay recover --join URL` on that host; the report of the recovery shows the URL"
-    host = _host_of(best.name, facts) if best is not None else Command("HOST")
-    if server_of(facts) is not None and facts.installation is not None:
-        return on_host(host, suggest("sudo backstay recover --join {}", facts.installation.client_urls[-1]))
-    return on_host(host, suggest("sudo backstay recover --stand-by", note=then))
 
 
 def _is_recoverable(facts: Facts) -> bool:

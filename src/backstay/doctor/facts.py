@@ -83,6 +83,8 @@ class LiveFacts:
     hash_problem: str = ""
     compact_lag: int | None = None
     """Revisions since the last compaction; None if unknown."""
+    by_endpoint: tuple[OtherMember, ...] = ()
+    """The cluster of each endpoint that answers, if the user has specified several."""
 
     @property
     def answers(self) -> bool:
@@ -199,12 +201,14 @@ class OtherMember:
     def is_apart_from(self, other: OtherMember) -> bool:
         """Whether the two belong to different clusters.
 
-        A recovered cluster may have the same id as the old cluster, but it has other members.
+        A recovered cluster may have the same id as the old cluster, but it has other members. Hosts that each restored a backup
+        without --initial-cluster even have the same ids: then only the names of their members differ.
         """
         if not (self.lists and other.lists):
             return False
         has_other_id = 0 not in (self.cluster_id, other.cluster_id) and self.cluster_id != other.cluster_id
-        return has_other_id or self.lists.isdisjoint(other.lists)
+        has_other_names = bool(self.names and other.names) and set(self.names).isdisjoint(other.names)
+        return has_other_id or has_other_names or self.lists.isdisjoint(other.lists)
 
 
 @dataclass(frozen=True, slots=True)
@@ -353,7 +357,8 @@ class Facts:
         ids = frozenset(each.member_id for each in members or ())
         found = [each.status.header for each in (self.live.healths if self.live else ()) if each.status is not None]
         cluster_id = found[0].cluster_id if found else 0
-        return OtherMember("this host", "", bool(found), bool(found), ids, cluster_id, self.revision or 0)
+        names = tuple(each.name or hex_id(each.member_id) for each in members or ())
+        return OtherMember("this host", "", bool(found), bool(found), ids, cluster_id, self.revision or 0, names)
 
     @property
     def revision(self) -> int | None:

@@ -1,7 +1,7 @@
 """Members that have not joined their cluster: the reason, and the next command.
 
 etcd compares --initial-cluster with the cluster's list of members, and ends if they differ. Its message contains the whole list,
-so the right value can be written. Pure, except that the settings files are searched for a value. Called by `rules_of_processes`.
+so the right value can be written. Pure, except that the settings files are searched for a value. Called by the rules.
 """
 
 from __future__ import annotations
@@ -96,6 +96,33 @@ def _is_restored_alone(facts: Facts) -> bool:
     own, serving = facts.start.own.cluster_id, [each for each in facts.others if each.serves]
     has_data = (facts.revision or 0) > 1
     return has_data and bool(own and serving) and all(each.cluster_id not in (0, own) for each in serving)
+
+
+def stop_other_cluster(facts: Facts) -> str:
+    """Let the hosts of the cluster with less history join the other cluster.
+
+    The cluster with less history was left over from a recovery, or was created on an emptied disk.
+    """
+    own = facts.own_member
+    strangers = [each for each in facts.others if each.is_apart_from(own)]
+    best = max(strangers, key=lambda each: (each.revision, len(each.lists)), default=None)
+    if best is None:  # only the endpoints that the user has specified disagree
+        why = "run it on each of these hosts; it compares their data, and shows which hosts must join"
+        return on_host(Command("HOST"), suggest("sudo backstay doctor", note=why))
+    # With equal histories the names decide, so that all hosts get the same advice.
+    is_more = (best.revision, len(best.lists), sorted(own.names)) > (own.revision, len(own.lists), sorted(best.names))
+    if is_more and facts.installation is not None:
+        why = "the other cluster has at least as much history as that of this host; the old data is moved to another directory"
+        name = facts.installation.name
+        return suggest("sudo backstay recover --join {} --cluster-name {}", best.url, name, note=why)
+    then = "then run `backstay recover --join URL` on that host; the report of the recovery shows the URL"
+    host = commands.host_of(best.name, facts)
+    if supervisor.server_of(facts) is not None and facts.installation is not None:
+        return on_host(host, suggest("sudo backstay recover --join {}", facts.installation.client_urls[-1]))
+    if not own.lists.isdisjoint(best.lists) and own.cluster_id == best.cluster_id:  # no recovery has left a report
+        why = "that host has no more data than this one; doctor shows there how it joins"
+        return on_host(host, suggest("sudo backstay doctor", note=why))
+    return on_host(host, suggest("sudo backstay recover --stand-by", note=then))
 
 
 def rewrite_members(facts: Facts) -> str:

@@ -5,17 +5,17 @@ Called by `gather`. If the cluster lists members that the user did not specify, 
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from backstay.clock import Clock
-from backstay.doctor.facts import LiveFacts
+from backstay.doctor.facts import LiveFacts, OtherMember
 from backstay.errors import BackstayError
 from backstay.etcd.client import Client
 from backstay.etcd.connection import ConnectionOptions, Endpoint
 from backstay.etcd.health import EndpointHealth, check_health
 from backstay.etcd.messages.results import HashKV, Member
-from backstay.values import Revision
+from backstay.values import Revision, hex_id
 
 DIAL_SECONDS = 2.0
 COMMAND_SECONDS = 3.0
@@ -37,11 +37,12 @@ def ask(options: ConnectionOptions, clock: Clock) -> LiveFacts:
     if not any(each.status is not None for each in healths):
         return LiveFacts(healths)
     members = _members(options, clock)
+    by_endpoint = tuple(_by_endpoint(options, healths, clock)) if len(healths) > 1 else ()
     others = _other_endpoints(options, members or ())
     if others:
         healths = _once_each([*healths, *check_health(replace(options, endpoints=others), clock=clock)])
     hashes, hash_problem = _hashes(options, healths, clock)
-    return LiveFacts(healths, members, hashes, hash_problem, _compact_lag(hashes, healths))
+    return LiveFacts(healths, members, hashes, hash_problem, _compact_lag(hashes, healths), by_endpoint)
 
 
 def _members(options: ConnectionOptions, clock: Clock) -> tuple[Member, ...] | None:
@@ -50,6 +51,16 @@ def _members(options: ConnectionOptions, clock: Clock) -> tuple[Member, ...] | N
             return client.cluster.members(linearizable=False).members
     except BackstayError:
         return None
+
+
+def _by_endpoint(options: ConnectionOptions, healths: Iterable[EndpointHealth], clock: Clock) -> Iterator[OtherMember]:
+    """Ask each endpoint for its own list of members, because the endpoints may belong to different clusters."""
+    for health in healths:
+        if health.status is not None and (members := _members(options.only(health.endpoint), clock)):
+            ids = frozenset(each.member_id for each in members)
+            names = tuple(each.name or hex_id(each.member_id) for each in members)
+            header, serves = health.status.header, health.problem is None
+            yield OtherMember(str(health.endpoint), "", True, serves, ids, header.cluster_id, header.revision, names)
 
 
 def _other_endpoints(options: ConnectionOptions, members: Iterable[Member]) -> tuple[Endpoint, ...]:

@@ -5,7 +5,7 @@ Called by `gather`. The running members do not list a member that a recovery has
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
 from backstay.clock import Clock
@@ -36,13 +36,25 @@ def look_at_others(
     named += [Member(MemberId(0), (), name, (url,)) for name, url in known_to_recovery(host, clock)]
     others = sorted(_others(named, installation), key=name_of)
     running = {each.member: each for each in who_runs(others, installation, clock)}
-    if not running:  # the data may be older than the present addresses
-        known = {url for each in others for url in each.peer_urls}
-        told = _others(known_members(installation, ()), installation)
-        moved = sorted((each for each in told if known.isdisjoint(each.peer_urls)), key=name_of)
-        if found := who_runs(moved, installation, clock):
-            others, running = moved, {each.member: each for each in found}
-    return tuple(_described(member, running.get(member), installation) for member in others)
+    known = {url for each in others for url in each.peer_urls}
+    told = _others(known_members(installation, ()), installation)
+    unlisted = sorted((each for each in told if known.isdisjoint(each.peer_urls)), key=name_of)
+    found = who_runs(unlisted, installation, clock)
+    if found and not running:  # the data may be older than the present addresses
+        others, running, found = unlisted, {each.member: each for each in found}, ()
+    listed = [_described(member, running.get(member), installation) for member in others]
+    twins = _twins((_described(each.member, each, installation) for each in found), listed)
+    return tuple(sorted((*listed, *twins), key=lambda each: each.name))
+
+
+def _twins(unlisted: Iterable[OtherMember], listed: Sequence[OtherMember]) -> Iterator[OtherMember]:
+    """The `unlisted` hosts that run a separate cluster with the id of this one, as after a restore on each host.
+
+    A host with another cluster id is left out: it was probably removed, and is now used for something else.
+    """
+    for host in unlisted:
+        if any(host.cluster_id == each.cluster_id and host.is_apart_from(each) for each in listed):
+            yield host
 
 
 def _still_there(present: Iterable[Member], installation: Installation) -> Iterator[Member]:

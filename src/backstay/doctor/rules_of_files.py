@@ -10,6 +10,7 @@ from backstay.doctor import (
     container_repair,
     corrections,
     disk_commands,
+    joining,
     peer_commands,
     program_commands,
     remedies,
@@ -246,7 +247,7 @@ RULES_OF_FILES = (
         "two-clusters",
         frozenset({"two-clusters"}),
         "Some control-plane hosts belong to a different etcd cluster than this host",
-        commands.stop_other_cluster,
+        joining.stop_other_cluster,
     ),
     Rule(
         "cluster-emptied",

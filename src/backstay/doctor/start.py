@@ -101,7 +101,7 @@ def look(
 def _last_change(installation: Installation, data_dir: Path) -> datetime | None:
     """When somebody last changed a file with settings, a certificate, the program, or the owner of the data directory.
 
-    None if unknown. Docker writes to the settings of a container whenever the container ends, so their time says nothing.
+    None if unknown. Docker writes to the settings of a container whenever the container ends, so their time is meaningless.
     """
     if installation.container:
         return None

@@ -199,6 +199,7 @@ TRIGGERS: dict[str, Callable[[], Facts]] = {
     "member-doubled": lambda: facts(
         live=live([health()], members=(member(2), member(3, peer="https://10.0.0.2:2380")))
     ),
+    "peer-url-default": lambda: facts(live=live([health()], members=(member(2, peer="http://localhost:2380"),))),
     "member-list-damaged": lambda: says('{"level":"panic","msg":"failed to update; member unknown"}'),
     "server-refuses": lambda: replace(of_server("etcd"), server_log=('level=fatal msg="duplicate node name found"',)),
     "server-failed": lambda: replace(of_server("etcd"), server_log=('level=fatal msg="a new reason"',)),

@@ -107,6 +107,23 @@ def test_of_two_clusters_that_with_more_history_stays(revision: int, expected: s
     assert found.next_command.startswith(expected)
 
 
+@pytest.mark.parametrize(
+    ("name", "expected"),
+    [("a-host", "sudo backstay recover --join https://a-host:2379 "), ("z-host", "ssh z-host sudo backstay doctor")],
+)
+def test_hosts_that_each_restored_a_backup_are_two_clusters_despite_equal_ids(name: str, expected: str) -> None:
+    """Their revisions are equal too, so the name decides which of them stays."""
+    split = facts(others=(replace(facts().own_member, name=name, url=f"https://{name}:2379", names=(name,)),))
+    found = diagnose(run_checks(checks.ALL, split), split)
+    assert found.cause == "two-clusters"
+    assert found.next_command.startswith(expected)
+
+
+def test_a_member_that_answers_at_a_second_address_is_the_same_cluster() -> None:
+    same = facts(others=(replace(facts().own_member, name="alias", url="https://alias:2379"),))
+    assert diagnose(run_checks(checks.ALL, same), same).cause == "none"
+
+
 def test_a_damaged_member_joins_also_while_the_others_elect_a_leader() -> None:
     others = tuple(OtherMember(name, f"https://{name}:2379", True, False, frozenset()) for name in ("cp2", "cp3"))
     damaged = facts(**DEAD, stored=DAMAGED, others=others)

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
+from itertools import combinations
 
 from backstay import findings
 from backstay.cluster.sealing import EXISTING, MEMBERS, STATE, is_sealed
@@ -14,7 +15,8 @@ from backstay.values import hex_id
 TWO_CLUSTERS = findings.declare(
     "two-clusters",
     Severity.ERROR,
-    "The control-plane hosts form two separate etcd clusters: after a recovery, some hosts still run on the old data. An "
+    "The control-plane hosts form separate etcd clusters: after a recovery, some hosts still run on the old data, or each "
+    "host has restored a backup without --initial-cluster. An "
     "API server that has the addresses of both clusters writes some objects to one cluster and some to the other.",
     "on each host with the old data, run `sudo backstay recover --stand-by`, then `sudo backstay recover --join URL`, "
     "where URL is the client address of a member of the recovered cluster",
@@ -48,9 +50,9 @@ MANIFEST_UNSEALED = findings.declare(
 
 def examine(facts: Facts) -> Iterator[Finding]:
     """Compare the answers of other hosts, and judge what etcd's flags do on an empty disk."""
-    first, *others = [each for each in (facts.own_member, *facts.others) if each.lists] or [facts.own_member]
-    if (apart := next((each for each in others if each.is_apart_from(first)), None)) is not None:
-        yield TWO_CLUSTERS.at("the members", f"{_described(first)}; {_described(apart)}")
+    endpoints = facts.live.by_endpoint if facts.live is not None else ()
+    if apart := _two_apart(endpoints) or _two_apart((facts.own_member, *facts.others)):
+        yield TWO_CLUSTERS.at("the members", "; ".join(map(_described, apart)))
     elif facts.earlier is not None:
         own, earlier = facts.own_member, facts.earlier
         where = earlier.source or f"a backup in {facts.repositories[0]}"
@@ -75,9 +77,14 @@ def examine(facts: Facts) -> Iterator[Finding]:
         yield MANIFEST_UNSEALED.at(str(installation.found_in), f"--{STATE} is {state}")
 
 
+def _two_apart(members: Iterable[OtherMember]) -> tuple[OtherMember, ...]:
+    """Two of `members` that belong to different clusters; empty if they all belong to the same."""
+    return next((pair for pair in combinations(members, 2) if pair[0].is_apart_from(pair[1])), ())
+
+
 def _described(member: OtherMember) -> str:
     where = f"{member.name} ({member.url})" if member.url else member.name
-    ids = ", ".join(sorted(map(hex_id, member.lists)))
+    ids = ", ".join(sorted(member.names or map(hex_id, member.lists)))
     return f"{where} is in cluster {hex_id(member.cluster_id)} with the members {ids}, at revision {member.revision}"
 
 

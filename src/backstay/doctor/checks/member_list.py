@@ -1,4 +1,4 @@
-"""etcd's list of members: members that it has twice, and a list that contradicts etcd's own log."""
+"""etcd's list of members: members that it has twice, a default address, and a list that contradicts etcd's own log."""
 
 from __future__ import annotations
 
@@ -9,6 +9,8 @@ from backstay.doctor.check import Check
 from backstay.doctor.facts import Facts
 from backstay.etcd.messages.results import Member
 from backstay.findings import Finding, Severity
+from backstay.snapshot.restore.members import DEFAULT_PEER_URLS
+from backstay.suggest import suggest
 from backstay.values import hex_id
 
 MEMBER_DOUBLED = findings.declare(
@@ -28,6 +30,14 @@ MEMBER_LIST_DAMAGED = findings.declare(
     "if another member runs, copy its data: `sudo backstay recover --join URL`, where URL is its client address; otherwise "
     "`sudo backstay recover --from DIR`, where DIR is the data directory, keeps all data and writes a new list of members",
 )
+PEER_URL_DEFAULT = findings.declare(
+    "peer-url-default",
+    Severity.WARNING,
+    "The cluster lists this member with the peer URL http://localhost:2380, so members on other hosts cannot connect to it. "
+    "Usually somebody has restored a backup without --initial-cluster. If that was done on several hosts, each of them now runs "
+    "a separate cluster.",
+    "correct the address with `sudo backstay ctl member update ID --peer-urls URL`, then run doctor on the other hosts",
+)
 LOG_EMPTY = findings.declare(
     "log-empty",
     Severity.ERROR,
@@ -45,7 +55,13 @@ def examine(facts: Facts) -> Iterator[Finding]:
     if facts.start.is_log_empty and not joins and not has_leader:
         yield LOG_EMPTY.at(f"{facts.data_dir}", "the write-ahead log has no entry")
     members = (facts.live.members if facts.live is not None else None) or ()
+    advertised = installation.flags.get("initial-advertise-peer-urls", "") if installation is not None else ""
     for number, member in enumerate(members):
+        is_own = installation is not None and member.name == installation.name
+        if is_own and member.peer_urls == (DEFAULT_PEER_URLS,) and advertised not in ("", DEFAULT_PEER_URLS):
+            update = suggest("sudo backstay ctl member update {} --peer-urls {}", hex_id(member.member_id), advertised)
+            remedy = f"correct the address with `{update}`, then run doctor on the other hosts"
+            yield PEER_URL_DEFAULT.at(f"member {member.name}", f"etcd's settings have {advertised}", remedy=remedy)
         for earlier in members[:number]:
             if same := _in_common(earlier, member):
                 ids = f"{hex_id(earlier.member_id)} and {hex_id(member.member_id)}"
@@ -60,4 +76,4 @@ def _in_common(one: Member, other: Member) -> str:
     return f"peer address, {shared[0]}" if shared else ""
 
 
-CHECK = Check("member-list", "members that the cluster lists twice", examine)
+CHECK = Check("member-list", "members that the cluster lists twice, or with a wrong address", examine)
