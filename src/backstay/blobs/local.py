@@ -225,7 +225,7 @@ class LocalStore:
     def _open(self, name: str) -> int:
         # Without O_NONBLOCK, the reader would wait forever if a FIFO has this name.
         flags = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC
-        descriptor = os.open(self._path(name), flags)
+        descriptor = os.open(f"{self._root}/{check_name(name)}", flags)  # a `Path` would cost more than the reading
         if not stat.S_ISREG(os.fstat(descriptor).st_mode):
             os.close(descriptor)
             raise not_found(self, name)

@@ -1,4 +1,4 @@
-"""The state of the clusters in backstay.toml. All copies of a cluster are queried at once.
+"""The state of the clusters in backstay.toml. All copies of a cluster are queried at once, and two clusters at a time.
 
 `status` imports this module only when it needs the configuration, because the imports are slow.
 """
@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import replace
+from functools import partial
 
 from backstay import errors
 from backstay.assembly.copies import ConfiguredCopy, Wiring, promised_to, usual_tools
@@ -25,7 +26,7 @@ from backstay.jobs.automation.copy import CopyState
 from backstay.jobs.automation.journal import CopyMemory, RunJournal
 from backstay.jobs.automation.promised import Promised
 from backstay.jobs.automation.status import ClusterStatus, CopyStatus, FailedAttempts, judge
-from backstay.jobs.automation.workers import ThreadedWorkers
+from backstay.jobs.automation.workers import ThreadedWorkers, of_all_clusters
 
 _ASKING_SECONDS = 60.0
 
@@ -33,7 +34,7 @@ _ASKING_SECONDS = 60.0
 def configured_statuses(cluster: str, scale: float, access: Access, reporting: Reporting) -> list[ClusterStatus]:
     """The state of `cluster`, or of all clusters if it is empty. `access.config` may be a directory of configurations."""
     files = chosen_files(access.config)
-    found = []
+    jobs = []
     for file in files:
         configuration = load(file)
         if cluster and len(files) > 1 and cluster not in configuration.clusters:
@@ -43,14 +44,14 @@ def configured_statuses(cluster: str, scale: float, access: Access, reporting: R
         if not chosen:
             reporting.warn(f"{file} has no cluster to check; add a section [clusters.NAME] for each cluster")
         wiring = Wiring(own, reporting, usual_tools(own, reporting))
-        found += [_of_cluster(each, promised_to(each, scale), wiring) for each in chosen]
-    if cluster and not found:
+        jobs += [partial(_of_cluster, each, promised_to(each, scale), wiring) for each in chosen]
+    if cluster and not jobs:
         raise errors.USAGE.error(
             f"none of the configuration files has a cluster called `{cluster}`",
             where=access.config,
             next_step="with --cluster, give the NAME of a section [clusters.NAME] in one of these files",
         )
-    return found
+    return of_all_clusters(jobs)
 
 
 def _of_cluster(cluster: Cluster, promise: Promised, wiring: Wiring) -> ClusterStatus:

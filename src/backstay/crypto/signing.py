@@ -165,7 +165,7 @@ def _public_key(key: str) -> Ed25519PublicKey:
 def parse_object(data: bytes, where: str) -> dict[str, Any]:
     """Parse a JSON object. Raises `OBJECT_DAMAGED`, also for repeated fields, NaN, and objects that are nested too deeply."""
     try:
-        parsed = json.loads(data.decode("ascii"), object_pairs_hook=_without_repeats, parse_constant=_refuse_constant)
+        parsed = _DECODER.decode(data.decode("ascii"))
     except (ValueError, RecursionError) as problem:
         raise _damaged(where, f"it is not valid JSON for a document ({str(problem)[:80]})") from None
     if not isinstance(parsed, dict):
@@ -182,6 +182,9 @@ def _without_repeats(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
 
 def _refuse_constant(text: str) -> Any:
     raise ValueError(f"JSON does not allow {text}")
+
+
+_DECODER = json.JSONDecoder(object_pairs_hook=_without_repeats, parse_constant=_refuse_constant)
 
 
 def _damaged(where: str, why: str) -> errors.BackstayError:

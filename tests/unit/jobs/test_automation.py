@@ -23,7 +23,7 @@ from backstay.jobs.automation.copy import Care, CopyState, MaintenanceResult, St
 from backstay.jobs.automation.journal import CopyMemory, RunJournal, RunMemory, decode, encode
 from backstay.jobs.automation.maintainer import maintain
 from backstay.jobs.automation.promised import promised
-from backstay.jobs.automation.workers import ThreadedWorkers
+from backstay.jobs.automation.workers import ThreadedWorkers, of_all_clusters
 from backstay.jobs.backup.reading import read_cluster
 from backstay.policy.copies import CopyPlace
 from backstay.policy.schedule import Run
@@ -239,6 +239,11 @@ def test_a_point_counts_although_the_care_for_older_ones_takes_longer_than_anybo
     assert outcome.care_failure is not None and outcome.care_failure.kind is errors.COPY_LATE
     assert report.exit_status is ExitStatus.WARNINGS
     assert not report.memory.of("near").failures
+
+
+def test_a_cluster_that_waits_does_not_delay_the_next_and_the_order_stays() -> None:
+    over = threading.Event()
+    assert of_all_clusters([lambda: over.wait(60), lambda: "second", over.set]) == [True, "second", None]
 
 
 def test_a_copy_that_hangs_is_left_behind() -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 from typing import NamedTuple
 
 from backstay import errors
@@ -13,6 +14,7 @@ from backstay.console.texts import counted
 from backstay.console.verdict import Verdict, verdict
 from backstay.findings import Severity
 from backstay.jobs.automation.status import ClusterStatus
+from backstay.jobs.automation.workers import of_all_clusters
 
 
 class Line(NamedTuple):
@@ -26,7 +28,7 @@ class Line(NamedTuple):
 
 def page(site: Site) -> Page:
     """The page `/` of a console with several clusters."""
-    lines = sorted((_line(site, each) for each in site.books.values()), key=_place)
+    lines = sorted(of_all_clusters(partial(_line, site, each) for each in site.books.values()), key=_place)
     return Page("clusters.html", {"lines": lines, "title": _title(lines), "now": site.clock.now()})
 
 

@@ -7,15 +7,21 @@ atomic.
 
 from __future__ import annotations
 
+import operator
 import queue
 import threading
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
+from concurrent.futures import ThreadPoolExecutor
 from typing import Protocol, TypeVar
 
 from backstay import errors
 
 Result = TypeVar("Result")
+
+CLUSTERS_AT_ONCE = 2
+"""Threads help because storages wait, and signatures are checked without Python's global lock. More threads only
+compete for that lock."""
 
 
 class Workers(Protocol):
@@ -50,6 +56,15 @@ class ThreadedWorkers:
                 break
             found[name] = ended
         return {name: found[name] if name in found else _late(name, seconds) for name in jobs}
+
+
+def of_all_clusters(jobs: Iterable[Callable[[], Result]]) -> list[Result]:
+    """Run one job for each cluster, two at a time. Returns the results in the same order, or raises the first error."""
+    pool = ThreadPoolExecutor(CLUSTERS_AT_ONCE, thread_name_prefix="backstay-cluster")
+    try:
+        return list(pool.map(operator.call, jobs))
+    finally:
+        pool.shutdown(wait=False, cancel_futures=True)  # Ctrl-C does not wait for a storage that hangs
 
 
 def unexpected(defect: Exception) -> errors.BackstayError:
