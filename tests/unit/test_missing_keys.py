@@ -64,6 +64,7 @@ def test_a_repository_asks_for_a_key_of_age() -> None:
     with pytest.raises(BackstayError) as raised:
         AgeRecipient("ssh-ed25519 AAAA me")
     assert "age-keygen -y" in raised.value.next_step
+    assert raised.value.why == "this is an SSH key"
 
 
 def test_the_key_of_the_user_who_called_sudo_and_a_missing_mount_are_found(

@@ -1,4 +1,4 @@
-"""What backstay has in place of options of restic, borg, pgBackRest, velero, etcdctl and similar tools.
+"""backstay's equivalents for options of restic, borg, pgBackRest, velero, etcdctl and similar tools.
 
 `other_tools.py` uses these tables when a command does not have an option that somebody typed.
 """
@@ -101,7 +101,7 @@ def same_option(name: str, own: Collection[str]) -> str:
 
 
 def explained_option(name: str) -> str:
-    """What backstay does in place of the option `name` of another tool; empty if the option is unknown."""
+    """backstay's equivalent for the option `name` of another tool; empty if the option is unknown."""
     return _of(_OTHERWISE, name)
 
 

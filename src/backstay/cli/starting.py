@@ -77,5 +77,5 @@ def _check_variables(file: Path) -> None:
             raise errors.USAGE.error(
                 "systemd ignores lines that begin with `export`, so the backups would lack this variable",
                 where=f"{file}:{number}",
-                next_step="remove the word `export`: only NAME=value may stand on the line",
+                next_step="remove the word `export`: the line may contain only NAME=value",
             )

@@ -41,7 +41,7 @@ class Backup:
     writer: str = ""
     """The label of the host that made it."""
     source: Mapping[str, str] = field(default_factory=dict, compare=False)
-    """What the backup says about the etcd that it was made from."""
+    """The facts about the etcd that the backup was made from."""
     holds: tuple[Hold, ...] = ()
 
 

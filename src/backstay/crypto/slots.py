@@ -108,8 +108,9 @@ class AgeRecipient:
             return pyrage.x25519.Recipient.from_str(self.public)
         except pyrage.RecipientError as problem:
             shown = "AGE-SECRET-KEY-..." if self.public.upper().startswith("AGE-SECRET") else self.public[:80]
+            why = "this is an SSH key" if self.public.startswith(("ssh-", "ecdsa-", "sk-")) else str(problem)
             raise errors.RECIPIENT_INVALID.error(
-                f"cannot encrypt to `{shown}`", why=str(problem), next_step=_ONLY_AGE
+                f"cannot encrypt to `{shown}`", why=why, next_step=_ONLY_AGE
             ) from problem
 
 

@@ -288,6 +288,13 @@ def test_empty_settings_of_k3s_are_no_mistake(host: Host, text: str) -> None:
     assert host.write({"etc/rancher/k3s/config.yaml": text}, f"{K3S}/token").find().findings == ()
 
 
+def test_a_unit_in_utf16_is_a_finding_that_names_the_encoding(host: Host) -> None:
+    (host.write({}, UNIT).root / UNIT).write_text("[Service]\nExecStart=/usr/bin/etcd\n", encoding="utf-16")
+    [finding] = host.find().findings
+    assert finding.code == "installation-unreadable"
+    assert "UTF-16" in finding.evidence
+
+
 def test_an_agent_of_k3s_is_no_server(host: Host) -> None:
     found = host.directory("var/lib/rancher/k3s/agent").find()
     assert (found.chosen, found.server) == (None, None)

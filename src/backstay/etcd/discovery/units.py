@@ -10,6 +10,7 @@ WorkingDirectory=, User=, Group=, LimitNOFILE=, StandardOutput= and Type=. It ex
 
 from __future__ import annotations
 
+import codecs
 import posixpath
 import re
 from collections.abc import Mapping, Sequence
@@ -149,6 +150,8 @@ def read_service(files: HostFiles, path: str) -> UnitService:
             elif name == "SourcePath" and files.is_file(value):
                 sources[0] = value
     if not lines.commands:
+        if files.read_bytes(own).startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+            raise ValueError("the unit is saved as UTF-16, which systemd cannot read: save it as UTF-8")
         raise ValueError("the systemd unit has no ExecStart=")
     variables: dict[str, str] = {}
     for line in lines.assignments:
