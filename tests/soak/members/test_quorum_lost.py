@@ -81,6 +81,7 @@ def test_the_longest_log_is_not_the_best(hosts: Hosts, tell: Tell) -> None:
     )
     for name in (leader, last):
         vote = recover(hosts[name], "--stand-by", "--for", chosen)["survivor"]
+    recover(hosts[chosen], "--stand-by", "--for", chosen)  # or its kubelet would start etcd on this directory
     hosts.power_on()
     founded = recover(hosts[chosen], "--from", hosts[chosen].data, "--seen", vote)
     tell("4 which directory", f"{leader} is refused, {chosen} taken; last entries {ends}")
@@ -97,6 +98,9 @@ def test_the_last_member_waits_for_a_majority_that_is_lost(hosts: Hosts) -> None
         hosts[name].kubelet.pause()
         hosts[name].kubelet.kill_all()
     hosts.wipe(*others)
+    everybody = ",".join(f"{plane.name}={plane.peer_url}" for plane in hosts)
+    for name in others:  # as kubeadm writes it: a host with a sealed manifest and no data cannot name the next host
+        hosts[name].write_manifest("etcd", hosts[name].etcd_command(initial_cluster=everybody))
     assert "stop the control plane of this host with `sudo backstay recover --stand-by --for" in refused(
         first, "--from", first.data
     )
