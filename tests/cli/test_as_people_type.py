@@ -104,6 +104,7 @@ SAVED = {
 def test_certificates_work_as_they_were_saved(
     secured: Etcd, form: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
+    """Go accepts more forms of PEM than OpenSSL, such as a byte-order mark."""
     mine, saved = secured.certificates, {}
     assert mine is not None
     for name, path in (("cacert", mine.authority), ("cert", mine.certificate), ("key", mine.key)):

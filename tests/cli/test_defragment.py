@@ -32,6 +32,7 @@ def told(capsys: pytest.CaptureFixture[str], *words: str) -> Any:
 def test_a_cluster_out_of_space_takes_writes_again_and_none_is_touched_while_one_is_missing(
     newest_peer: Peer, tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """A defragmentation takes minutes, so the members are checked again before each one."""
     with EtcdCluster(newest_peer, tmp_path, extra_args=(f"--quota-backend-bytes={QUOTA}",)) as cluster:
         there = f"--endpoints={cluster.endpoints}"
         with connect(cluster.endpoints.split(",")) as etcd:

@@ -79,6 +79,7 @@ def test_a_first_backup_that_fails_shows_its_cause_and_the_timer_tries_again(hos
 
 
 def test_the_units_get_the_keys_of_the_storage_from_the_shell_and_no_other_variable(host: Host) -> None:
+    """systemd ignores the first variable of a file with a byte-order mark."""
     configuration = host.root / "backstay.toml"
     configuration.write_text(configuration.read_text().replace(str(host.root / "far"), "sftp://nas.invalid/etcd"))
     given = {"BACKSTAY_SFTP_PASSWORD": 'a"b$c', "AWS_SECRET_ACCESS_KEY": "of another program"}

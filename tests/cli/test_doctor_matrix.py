@@ -346,6 +346,7 @@ def test_after_a_power_cut_the_members_own_files_go_before_the_backup(
 def test_a_server_that_joins_is_not_told_to_found_a_cluster(
     layout: str, told: str, store: Store, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """A reset would bootstrap a second cluster beside the existing one."""
     host = host_of(layout, store, tmp_path, serves=False)
     program = layout.partition("-")[0]
     if told == "configuration":
@@ -362,6 +363,7 @@ def test_a_server_that_joins_is_not_told_to_found_a_cluster(
 def test_who_may_not_read_is_sent_to_sudo_and_told_of_no_damage(
     store: Store, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """A directory that cannot be listed is not an empty directory."""
     host = host_of("kubeadm", store, tmp_path, serves=False)
     monkeypatch.setattr("backstay.doctor.gather._is_closed", lambda path: True)
     said = diagnosed(host, monkeypatch)

@@ -70,6 +70,7 @@ def test_the_period_that_is_suggested_for_a_schedule_is_accepted(
 
 
 def test_a_secret_key_among_the_arguments_is_not_repeated(capsys: pytest.CaptureFixture[str]) -> None:
+    """With `--identity $(cat operator.key)` the shell makes extra arguments of the key, and click repeats them in its error."""
     key = identity_of(bytes(32)).secret
     assert run(["restore", "near", "--identity", "#", "opens", "the", "repository", key], {}) == 2
     said = capsys.readouterr().err

@@ -110,6 +110,7 @@ def test_a_secret_is_shown_only_when_asked_for(database: Path, capfd: pytest.Cap
 
 
 def test_what_counts_as_a_secret() -> None:
+    """The prefix of an API server can have several parts, such as `/clusters/shop`."""
     for key, value, expected in (
         (b"/registry/secrets/ns/name", b"", True),
         (b"/kubernetes.io/secrets/ns/name", b"", True),

@@ -147,6 +147,7 @@ def test_export_into_a_directory_appears_whole_or_not_at_all(
 def test_export_says_how_large_objects_and_those_of_new_kinds_are_applied(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
+    """A client-side `kubectl apply` drops `null` values of custom objects."""
     crd = {
         "apiVersion": "apiextensions.k8s.io/v1",
         "kind": "CustomResourceDefinition",

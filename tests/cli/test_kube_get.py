@@ -69,6 +69,7 @@ def test_get_as_json_is_what_the_api_server_returned_for_every_object(
 def test_tables_read_from_the_snapshot_are_kubectls(
     name: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
+    """An API server fills in defaults while it reads, such as the phase of a pending claim."""
     case = kubernetes_cases.case(name, tmp_path)
     files = {
         "pods-A-o-wide.txt",
@@ -149,6 +150,7 @@ def test_no_form_shows_the_value_of_a_secret(shell: Shell, form: str) -> None:
 
 
 def test_no_selector_tells_the_value_of_a_secret(shell: Shell) -> None:
+    """A field selector on `data` would show whether a guessed value is right."""
     secrets = cluster("k1.37.2").objects["secrets"]
     value = next(each["data"]["pass"] for each in secrets if each["metadata"]["name"] == "opaque")
     question = f"secrets -A --field-selector data.pass={value.replace('=', chr(92) + '=')} -o name"

@@ -277,6 +277,7 @@ def test_a_reset_of_k3s_is_told_what_stands_in_its_way(
 def test_a_server_that_shall_join_gets_the_line_without_which_it_founds_a_cluster(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
+    """k3s refuses the server with "duplicate node name found" until its old member and node are removed."""
     root = tmp_path / "host"
     (root / "var/lib/rancher/k3s/server/db/etcd").mkdir(parents=True)
     (root / "var/lib/rancher/k3s/server/db/etcd/config").write_text("name: control-2-5f0c1a2b\n")

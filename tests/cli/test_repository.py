@@ -170,6 +170,7 @@ def test_init_changes_nothing_with_dry_run_or_where_something_is(desk: Desk) -> 
 
 @pytest.mark.parametrize("options", [("--new-identity", "absent/key"), ("--recovery-kit", "absent/kit")])
 def test_a_repository_whose_keys_cannot_be_kept_is_not_founded(desk: Desk, options: tuple[str, str]) -> None:
+    """Otherwise backups would succeed into a repository that nobody can decrypt."""
     option, path = options
     assert desk.run("init", desk.place, "--passphrase", option, desk.directory / path, BACKSTAY_PASSPHRASE="some") != 0
     assert not [path for path in desk.place.rglob("*") if path.name == "backstay.json"]

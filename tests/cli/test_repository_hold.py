@@ -65,6 +65,7 @@ def test_a_backup_that_cannot_be_held_is_made_and_says_how_to_hold_it(desk: Desk
 
 
 def test_a_backup_with_long_tags_is_held_and_the_holds_stay_readable(desk: Desk) -> None:
+    """The tags become the reason of the hold, whose length is limited."""
     tags = [word for number in range(9) for word in ("--tag", f"x{number}{'x' * 61}")]
     source = str(small_history().file(desk.directory / "source.db"))
     assert desk.run("backup", desk.place, "--from", source, "--cluster", "prod", "--hold", *tags) == 0

@@ -55,6 +55,7 @@ def test_a_host_that_may_not_write_proves_with_the_root_key(desk: Desk) -> None:
 
 
 def test_an_epoch_that_does_not_open_is_named_and_proves_nothing(desk: Desk) -> None:
+    """Unwrapping a slot is not enough: it can hold the key of another epoch."""
     cluster = small_history()
     desk.back_up(cluster)
     desk.json("recipient", "rotate", desk.place, "--root-key", desk.kit)

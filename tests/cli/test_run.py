@@ -210,6 +210,7 @@ def test_status_names_the_keys_of_an_encrypted_store_on_the_host_that_backs_it_u
 
 
 def test_who_has_an_identity_hears_of_two_clusters_of_one_name(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
+    """This happens if backstay.toml is copied to a second cluster and only the endpoint is changed."""
     host.once()
     monkeypatch.setattr(fake_member, "CLUSTER_ID", 0xB0B)
     host.forget_when()
@@ -243,6 +244,7 @@ def test_run_stays_and_keeps_the_promise_by_itself(host: Host, monkeypatch: pyte
 
 
 def test_no_series_stands_in_the_files_of_both_agent_and_maintainer(host: Host) -> None:
+    """If two metrics files have the same series, the older value can win and raise false alerts."""
     host.once("--metrics-file", host.root / "agent.prom")
     host.once("--identity", host.key, "--metrics-file", host.root / "agent-maintain.prom")
     series = [
@@ -270,6 +272,7 @@ def test_a_person_who_verifies_measures_the_rto_too(host: Host) -> None:
 
 
 def test_who_has_no_identity_can_verify_less_and_accuses_nobody(host: Host) -> None:
+    """A level that could not be tried must not be stored as a failed verification."""
     host.once()
     host.say("verify", "near", "--level", "rebuilt", status=3)
     assert "verification-failed" not in {each["code"] for each in host.status(0)["findings"]}

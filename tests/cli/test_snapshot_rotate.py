@@ -39,6 +39,7 @@ def test_a_backup_and_its_record_arrive_and_an_old_one_that_is_bad_goes(
 def test_a_length_that_can_be_a_minute_or_a_month_removes_nothing(
     member: FakeMember, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
+    """`m` means a month in restic and borg, and 0 means "no limit" in many tools."""
     (tmp_path / OLD).write_bytes(b"torn")
     (tmp_path / f"{OLD}.json").write_text(json.dumps({"backstay": {"file": OLD, "member": hex_id(MEMBER_ID)}}))
     arguments = ["--endpoints", member.endpoint, "snapshot", "rotate", str(tmp_path), "--keep"]

@@ -115,6 +115,8 @@ def test_yaml_is_ours_alone(tmp_path: Path, capsys: pytest.CaptureFixture[str]) 
 def test_a_file_that_may_not_be_read_is_a_matter_of_permission_not_of_usage(
     command: tuple[str, ...], tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """click must not check the file first: it would report a usage error."""
+
     def refused(*_: object) -> int:
         raise PermissionError(errno.EACCES, "Permission denied")
 

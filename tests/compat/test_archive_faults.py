@@ -212,6 +212,7 @@ def test_what_is_known_when_it_is_stopped_is_sent(
 def test_without_other_backups_the_archive_makes_its_own_so_that_its_batches_do_not_pile_up(
     newest_peer: Peer, start_etcd: StartEtcd, tmp_path: Path, place: Place
 ) -> None:
+    """Batches stay on the host until the next backup."""
     repository, state, etcd = place.repository(), state_of(place, tmp_path / "state"), start_etcd(newest_peer)
     job = ArchiveJob(
         CLUSTER, lambda: nullcontext(repository), lambda _: state, ConnectionOptions.of([etcd.endpoint]), tmp_path,

@@ -175,6 +175,7 @@ def shake(client: Client, chance: random.Random) -> None:
 def test_backstay_goes_on_where_a_real_etcd_was_killed(
     version: str, start_backstay: StartEtcd, start_etcd: StartEtcd, tmp_path: Path
 ) -> None:
+    """The log of etcd 3.4 has passwords in clear text; users that exist only there must be able to log in."""
     release = peers.peer(version)
     etcd = start_etcd(release, tmp_path / "data")
     with client_of(etcd) as client:

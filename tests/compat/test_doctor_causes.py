@@ -38,6 +38,7 @@ def place() -> Iterator[Path]:
 
 @pytest.mark.parametrize("cause", few(CAUSES, 2), ids=str)
 def test_a_cause_is_named_and_its_next_command_loses_nothing(cause: Cause, place: Path) -> None:
+    """A raft snapshot does not mean that the log is incomplete, and etcd creates an empty database at each failed start."""
     if cause.needs_root and os.geteuid() != 0:
         pytest.skip("only root can start an etcd as another user")
     with Scene(place, peers.peer(cause.version), flags=cause.flags) as scene:

@@ -24,6 +24,7 @@ CONNECT = "import socket, sys; socket.socket(socket.AF_UNIX).connect(sys.argv[1]
 def test_no_other_user_reaches_the_etcd_of_a_drill(
     newest_peer: Peer, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """Without a login on the drill's etcd, every process of the host could read the cluster's Secrets."""
     monkeypatch.setenv("BACKSTAY_PASSPHRASE", "a passphrase")
     program = EtcdProgram(newest_peer.etcd, newest_peer.version)
     with quarantined(program, tmp_path / "data", tmp_path / "log", SystemClock()) as server:

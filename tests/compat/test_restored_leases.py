@@ -104,6 +104,7 @@ def test_every_key_ends_when_it_should_on_the_embedded_store(
 def test_every_key_ends_when_it_should_on_real_etcd(
     treatment: LeaseTreatment, newest_peer: Peer, start_etcd: StartEtcd, tmp_path: Path
 ) -> None:
+    """etcd's own tools keep the reference to a missing lease, so that such a key never expires."""
     made = restored(tmp_path, treatment, 7)
     with Client(ConnectionOptions.of([start_etcd(newest_peer, tmp_path / "data").endpoint])) as client:
         hold(client, made, treatment, 7)

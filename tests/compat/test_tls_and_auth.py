@@ -114,6 +114,7 @@ KEYS = {
 
 @pytest.mark.parametrize("kind", KEYS)
 def test_every_key_that_etcdctl_takes_is_taken(kind: str, mutual: EtcdProcess, files: Files, tmp_path: Path) -> None:
+    """Some TLS libraries, such as gRPC's, refuse Ed25519 and P-521."""
     key = KEYS[kind]()
     (tmp_path / "key.pem").write_bytes(key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()))
     (tmp_path / "client.pem").write_bytes(issued_by(files, key.public_key()))
@@ -216,6 +217,7 @@ def test_plain_text_against_tls_says_https(
 def test_tls_against_plain_text_says_http(
     plain: EtcdProcess, files: Files, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
+    """etcd closes the connection at a TLS handshake without an alert, which looks like a refused client certificate."""
     flags = ["--cacert", files.ca]
     err = saving_fails(f"https://{plain.address}", flags, errors.ENDPOINT_TLS, "does not use TLS", 5, tmp_path, capsys)
     assert f"http://{plain.address}" in err

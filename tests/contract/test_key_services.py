@@ -93,6 +93,7 @@ def test_a_slot_opens_for_its_repository_and_epoch_alone(service: Service) -> No
 
 
 def test_what_an_alias_closed_opens_after_the_alias_was_given_a_new_key() -> None:
+    """A key must be unwrapped with the KMS key that wrapped it, not with the present target of the alias."""
     with AwsKmsStandIn() as kms:
         of_alias = KeyServices(kms.environment).service("aws-kms", f"aws-kms:{kms.ALIAS}")
         before = wrap_epoch(KEY, of_alias, REPOSITORY)

@@ -88,6 +88,7 @@ def sftp(directory: Path) -> Iterator[BlobStore]:
 def test_points_go_into_any_store_and_come_back(
     opened: Callable[[Path], object], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """S3, Azure and Google offer conditional writes only for single requests, so large data files are written without one."""
     # As a large cluster's: its runs do not fit into one request.
     monkeypatch.setattr(objects, "SINGLE_REQUEST_BYTES", 50_000)
     with opened(tmp_path) as store:  # type: ignore[attr-defined]

@@ -216,6 +216,8 @@ def test_bytes_that_are_no_message_are_refused(transports: Transports) -> None:
 def test_the_token_comes_from_its_metadata(
     transports: Transports, metadata: tuple[tuple[str, str], ...], token: bytes | None
 ) -> None:
+    """Some proxies add a second token; etcd uses the first."""
+
     async def story() -> None:
         async with transports() as (served, channel):
             await call(channel, Op.STATUS, metadata=metadata)
@@ -369,6 +371,8 @@ def test_a_server_that_stops_ends_streams_as_unavailable_and_finishes_calls(tran
 
 
 def test_whoever_still_waits_at_a_stop_hears_unavailable(transports: Transports) -> None:
+    """grpcio ends the remaining calls with CANCELLED, which clients do not retry."""
+
     async def story() -> None:
         async with transports(journal=HeldJournal()) as (served, channel):
             lock = channel.unary_unary(PATHS[Op.LOCK])(b"", timeout=20)

@@ -56,6 +56,7 @@ def unseen_bits() -> dict[int, tuple[int, str]]:
 
 
 def test_every_changed_bit_is_reported_or_changes_nothing() -> None:
+    """The checksum of a WAL record covers its data, but not its type."""
     expected = unseen_bits()
     seen_as: dict[int, int] = {}
     for position in range(len(CONTENT)):

@@ -88,6 +88,7 @@ def test_with_the_trailer_computed_anew_only_bytes_of_the_listed_kinds_change_un
 
 @pytest.mark.soak
 def test_with_the_trailer_computed_anew_the_unseen_bytes_are_the_listed_ones() -> None:
+    """A lowered element count leaves a legal page; only a comparison with how bbolt packs pages shows it."""
     data = content()
     of_them, unseen = unseen_bytes.measure(data, range(len(data)))
     listed = {each.kind: (each.bytes, each.unseen) for each in unseen_bytes.UNSEEN}

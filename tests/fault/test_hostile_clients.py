@@ -128,6 +128,8 @@ def test_garbage_harms_only_whoever_sends_it(data: bytes) -> None:
     "path", [b"/\xff\xfe/x", b"\xff", b"", b"*", b"/etcdserverpb.KV/Range\x00", b"/" + b"a" * 9000]
 )
 def test_a_path_of_any_bytes_does_not_end_the_server(path: bytes) -> None:
+    """grpcio decodes the path of every call, and its event loop ends if the path is not UTF-8."""
+
     async def story() -> None:
         async with serving() as served:
             reader, writer = await asyncio.open_connection("127.0.0.1", served.port)
@@ -161,6 +163,7 @@ def test_a_client_that_says_half_of_something_is_not_waited_for(first: bytes, mo
 
 
 def test_a_head_that_trickles_is_not_waited_for_longer(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The timeout covers the whole request head; a new byte must not restart it."""
     monkeypatch.setattr(connection, "HEAD_SECONDS", 0.3)
 
     async def story() -> None:
@@ -263,6 +266,8 @@ def test_a_client_that_ends_its_side_still_gets_its_answer() -> None:
 @pytest.mark.parametrize("length", [33, 1000], ids=["has said all", "could say more"])
 @pytest.mark.parametrize("how", ["half-close", "close", "abort"])
 def test_a_watch_over_http_ends_when_its_client_leaves(how: str, length: int) -> None:
+    """Without events the server never writes, so only the end of the client's input shows that it has left."""
+
     async def story() -> None:
         async with serving(lambda _, calls: ([None] * len(calls), ())) as served:
             reader, writer = await asyncio.open_connection("127.0.0.1", served.port)
@@ -397,6 +402,7 @@ def test_a_client_that_takes_nothing_is_not_sent_everything() -> None:
 
 @pytest.mark.parametrize("way", ["grpc", "http"])
 def test_a_client_that_asks_on_and_reads_no_answer_is_not_listened_to_for_ever(way: str) -> None:
+    """Unread responses would fill the server's memory."""
     long_answer = rpc.WatchResponse(canceled=True, cancel_reason="x" * (1 << 20)).SerializeToString()
 
     async def story() -> None:

@@ -29,6 +29,8 @@ def test_a_grpc_server_that_ends_by_itself_ends_the_wait() -> None:
 
 
 def test_a_stranger_on_the_inner_socket_is_refused() -> None:
+    """A direct connection to the inner socket would bypass TLS and the client's certificate."""
+
     async def story() -> None:
         async with serving(native=False) as served:
             path = _frontend(served).multiplexers[0].inner.path

@@ -94,6 +94,7 @@ def test_ctrl_c_while_a_command_is_loaded_prints_no_traceback() -> None:
 
 
 def test_ctrl_c_while_protobuf_makes_its_first_class_does_not_crash() -> None:
+    """protobuf's C code imports a module for its first class, and does not check whether the import has failed."""
     code = (
         "import os, signal, sys\n"
         "class Finder:\n"

@@ -72,6 +72,7 @@ def test_a_disk_without_room_is_told_before_anything_is_read(
 def test_on_a_volume_of_its_own_a_point_needs_nothing_of_the_disk_above_it(
     place: Place, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """In a pod, the file system above the volume is often read-only."""
     volume = tmp_path / "volume"
     (volume / "lost+found").mkdir(parents=True)
     monkeypatch.setattr("backstay.durable.room.free_bytes", lambda where: 1 << 30 if where == volume else 0)

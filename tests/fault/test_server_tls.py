@@ -121,6 +121,8 @@ def test_a_certificate_names_nobody_to_the_gateway(certificates: Certificates) -
 
 
 def test_a_client_without_a_certificate_is_told_why(certificates: Certificates) -> None:
+    """asyncio drops the alert of a failed handshake when it closes the connection."""
+
     async def story() -> None:
         listener = certificates.listener(trusted_authority=certificates.directory / "ca.crt")
         async with serving(listeners=[listener]) as served:

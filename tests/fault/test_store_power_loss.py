@@ -84,6 +84,7 @@ class KilledDisk(RecordedDisk):
 
 @pytest.mark.parametrize("deadly", ["data", "data/member/wal"], ids=["founding", "rotation"])
 def test_a_kill_before_a_name_is_durable_and_a_loss_of_power_later_lose_nothing(deadly: str, tmp_path: Path) -> None:
+    """A name that exists after a kill is not durable until its directory is synced."""
     root = tmp_path / "root"
     root.mkdir()
     disk = KilledDisk(root)

@@ -140,6 +140,7 @@ def workload(kind: str, name: str, namespace: str, **spec: Any) -> Json:
 
 
 def test_the_deleted_namespace_is_back_and_a_second_run_has_nothing_to_do(cluster: Cluster) -> None:
+    """In `autoscaling/v1`, the controller of a HorizontalPodAutoscaler writes its status into annotations."""
     name = "production"
     objects = list(kubernetes_shop.objects(name))
     if cluster.release < (1, 23):

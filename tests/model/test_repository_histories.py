@@ -168,6 +168,7 @@ def test_rubbish_that_somebody_put_above_the_head_keeps_no_backup_from_being_mad
 
 
 def test_revisions_that_left_nothing_behind_keep_no_later_point_from_coming_back(tmp_path: Path) -> None:
+    """Keys can be created, deleted and compacted between two backups, so no data file covers these revisions."""
     place, cluster = Maintained(spill=tmp_path), Cluster()
     cluster.put(b"a", b"1")
     place.back_up(cluster)

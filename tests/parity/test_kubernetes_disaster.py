@@ -94,6 +94,7 @@ def test_lost_names_what_somebody_did_and_nothing_that_controllers_did(tmp_path:
 
 
 def test_everything_that_was_lost_is_exported(tmp_path: Path) -> None:
+    """A `Released` volume still names the uid of the deleted claim, so the exported claim would wait for ever."""
     with objects_of("k1.37.2-disaster", tmp_path) as after, objects_of("k1.37.2", tmp_path) as before:
         wanted = {str(each.identity) for each in lost(before, after).changes if each.change is Change.DELETED}
         export = Export(before, missing_in=after, with_secrets=True)

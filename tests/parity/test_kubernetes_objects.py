@@ -23,6 +23,7 @@ ENCODED = {"key", "modRevision", "createRevision", "version", "encoding"}
 def test_every_object_is_what_its_api_server_printed(
     name: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
+    """JSON need not escape U+2028, but some readers take it for a line break."""
     case = kubernetes_cases.case(name, tmp_path)
     assert run(["kube", "dump", str(case.snapshot), "--show-secrets", *case.encryption], {}) == 0
     dumped = [json.loads(line) for line in capsys.readouterr().out.splitlines()]

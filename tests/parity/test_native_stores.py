@@ -211,6 +211,7 @@ except MemoryError:
 @pytest.mark.skipif(not sys.platform.startswith("linux"), reason="only Linux limits the memory of a process so")
 @pytest.mark.parametrize("work", [_PAGES, _SORTING], ids=["pages", "sorting"])
 def test_too_little_memory_in_the_extension_is_an_error(work: str) -> None:
+    """A panic in the extension needs memory itself, and can hang without it."""
     program = f"import resource\nfrom pathlib import Path\nfrom backstay import native\n{work}{_TOO_LITTLE}"
     done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, timeout=60, check=False)
     assert (done.stdout, done.stderr) == ("said\n", "")

@@ -30,6 +30,7 @@ with interruptible(0.1):
 
 
 def test_an_interruption_that_is_lost_in_a_destructor_ends_the_process_all_the_same() -> None:
+    """Python drops an exception that is raised in a destructor."""
     done = subprocess.run([sys.executable, "-c", LOST], capture_output=True, text=True, timeout=30, check=False)
     assert done.stdout == "goes on\n", done.stderr
     assert done.returncode == ExitStatus.INTERRUPTED

@@ -30,6 +30,8 @@ from backstay.snapshot.opened.files import source_error
 def test_sudo_is_advised_only_where_it_helps(
     number: int, user: int, helps: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """sudo does not help on a read-only disk or with NFS's `root_squash`."""
+
     def refuse(path: object) -> None:
         raise OSError(number, os.strerror(number))
 
@@ -41,6 +43,7 @@ def test_sudo_is_advised_only_where_it_helps(
 
 
 def test_a_disk_that_is_not_mounted_is_found_in_the_table(tmp_path: Path) -> None:
+    """An empty mount point looks like a directory without a repository, and `init` would create one on the system disk."""
     table = tmp_path / "fstab"
     table.write_text(f"# disks\nUUID=1 / ext4 defaults 0 1\nnas:/b {tmp_path}/my\\040nas nfs noauto 0 0\n")
     assert unmounted(tmp_path / "my nas" / "etcd", table) == f"{tmp_path}/my nas"
@@ -57,6 +60,8 @@ def test_a_mount_point_may_be_a_link(tmp_path: Path) -> None:
 def test_a_share_whose_files_belong_to_the_mount_gets_the_file_and_one_warning(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """On an SMB share only the user of the mount can change the modes of files."""
+
     def refuse(descriptor: int, mode: int) -> None:
         raise PermissionError(errno.EPERM, "Operation not permitted")
 

@@ -61,8 +61,11 @@ def test_every_file_names_the_new_version_and_the_addresses_of_a_fork(tree: Path
     assert "https://files.example/v7.9.0/" in (tree / "README.md").read_text("utf-8")
 
 
-def test_the_changelog_gets_the_section_of_the_version_once(tree: Path) -> None:
-    (tree / CHANGES).write_text("# Changelog\n\n## Unreleased\n\n* New.\n\n## 0.0.1 (2026-01-01)\n\n* Old.\n")
+@pytest.mark.parametrize("planned", ["7.8.9", "0.1.0"])
+def test_the_changelog_gets_the_section_of_the_version_once(tree: Path, planned: str) -> None:
+    (tree / CHANGES).write_text(
+        f"# Changelog\n\n## {planned} (not released yet)\n\n* New.\n\n## 0.0.1 (2026-01-01)\n\n* Old.\n"
+    )
     chosen(tree, "7.8.9")
     chosen(tree, "7.8.9")
     assert changes_of(tree, "7.8.9") == "* New.\n"

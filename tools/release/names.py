@@ -4,7 +4,7 @@
                                         make version VERSION=0.3.0 DOWNLOADS=https://... IMAGE=registry.../backstay
     src/backstay/__init__.py            the version
     README.md, docs/guide/              commands that download and install a file
-    CHANGELOG.md                        "Unreleased" becomes the section of the version
+    CHANGELOG.md                        the section that is "not released yet" gets the version and the date
 
 `make release` does the same in its copy of the commit, so a commit that names no version yet can be released too.
 """
@@ -24,7 +24,7 @@ ROOT = Path(__file__).resolve().parent.parent.parent
 PAGES = ("README.md", "docs/guide/install.md", "docs/guide/helm.md")
 CHANGES = "CHANGELOG.md"
 VERSION = re.compile(r"\d+\.\d+\.\d+")
-_UNRELEASED = "\n## Unreleased\n"
+_UNRELEASED = re.compile(r"^## \S+ \(not released yet\)$", re.MULTILINE)
 _SOURCES = {
     "pyproject.toml": '\nversion = "{}"\n',
     "src/backstay/__init__.py": '\n__version__ = "{}"\n',
@@ -85,8 +85,11 @@ def write_names(tree: Path, new: Names, day: str) -> None:
         text = text.replace(old.address, new.address).replace(old.image, new.image)
         (tree / name).write_text(alone.sub(new.version, text), "utf-8")
     changes = (tree / CHANGES).read_text("utf-8")
-    if f"\n## {new.version} " not in changes:
-        _replace(tree / CHANGES, _UNRELEASED, f"{_UNRELEASED}\n## {new.version} ({day})\n")
+    if f"\n## {new.version} " not in _UNRELEASED.sub("", changes):
+        heading = f"## {new.version} ({day})"
+        if not _UNRELEASED.search(changes):
+            changes = changes.replace("\n## ", f"\n{heading}\n\n## ", 1)
+        (tree / CHANGES).write_text(_UNRELEASED.sub(heading, changes, count=1), "utf-8")
 
 
 def changes_of(tree: Path, version: str) -> str:

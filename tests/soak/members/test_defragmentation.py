@@ -49,6 +49,7 @@ def test_members_are_defragmented_one_after_the_other(hosts: Hosts, tell: Tell) 
 def test_a_member_that_takes_longer_than_the_client_waits_stops_the_round(
     hosts: Hosts, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """Under load the size of a database always changes, so a new size does not prove that the defragmentation has ended."""
     monkeypatch.setattr(members, "PATIENCE_SECONDS", PATIENCE_SECONDS)
     before = {plane.name: len(list(defragmented(plane))) for plane in hosts}
     with hosts["cp1"].client() as client:

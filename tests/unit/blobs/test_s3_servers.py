@@ -179,6 +179,7 @@ def test_an_address_without_a_server_and_a_name_without_an_address_are_told_apar
 
 
 def test_objects_of_other_programs_hide_no_backup() -> None:
+    """The client library ends a listing at a name that it refuses."""
     with S3StandIn() as server:
         store = open_store(server.location(), KEYS)
         store.put("points/one", b"content")

@@ -27,6 +27,7 @@ from backstay.errors import BackstayError
 def test_a_place_of_another_program_is_refused_with_our_spelling(
     typed: str, ours: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """As a path, `backup@nas:etcd` would be a local directory, and the backups would never leave the host."""
     monkeypatch.chdir(tmp_path)
     with pytest.raises(BackstayError) as refused:
         parse_location(typed)

@@ -150,6 +150,7 @@ def test_the_unit_says_what_systemd_reads_back() -> None:
 
 
 def test_a_unit_starts_what_wrote_it_where_it_was_written(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """systemd has neither the working directory nor the PATH of the shell that wrote the unit."""
     (tmp_path / "backstay").touch(0o755)
     monkeypatch.chdir(tmp_path)
     assert program_of(["./backstay", "serve"], "/usr/bin/python3") == (str(tmp_path / "backstay"),)

@@ -11,6 +11,7 @@ from tests.support.saving import SteppingClock
 
 
 def test_what_needs_a_majority_is_asked_again_while_there_is_no_leader() -> None:
+    """The members need a moment to elect a leader after the old one has died."""
     clock = SteppingClock()
 
     def ask_at(elected: float) -> str:

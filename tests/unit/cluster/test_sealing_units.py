@@ -41,6 +41,7 @@ SETTINGS = f"name: cp1\ndiscovery-srv: example.com\ninitial-cluster: {THREE}  # 
     ids=["variables", "file", "flags", "script", "env", "sealed", "settings", "DNS", "discovery"],
 )
 def test_a_seal_counts_and_is_made_twice_as_once(service: str, expected: str, tmp_path: Path) -> None:
+    """etcd refuses `--initial-cluster` beside `--discovery-srv` and its relatives."""
     files = HostFiles(tmp_path)
     for place, text in (
         (PLACE, f"[Service]\n{service}\n"),

@@ -81,6 +81,7 @@ def test_a_place_of_an_earlier_release_keeps_its_name(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("key", ["passphrase", "password", "encryption_passphrase", "password_file"])
 def test_no_answer_names_the_variable_that_ends_backups(key: str) -> None:
+    """With BACKSTAY_PASSPHRASE, `run` only maintains and makes no backups."""
     said = answers(f'{REPOSITORY}{key} = "hunter2"\n')
     assert "`backstay run` needs no passphrase" in said
     assert "BACKSTAY_PASSPHRASE" not in said

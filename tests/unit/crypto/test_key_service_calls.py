@@ -18,6 +18,7 @@ TOKEN = "planted-canary"
 
 
 def test_a_token_that_no_header_can_hold_is_refused_and_never_shown() -> None:
+    """`http.client` quotes an invalid header in its `ValueError`."""
     environment = {"VAULT_TOKEN": f"{TOKEN}\nmore"}
     vault = VaultTransit("vault:http://127.0.0.1:9/transit/k", environment, SystemClock())
     with pytest.raises(BackstayError) as raised:

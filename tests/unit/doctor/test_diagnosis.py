@@ -125,6 +125,7 @@ def test_a_member_that_answers_at_a_second_address_is_the_same_cluster() -> None
 
 
 def test_a_damaged_member_joins_also_while_the_others_elect_a_leader() -> None:
+    """Members that are electing a leader are neither healthy nor down."""
     others = tuple(OtherMember(name, f"https://{name}:2379", True, False, frozenset()) for name in ("cp2", "cp3"))
     damaged = facts(**DEAD, stored=DAMAGED, others=others)
     command = diagnose(run_checks(checks.ALL, damaged), damaged).next_command

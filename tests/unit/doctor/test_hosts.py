@@ -56,6 +56,7 @@ def ended(root: Path, line: str, unit: str = PLAIN, file_system: str = "ext4", *
     ],
 )
 def test_a_problem_of_the_host_is_not_called_damage(line: str, file_system: str, command: str, tmp_path: Path) -> None:
+    """etcd reports a failed lock or memory map with the same words as damage."""
     found = said(ended(tmp_path, line, file_system=file_system))
     assert found.next_command.startswith(command)
     assert "backstay recover" not in found.next_command

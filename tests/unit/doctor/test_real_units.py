@@ -97,6 +97,7 @@ def test_a_certificate_of_an_intermediate_authority_is_trusted(tmp_path: Path) -
 
 
 def test_files_that_etcd_ignores_are_not_closed_to_it(tmp_path: Path) -> None:
+    """An etcd with its own disk has a `lost+found` that belongs to root."""
     data = write(tmp_path, "var/lib/etcd/member/snap/db").parents[2]
     (data / "lost+found").mkdir()
     for each in (data, *data.rglob("*")):
@@ -108,6 +109,7 @@ def test_files_that_etcd_ignores_are_not_closed_to_it(tmp_path: Path) -> None:
 
 
 def test_the_last_line_of_a_panic_does_not_hide_its_reason(tmp_path: Path) -> None:
+    """Go repeats the message of a panic without its error."""
     reason = '{"level":"panic","msg":"failed to open database","error":"cannot allocate memory"}'
     assert said(logged(tmp_path, reason, "panic: failed to open database")).cause == "out-of-memory"
 
@@ -165,6 +167,7 @@ def test_a_member_that_never_started_is_named_also_after_a_restart(tmp_path: Pat
 
 
 def test_a_host_is_given_up_under_the_name_that_the_other_member_has_for_it(tmp_path: Path) -> None:
+    """A member that has never started has no name in the cluster."""
     other = OtherMember("b", "http://10.0.0.2:2379", is_running=True, names=("b", "69a65198ca38da5a"))
     assert (
         "--gone 69a65198ca38da5a"
@@ -178,6 +181,7 @@ def test_a_host_that_stands_by_prefers_its_own_data_to_a_backup(tmp_path: Path) 
 
 
 def test_members_that_all_look_for_a_cluster_are_not_told_to_join_each_other(tmp_path: Path) -> None:
+    """An etcd that looks for its cluster listens on its peer port, but has no data to offer."""
     of = logged(tmp_path, SERVED, "cannot fetch cluster info from peer urls: could not retrieve cluster information")
     found = said(replace(of, others=tuple(replace(each, is_running=True) for each in SILENT)))
     assert "--join" not in found.next_command

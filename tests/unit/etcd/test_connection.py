@@ -24,6 +24,7 @@ from backstay.etcd.connection import ConnectionOptions, Credentials, Endpoint, m
     ],
 )
 def test_an_endpoint_is_read_as_etcdctl_reads_it(text: str, shown: str, target: str) -> None:
+    """Python's URL parser allows only IPv6 in brackets; etcdctl also accepts `[10.0.0.11]:2379`."""
     endpoint = Endpoint.parse(text)
     assert (str(endpoint), endpoint.target) == (shown, target)
 

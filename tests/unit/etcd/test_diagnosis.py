@@ -61,6 +61,7 @@ def server(place: Path, names: list[str]) -> Iterator[int]:
     ("names", "words"), [([], "contains no names and no addresses"), (["other.example"], "is for another name")]
 )
 def test_a_certificate_without_names_is_told_from_one_with_others(names: list[str], words: str, tmp_path: Path) -> None:
+    """OpenSSL gives the same reason for both."""
     with server(tmp_path, names) as port:
         options = ConnectionOptions.of([f"https://127.0.0.1:{port}"], Credentials(cacert=str(tmp_path / "server.pem")))
         with Client(options) as client, pytest.raises(BackstayError, match=words) as caught:
@@ -69,6 +70,7 @@ def test_a_certificate_without_names_is_told_from_one_with_others(names: list[st
 
 
 def test_an_expired_ca_is_not_renewed_like_a_certificate(tmp_path: Path) -> None:
+    """`kubeadm certs renew all` does not renew a CA."""
     with server(tmp_path, []):
         path = str(tmp_path / "server.pem")
     clock = SetClock()

@@ -52,6 +52,7 @@ def test_the_containers_of_pods_and_of_other_programs_are_left_out(tmp_path: Pat
 
 
 def test_two_backslashes_do_not_continue_a_line_of_a_unit(tmp_path: Path) -> None:
+    """One backslash continues a line; two are a literal backslash."""
     unit = tmp_path / "etc/systemd/system/etcd.service"
     unit.parent.mkdir(parents=True)
     unit.write_text("[Service]\nExecStart=/usr/bin/etcd \\\\\n  --name=one \\\\\n  --data-dir=/data\n")

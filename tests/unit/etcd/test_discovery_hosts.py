@@ -130,6 +130,7 @@ def test_the_volumes_of_a_container_say_where_its_data_is_on_the_host(host: Host
 
 
 def test_the_environment_file_of_a_container_is_read(host: Host) -> None:
+    """kubespray's unit runs etcd with `docker run --env-file`."""
     command = "/usr/bin/docker run --env-file=/etc/etcd.env -v /srv/etcd:/etcd:rw --name=e quay.io/coreos/etcd:v3 /usr/bin/etcd"
     host.write(
         {UNIT: f"[Service]\nExecStart={command}\n", "etc/etcd.env": "ETCD_DATA_DIR=/etcd/one\nETCD_NAME=etcd1\n"}

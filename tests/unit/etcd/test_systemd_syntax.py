@@ -22,6 +22,7 @@ from backstay.etcd.discovery.systemd_syntax import settings, variables, words
     ],
 )
 def test_an_environment_file_has_the_variables_that_a_service_gets(text: str, meant: dict[str, str]) -> None:
+    """systemd ignores a line that begins with `export`."""
     assert variables(text.encode()) == meant
 
 

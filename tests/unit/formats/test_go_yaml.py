@@ -20,6 +20,7 @@ from backstay.formats.go_yaml import load_yaml
     ],
 )  # fmt: skip
 def test_the_first_document_counts_with_gos_numbers_and_words(text: str, meant: object) -> None:
+    """Go reads only the first YAML document, so etcd starts with a file that ends with `---`."""
     assert load_yaml(text) == meant
     assert load_yaml(text.encode()) == meant
 

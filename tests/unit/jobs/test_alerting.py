@@ -55,6 +55,7 @@ def test_what_nobody_can_be_told_by_is_refused(text: str) -> None:
     ],
 )
 def test_an_address_that_expects_good_news_is_refused(text: str) -> None:
+    """A service such as Healthchecks takes every request as a sign of success."""
     with pytest.raises(ValueError, match="after each good backup"):
         read_receiver(text)
     assert "as long as `backstay status` ends with 0" in meant_receiver(text)

@@ -15,6 +15,7 @@ CONTENT = b"changes of one second"
 
 
 def test_a_batch_that_the_storage_cut_short_does_not_count_as_sent(tmp_path: Path) -> None:
+    """Otherwise the archive would delete its only complete copy of the batch."""
     place = Place(plaintext=True)
     whole, short = (names.run("0" * 16, ObjectClass.LOG, place.now, bytes(8), digit * 64) for digit in "ab")
     spool = Spool(tmp_path, place.repository())

@@ -111,6 +111,7 @@ def test_the_exit_status_is_the_worst_and_one_dead_copy_is_a_warning(
 
 
 def test_nobody_leaves_it_to_others_for_more_than_a_day() -> None:
+    """Otherwise the stolen key of one host could keep all other hosts from backing up."""
     own: list[datetime] = []
     clock, memory = SteppingClock(NOW), RunMemory()
     shelf = Shelf("near", storing=lambda: own.append(clock.now()))
@@ -256,6 +257,7 @@ def test_a_copy_that_hangs_is_left_behind() -> None:
 
 
 def test_a_slow_copy_does_not_make_the_others_look_slow() -> None:
+    """The duration of a copy decides how early it starts, so a shared duration makes all backups more frequent."""
     clock = SteppingClock()
     report = once(Shelf("near"), Shelf("far", storing=lambda: clock.sleep(400)), clock=clock)
     plans = plans_of(PROMISE, report.memory.copies, clock.now())
@@ -309,6 +311,7 @@ def test_a_copy_that_moved_to_another_place_has_no_backups_yet(tmp_path: Path) -
 
 
 def test_only_one_command_stays_to_make_the_backups(tmp_path: Path) -> None:
+    """Otherwise cron would start one more `backstay run` every hour."""
     journal = RunJournal(tmp_path, "eu", LocalDisk())
     near, far = tmp_path / "near.toml", tmp_path / "far.toml"
     with journal.staying(near), journal.staying(near, is_maintainer=True), journal.staying(far), journal.alone():

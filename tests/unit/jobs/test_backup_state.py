@@ -153,6 +153,7 @@ def test_another_root_is_another_repository(tmp_path: Path) -> None:
 
 
 def test_a_trust_document_that_was_gone_by_and_is_missing_is_a_rollback(tmp_path: Path) -> None:
+    """Deleting the newest trust document would undo a revocation."""
     place = Place()
     state = state_in(tmp_path, place)
     older = MemoryStore()
@@ -181,6 +182,7 @@ def test_another_manifest_under_the_number_that_was_seen_is_a_rollback(tmp_path:
 
 
 def test_a_base_that_a_clock_ahead_has_dated_is_followed_by_another_once_the_clock_is_right() -> None:
+    """The age of such a full backup is negative, so that no new one would be due."""
     place, cluster = Place(), small_history()
     place.now += timedelta(days=400)
     place.back_up(cluster)
@@ -199,6 +201,7 @@ class FullForMemories(LocalDisk):
 
 
 def test_a_point_that_cannot_be_remembered_is_made_and_not_a_failure(tmp_path: Path) -> None:
+    """A failure after the commit would make every retry add another backup."""
     place = Place(spill=tmp_path)
     state = WriterState(tmp_path / "state", place.repository().id, FullForMemories(), place.writer)
     with open_file(small_history().file(tmp_path / "snapshot.db")) as store:

@@ -53,6 +53,7 @@ def test_what_cannot_be_read_beside_is_read_here(snapshot: Path, tmp_path: Path)
 def test_a_file_that_is_replaced_while_it_is_backed_up_is_computed_as_it_was_opened(
     snapshot: Path, tmp_path: Path
 ) -> None:
+    """`snapshot save --replace` gives the name to another file while the backup reads the old one."""
     newer = small_history()
     newer.put(b"newer", b"1")
     with Computing() as begun, open_file(snapshot) as store:

@@ -110,6 +110,7 @@ def test_a_plan_from_before_another_recovery_is_not_carried_out(plan: RecoverPla
 
 
 def test_two_plans_of_one_host_never_share_a_second(plan: RecoverPlan) -> None:
+    """A plan is named after the second in which it is made."""
     host = LocalHost(plan.host_root)
     earlier = replace(plan, id=CLOCK.now().strftime(ID_FORMAT))
     with journal.exclusive(host, DISK) as directory:

@@ -62,6 +62,7 @@ def test_a_manifest_is_sealed_line_by_line_and_comes_back(work: Any) -> None:
 
 
 def test_a_host_that_goes_back_to_an_empty_disk_founds_nothing_there(work: Any, tmp_path: Path) -> None:
+    """kubeadm's original manifest would bootstrap an empty cluster on the empty disk."""
     waiting = work.plan.aside / "etcd.yaml"
     seal_or_unseal(work, URLS)
     assert "--initial-cluster-state=existing" in waiting.read_text()

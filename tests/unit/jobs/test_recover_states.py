@@ -236,6 +236,7 @@ def test_what_could_not_start_again_is_not_stopped(
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
+    """A control plane that is stopped must be able to start again, or the recovery makes the outage worse."""
     monkeypatch.setattr(patience, "LASTING_SECONDS", 0.1)
     host = prepare(node)
     before = files(node.root)

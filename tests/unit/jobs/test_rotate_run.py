@@ -203,6 +203,7 @@ def test_what_a_killed_run_leaves_goes_with_the_old_ones(tmp_path: Path) -> None
 
 
 def test_a_backup_whose_record_does_not_arrive_is_not_left_for_ever(tmp_path: Path) -> None:
+    """Rotation deletes only backups that have a `.json` file."""
     store = _WithoutRecords()
     (arrival,) = _run(tmp_path, Place(store)).arrivals
     assert arrival.failure is not None and arrival.failure.kind is errors.STORAGE_UNREACHABLE

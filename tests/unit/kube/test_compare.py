@@ -66,6 +66,7 @@ def test_quantities_are_equal_by_value(one: Any, other: Any) -> None:
 
 
 def test_what_somebody_named_after_a_quantity_is_text() -> None:
+    """In a ConfigMap, `1024` and `1Ki` are different values, also under the key `memory`."""
     assert paths({"data": {"memory": "1024"}}, {"data": {"memory": "1Ki"}}) == ["data.memory"]
     assert paths({"metadata": {"labels": {"storage": "010"}}}, {"metadata": {"labels": {"storage": "10"}}})
     custom = ({"apiVersion": "x.example.com/v1", "spec": {"default": {"version": each}}} for each in ("1.1", "1.10"))
@@ -114,6 +115,7 @@ def test_a_new_uid_is_another_object() -> None:
 
 
 def test_the_revision_that_servers_compact_to_is_no_loss() -> None:
+    """`compact_rev_key` changes every five minutes."""
     before, after = (KeyValue(b"compact_rev_key", 1, each, each, str(each).encode()) for each in (1, 2))
     pair = Pair(before.key, before, after)
     assert len(list(compare_stored([pair], DECODE, DECODE))) == 1

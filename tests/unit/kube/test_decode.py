@@ -286,6 +286,7 @@ def test_a_crd_that_is_stored_as_protobuf_prints_its_schema_as_json_schema() -> 
 
 @pytest.mark.parametrize("number", [0.1, -3.7e100, 5e-324, 1 / 3, 100, 0.5])
 def test_a_double_is_eight_bytes_whatever_they_are(number: float) -> None:
+    """The first bytes of a double such as 0.1 look like a long varint."""
     body = bytes([9 << 3 | protowire.FIXED64]) + struct.pack("<d", number) + bytes_field(5, b"number")
     found = decoder().decode(envelope("apiextensions.k8s.io/v1", "JSONSchemaProps", body))
     assert found.problem is None

@@ -107,6 +107,7 @@ def test_a_plugin_that_does_not_answer_is_named(tmp_path: Path) -> None:
 
 
 def test_a_plugin_that_is_back_is_reached_although_an_earlier_connection_failed(tmp_path: Path) -> None:
+    """gRPC shares connections among the channels of a process, so a new channel can repeat the error of a closed one."""
     socket = tmp_path / "kms.sock"
     with grpc.insecure_channel(f"unix:{socket}") as earlier:  # open, like a closed one that gRPC has not yet freed
         with pytest.raises(grpc.RpcError):

@@ -130,6 +130,7 @@ def test_a_pod_is_scheduled_anew_without_its_legacy_token() -> None:
 
 
 def test_a_secret_whose_name_only_resembles_a_token_stays() -> None:
+    """A name such as `vault-token-store` also ends with `-token-` and five letters."""
     name = "vault-token-store"
     spec = {
         "volumes": [{"name": name, "secret": {"secretName": name}}],

@@ -23,6 +23,7 @@ NOW = Context(datetime(2026, 1, 1, tzinfo=UTC))
     "text", ["caf\x85 au lait", "a\n\x85b\n", "\x85", "<<", "a\r\nb\r\n", "\ufeffa\u2028b", " \n "]
 )
 def test_yaml_is_read_as_the_text_that_it_was_written_from(text: str) -> None:
+    """kubectl's YAML loses the character U+0085; ours must not."""
     value = {"data": {"text": text, text: [text]}}
     assert yaml.load(yaml_of(value), yaml.BaseLoader) == value
     assert "\x85" not in yaml_of(value)
@@ -73,5 +74,6 @@ def test_sizes_are_sorted_however_they_are_written() -> None:
     ],
 )
 def test_fields_are_chosen_by_what_the_server_makes_of_them(selector: str, item: dict[str, Any]) -> None:
+    """The API server computes fields such as `spec.unschedulable=false`; the stored objects do not have them."""
     assert read_field_selector(selector).fits(item)
     assert not read_field_selector(selector.replace("=", "=x", 1).replace("!=x", "=x")).fits(item)

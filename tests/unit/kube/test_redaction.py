@@ -80,6 +80,7 @@ def test_what_is_no_secret_stays_as_it_is() -> None:
 def test_copies_of_a_secret_that_tools_keep_in_annotations_are_no_more_shown_than_itself(
     annotation: str, value: str
 ) -> None:
+    """kapp and Rancher keep a copy of the applied object in an annotation, as kubectl does."""
     item = {"kind": "Secret", "apiVersion": "v1", "metadata": {"annotations": {annotation: value, "a": "b"}}}
     assert redacted(item)["metadata"]["annotations"] == {annotation: REDACTED, "a": "b"}
     changed = hidden_field(

@@ -103,6 +103,7 @@ def test_a_path_of_a_real_server_is_answered_with_what_to_write(place: LabPlace)
 
 
 def test_a_lab_that_is_begun_in_another_finds_the_real_etcd(place: LabPlace, tmp_path: Path) -> None:
+    """In the shell of a lab, its stand-ins come first on the PATH."""
     environment = shell_environment(load("exam"), place, make_settings_of(place), OWN)
     real = tmp_path / "etcd"
     real.write_text("#!/bin/sh\necho 'etcd Version: 3.6.1'\n")

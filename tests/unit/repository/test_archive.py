@@ -199,6 +199,7 @@ def test_nothing_behind_a_missing_batch_is_restored_and_the_error_names_it(place
 def test_a_batch_in_the_place_of_another_is_named_and_no_moment_is_wrong(
     place: Place, one: int, two: int, is_copied: bool, changed: Collection[int]
 ) -> None:
+    """Such a batch names itself as its predecessor, so the search must not loop."""
     cluster = small_history()
     writing, moments = Writing(place, place.back_up(cluster)), {}
     for number in range(4):

@@ -172,6 +172,7 @@ def test_two_histories_that_a_forgetful_writer_put_into_one_lineage_are_told_apa
 
 @pytest.mark.parametrize("wanted", ["latest", "2026-11-25", "2", "before-delete:a", "before-upgrade"])
 def test_of_several_clusters_one_must_be_named(wanted: str) -> None:
+    """Otherwise `latest` would be the backup of whichever cluster was saved last."""
     place, cluster = Place(), Cluster()
     cluster.put(b"a", b"1")
     place.back_up(cluster)

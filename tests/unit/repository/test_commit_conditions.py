@@ -57,6 +57,7 @@ def test_a_run_that_did_not_arrive_whole_is_an_error(place: Place) -> None:
 def test_two_processes_of_a_host_that_begin_a_day_together_refer_to_the_same_slots(
     place: Place, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """Agent and archive create the key slots of a day at the same time, and only one of them succeeds."""
     assert place.epoch is not None
     repository = place.repository(readable=False)
     for slot in repository.store.list(names.KEYS):

@@ -22,6 +22,7 @@ from tests.support.retaining import Maintained
 
 
 def test_files_of_others_hinder_nothing_and_stay(tmp_path: Path) -> None:
+    """Copying tools and file managers leave files in a repository. A sweep must not name them in its signed commit."""
     place, cluster = Maintained(spill=tmp_path), small_history()
     for number in range(4):
         cluster.put(b"a", b"%d" % number)

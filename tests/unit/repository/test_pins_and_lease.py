@@ -90,6 +90,7 @@ def test_a_pin_that_comes_between_a_sweep_and_its_deletions_is_respected_or_refu
 
 
 def test_a_maintainer_whose_clock_is_ahead_takes_nothing_before_its_time(tmp_path: Path) -> None:
+    """The age of an object must not be computed from two different clocks."""
     place = two_points(tmp_path)
     point, other = place.catalogue().points
     place.expire([point, other])
@@ -133,6 +134,8 @@ def test_what_can_only_be_read_is_restored_without_a_pin(failure: errors.ErrorKi
 
 @pytest.mark.parametrize("failure", [errors.STORAGE_FULL, errors.STORAGE_UNREACHABLE])
 def test_a_pin_that_cannot_be_renewed_counts_on_and_costs_no_restore(failure: errors.ErrorKind, tmp_path: Path) -> None:
+    """If the old pin were removed without a new one, a sweep could delete the backup during the restore."""
+
     class Failing(MemoryStore):
         fails = False
 

@@ -31,6 +31,7 @@ class Limited(MemoryStore):
 
 @pytest.mark.parametrize("has_room", [True, False], ids=["with room", "of an older release"])
 def test_marks_and_a_sweep_find_room_on_a_full_storage(has_room: bool) -> None:
+    """Both commands must write before they can delete."""
     store, cluster = Limited(), Cluster()
     place = Maintained(store=store)
     store.clock = place.clock

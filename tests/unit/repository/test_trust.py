@@ -59,6 +59,7 @@ def test_a_manifest_of_a_stranger_is_not_believed() -> None:
 
 
 def test_an_object_under_number_zero_hides_no_point() -> None:
+    """The numbers of a chain begin at 1."""
     place, cluster = Place(), small_history()
     first = place.back_up(cluster).manifest
     place.store.put(names.manifest(first.lineage, 0), b"whoever may create an object\n")

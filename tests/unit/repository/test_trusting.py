@@ -137,6 +137,7 @@ class Keeping:
 
 
 def test_a_revoked_writer_loses_what_came_after_and_others_keep_theirs() -> None:
+    """Manifests of a revoked writer are ignored; they must not break the chain for later writers."""
     place, cluster = two_days(), small_history()
     first, second = place.writer, SigningKey(b"\7" * 32)
     put_trust(

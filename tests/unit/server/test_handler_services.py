@@ -56,6 +56,7 @@ def test_what_an_etcd_noted_as_left_of_a_lease_is_taken_back_in_the_log_when_it_
 
 
 def test_a_flood_of_hashes_is_refused_before_each_holds_on_to_a_store_of_its_own() -> None:
+    """Each waiting hash holds a list of all recent records."""
     served = Served()
     body = rpc.HashKVRequest().SerializeToString()
     calls = [CallId(1_000 + number) for number in range(50)]

@@ -114,6 +114,7 @@ def test_who_debugs_hears_by_which_name_a_client_called(is_coded: bool) -> None:
 
 
 def test_empty_pieces_of_a_header_block_do_not_pile_up_without_end() -> None:
+    """Empty CONTINUATION frames must count against the limit of the header block."""
     guard = Http2Guard()
     assert guard.allows(PREFACE) and guard.allows(frame(1, 0, 1, b""))
     pieces = frame(9, 0, 1, b"") * 1_000

@@ -222,6 +222,8 @@ def test_a_checkpoint_that_fails_is_told_and_tried_again_later(
 def test_a_checkpoint_that_fails_for_a_reason_nobody_thought_of_is_told_too(
     running: Running, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """Otherwise no later checkpoint starts, the log grows without limit, and `defrag` gets no response."""
+
     def defective(*_: object, **__: object) -> None:
         raise ValueError("a defect")
 

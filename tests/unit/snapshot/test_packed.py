@@ -159,6 +159,7 @@ ARCHIVES = {
 
 @pytest.mark.parametrize("name", ARCHIVES)
 def test_a_damaged_archive_is_a_bad_file_and_not_a_failing_disk(name: str, tmp_path: Path) -> None:
+    """gzip and bzip2 report damage as `OSError`, like a failing disk."""
     (tmp_path / name).write_bytes(ARCHIVES[name])
     with pytest.raises(BackstayError) as raised:
         open_file(tmp_path / name)

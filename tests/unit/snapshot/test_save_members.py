@@ -39,6 +39,7 @@ def test_members_with_the_same_keys_are_named_as_the_same(tmp_path: Path) -> Non
 
 
 def test_the_copied_member_does_not_answer_for_another_that_publishes_the_same_address(tmp_path: Path) -> None:
+    """Every host can advertise `http://localhost:2379`."""
     own = answering(CONTENT)
 
     def ask(revision: Revision) -> HashKV:

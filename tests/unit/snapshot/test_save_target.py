@@ -51,6 +51,7 @@ def test_a_directory_without_permission_is_refused(tmp_path: Path, monkeypatch: 
 
 
 def test_a_file_system_that_does_not_count_is_not_called_full(tmp_path: Path) -> None:
+    """Some file systems report 0 free blocks of 0."""
     assert check_target(tmp_path / "saved.db", 1 << 40, free_bytes=lambda _: None).free_bytes is None
 
 

@@ -107,6 +107,7 @@ def test_a_point_without_an_identity_is_refused_as_sealed() -> None:
 
 
 def test_what_a_sweep_takes_away_while_it_is_read_is_not_called_missing() -> None:
+    """Readers do not pin a backup, so a sweep can delete its objects meanwhile."""
     place, _ = ready("sweep")
     original, newest = place.store, place.catalogue().points[-1].id
 

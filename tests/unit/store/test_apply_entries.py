@@ -183,6 +183,7 @@ HISTORY = st.lists(st.one_of(TAIL, st.builds(lambda lease: requests.LeaseGrant(1
 def test_a_part_of_a_base_is_enough_whatever_leases_its_keys_have_had(
     history: list[requests.Message], tail: list[requests.Message]
 ) -> None:
+    """A checkpoint loads only some pages. It must keep the record that detached a key from its lease."""
     before = empty()
     for number, body in enumerate(history, start=1):
         apply_request(before, Request(body, number))

@@ -159,6 +159,7 @@ os.kill(os.getpid(), signal.SIGKILL)
 
 
 def test_nobody_is_given_the_port_of_a_store_that_is_down() -> None:
+    """The kernel can give a free port to any outgoing connection."""
     with Etcd(in_process=True) as etcd:
         etcd.kill()
         with socket.socket() as other, pytest.raises(OSError, match="in use"):

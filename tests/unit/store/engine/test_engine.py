@@ -130,6 +130,7 @@ def test_a_name_that_no_database_of_etcd_takes_is_refused() -> None:
 
 
 def test_a_page_may_be_as_long_as_a_number_can_say() -> None:
+    """Clients send `math.MaxInt64` for "all", and the store reads one key more than the limit."""
     store = engine()
     run(store, Put(b"a", b"1"), Put(b"b", b"2"))
     everything = Range(b"a", b"c", limit=2**63 - 1)
@@ -196,6 +197,7 @@ def test_after_a_start_a_lease_has_its_whole_time_again() -> None:
 
 
 def test_a_stored_lease_of_any_length_can_be_asked_for() -> None:
+    """A sum of seconds can be rounded up to 2^63, which no response can hold."""
     for longest in (Lease(LeaseId(7), 2**63 - 1), Lease(LeaseId(7), 5, 2**63 - 1)):
         state = empty()
         state.leases.granted[longest.id] = longest

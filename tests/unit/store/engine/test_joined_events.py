@@ -54,6 +54,7 @@ def test_what_many_see_of_a_list_of_puts_is_one_message() -> None:
 
 @pytest.mark.parametrize("deletes", [False, True])
 def test_previous_values_count_for_the_size_of_a_message(deletes: bool) -> None:
+    """Many clients refuse messages of more than 4 MiB."""
     store = engine()
     keys = [b"a%d" % number for number in range(30)]
     for key in keys:

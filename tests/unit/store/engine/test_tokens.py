@@ -81,6 +81,7 @@ def test_a_key_that_does_not_fit_is_refused() -> None:
 
 
 def test_a_certificate_stands_for_its_public_key() -> None:
+    """etcd takes the key out of a certificate in `pub-key=`, and its own tests rely on that."""
     certificate = trustme.CA(key_type=trustme.KeyType.RSA).issue_cert("server", key_type=trustme.KeyType.RSA)
     private, public = certificate.private_key_pem.bytes(), certificate.cert_chain_pems[0].bytes()
     token = SignedTokens(HandClock(), "RS256", private_key=private, public_key=public).issue("alice", 3, 1)

@@ -144,6 +144,7 @@ def test_notes_of_progress_go_to_quiet_watchers_only() -> None:
 
 
 def test_late_ticks_do_not_make_notes_of_progress_rarer() -> None:
+    """If the next time were counted from a late tick, every second tick would be missed."""
     clock = HandClock()
     store = engine(clock)
     store.watch(store.hub.open_stream(), WatchSpec(b"a", progress_notify=True))
