@@ -3,6 +3,7 @@
     docs/reference/commands.md   every command with its usage, options and examples, from its help
     docs/reference/ctl.md        the same for the commands below `ctl`, which share their options
     docs/reference/codes.md      every error and finding, from the two catalogues
+    src/backstay/errors/classes.pyi   the class of every error, for type checkers
 
 `--check` writes nothing and fails when a page is stale; a test runs it, so an undocumented command or code fails the build.
 """
@@ -24,6 +25,7 @@ from backstay.cli.main import NAME, build_root
 from backstay.cli.options import shared as options
 
 DIRECTORY = Path("docs/reference")
+ERROR_CLASSES = Path("src/backstay/errors/classes.pyi")
 SHARED = (options.CONNECTION, options.OUTPUT)
 COMMON = "Common options"
 ALSO = "Also takes the common options: "
@@ -37,16 +39,26 @@ Common = Mapping[str, Mapping[str, Record]]
 
 def main(arguments: list[str]) -> int:
     """Write the pages, or with `--check` compare them; returns the exit status."""
-    stale = [name for name, text in pages().items() if not _is_current(DIRECTORY / name, text)]
+    files = {DIRECTORY / name: text for name, text in pages().items()} | {ERROR_CLASSES: error_classes()}
+    stale = [path for path, text in files.items() if not _is_current(path, text)]
     if "--check" in arguments:
-        for name in stale:
-            sys.stderr.write(f"{DIRECTORY / name} is stale: run `python -m tools.generate_reference`\n")
+        for path in stale:
+            sys.stderr.write(f"{path} is stale: run `python -m tools.generate_reference`\n")
         return 1 if stale else 0
     DIRECTORY.mkdir(parents=True, exist_ok=True)
-    for name in stale:
-        (DIRECTORY / name).write_text(pages()[name], encoding="utf-8")
-        print(f"wrote {DIRECTORY / name}")
+    for path in stale:
+        path.write_text(files[path], encoding="utf-8")
+        print(f"wrote {path}")
     return 0
+
+
+def error_classes() -> str:
+    """The stub that declares the class of every error."""
+    names = sorted(kind.class_name for kind in errors.catalogue().values())
+    return (
+        "# Made by tools/generate_reference.py from the catalogue of errors: do not edit.\n"
+        "from backstay.errors.kinds import BackstayError\n\n"
+    ) + "".join(f"class {name}(BackstayError): ...\n" for name in names)
 
 
 def pages() -> dict[str, str]:

@@ -47,6 +47,11 @@ class ErrorKind:
     next_step: str
     retryable: bool = False
 
+    @property
+    def class_name(self) -> str:
+        """The name of the class of these errors: `BlobExists` for the code `blob-exists`."""
+        return self.code.title().replace("-", "")
+
     def error(
         self, what: str, *, where: str = "", why: str = "", next_step: str = "", details: str = ""
     ) -> BackstayError:
@@ -57,13 +62,15 @@ class ErrorKind:
 class BackstayError(Exception):
     """An error that was raised: `what` went wrong, `where`, `why`, and the next step. `kind` has the code and the exit status.
 
-    `details` are shown with --debug, and are always part of the JSON output.
+    `details` are shown with --debug, and are always part of the JSON output. However it was made, an error is also an instance
+    of its kind's class, so `except errors.BlobExists` catches exactly the errors whose kind is `BLOB_EXISTS`.
     """
 
     def __init__(
         self, kind: ErrorKind, what: str, *, where: str = "", why: str = "", next_step: str = "", details: str = ""
     ) -> None:
         super().__init__(what)
+        self.__class__ = _class_of(kind, type(self))
         self.kind = kind
         self.what = what
         self.where = where
@@ -81,6 +88,30 @@ class BackstayError(Exception):
 
 
 _catalogue: dict[str, ErrorKind] = {}
+_classes: dict[tuple[str, type[BackstayError]], type[BackstayError]] = {}
+
+
+def _class_of(kind: ErrorKind, base: type[BackstayError] = BackstayError) -> type[BackstayError]:
+    """The class of this kind's errors; for a `base` such as `FormatError`, a class that derives from both.
+
+    Classes are made on first use, because making all of them would slow the start of every command.
+    """
+    if (known := _classes.get((kind.code, base))) is not None:
+        return known
+    if base is BackstayError:
+        made = type(kind.class_name, (base,), {"__module__": "backstay.errors", "__doc__": kind.meaning})
+    elif issubclass(base, _class_of(kind)):
+        made = base
+    else:
+        made = type(base.__name__, (base, _class_of(kind)), {"__module__": base.__module__, "__doc__": base.__doc__})
+    return _classes.setdefault((kind.code, base), made)  # of two threads, both get the first one's class
+
+
+def class_named(name: str) -> type[BackstayError] | None:
+    """The class of the declared error whose `class_name` is `name`, if there is one."""
+    code = "".join(f"-{letter.lower()}" if letter.isupper() else letter for letter in name).removeprefix("-")
+    kind = _catalogue.get(code)
+    return _class_of(kind) if kind is not None and kind.class_name == name else None
 
 
 def declare(
