@@ -17,7 +17,7 @@ from pathlib import Path
 
 from backstay.blobs.local import LocalStore
 from backstay.clock import SystemClock
-from backstay.crypto.sealing import SALT_SIZE, ObjectClass
+from backstay.crypto.sealing import SALT_SIZE
 from backstay.crypto.signing import SigningKey
 from backstay.durable import LocalDisk
 from backstay.etcd import Client, ConnectionOptions
@@ -213,7 +213,7 @@ class Writing:
         sealing = Sealing(place.repository().id, place.epoch, key or place.writer)
         salt = place.entropy(SALT_SIZE)
         with write_batch(records, notes, sealing, salt=salt, spill=place.spill) as written:
-            name = names.run(manifest.lineage, ObjectClass.LOG, place.now, salt, written.sha256)
+            name = notes.batch_name(len(self.names) + 1, written.sha256)
             place.store.put(name, written.content)
             self.end, self.before = cluster.revision, written.sha256
         self.names.append(name)

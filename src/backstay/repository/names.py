@@ -4,6 +4,7 @@ backstay.json
 trust/0000000000000001
 keys/20261124-3132333435363738/0f6c2a9be1d74c55.age
 runs/5d1c9f3a77e2b014/state/2026/11/24/77aa01ce5f3a9c21-<sha256>
+runs/5d1c9f3a77e2b014/log/0000/01/23/000000076b05a3c1-<sha256>      the 7th batch after backup 123
 manifests/5d1c9f3a77e2b014/0000000000000001
 """
 
@@ -11,7 +12,7 @@ from __future__ import annotations
 
 import re
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 if TYPE_CHECKING:  # recognising a repository must not import cryptography
     from backstay.crypto.sealing import EpochId, ObjectClass
@@ -35,6 +36,22 @@ _RUN = re.compile(
     rf"[0-9a-f]{{16}}-({SHA256})"
 )
 RUN = _RUN.pattern
+_BATCH = re.compile(
+    rf"runs/({LINEAGE})/log/(0[0-9]{{3}})/([0-9]{{2}})/([0-9]{{2}})/([0-9a-f]{{8}})([0-9a-f]{{8}})-{SHA256}"
+)
+_LAST_SECOND = 0xFFFF_FFFF
+
+
+class BatchName(NamedTuple):
+    """What the name of a batch says. Reading it needs no key."""
+
+    lineage: str
+    root: int
+    """The sequence of the backup that the batch follows."""
+    number: int
+    """The position of the batch in its chain, from 1."""
+    second: int
+    """The last second in its notes, since 1970; 0 if they have none."""
 
 
 def trust(number: int) -> str:
@@ -76,6 +93,20 @@ def slot_recipient(name: str) -> str | None:
 def run(lineage: str, kind: ObjectClass, day: datetime, salt: bytes, sha256: str) -> str:
     """The name of a run that is written on `day`."""
     return f"{RUNS}{lineage}/{kind.label}/{day.astimezone(UTC):%Y/%m/%d}/{salt[:8].hex()}-{sha256}"
+
+
+def batch(parts: BatchName, sha256: str) -> str:
+    """The name of a batch. It has the form of the name of a run, with the number of its backup in place of the day."""
+    root, second = f"{parts.root:08d}", min(max(parts.second, 0), _LAST_SECOND)
+    return f"{RUNS}{parts.lineage}/log/{root[:4]}/{root[4:6]}/{root[6:]}/{parts.number:08x}{second:08x}-{sha256}"
+
+
+def parse_batch(name: str) -> BatchName | None:
+    """The parts of the name of a batch. None for another name, and for a batch of version 0.2, whose name has a day."""
+    found = _BATCH.fullmatch(name)
+    if found is None:
+        return None
+    return BatchName(found[1], int(found[2] + found[3] + found[4]), int(found[5], 16), int(found[6], 16))
 
 
 def is_run(name: str) -> bool:

@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from backstay.clock import Clock
-from backstay.crypto.sealing import SALT_SIZE, ObjectClass
+from backstay.crypto.sealing import SALT_SIZE
 from backstay.formats import mvcc
 from backstay.jobs.archive.looking import OtherHistoryError
 from backstay.jobs.archive.roots import End, Root, end_of, forget_roots_before, newest_root
@@ -16,7 +16,6 @@ from backstay.jobs.archive.sending import Sender
 from backstay.jobs.archive.spool import Spool
 from backstay.jobs.archive.store_keys import unnamed_keys
 from backstay.jobs.backup.state import WriterState
-from backstay.repository import names
 from backstay.repository.archive.batches import Sealing, write_batch
 from backstay.repository.archive.notes import Notes, Pair
 from backstay.repository.records import StoredRecord
@@ -33,6 +32,8 @@ class Tail:
     end: End
     cut: int
     before: str = ""
+    batches: int = 0
+    """How many batches follow the root. The name of the next batch has the next number."""
     records: list[StoredRecord] = field(default_factory=list)
     seconds: list[Pair] = field(default_factory=list)
     leases: dict[int, int] = field(default_factory=dict)
@@ -96,7 +97,7 @@ class Cutter:
             if each.reader.footer.count:
                 end = end_of(chain.end, each.reader.records())
                 break
-        return Tail(root, end, chain.end, before)
+        return Tail(root, end, chain.end, before, len(chain.batches))
 
     def cut(self, tail: Tail) -> None:
         """Write everything in the tail as a batch. A batch without records shows that nothing has changed."""
@@ -111,9 +112,9 @@ class Cutter:
         salt = self._entropy(SALT_SIZE)
         sealing = Sealing(self._repository.id, epoch, key)
         with write_batch(sorted(tail.records), notes, sealing, salt=salt, spill=self._spill) as written:
-            name = names.run(tail.root.lineage, ObjectClass.LOG, now, salt, written.sha256)
+            name = notes.batch_name(tail.batches + 1, written.sha256)
             self._spool.add(name, written, epoch)
-            tail.before, tail.cut = written.sha256, tail.end.revision
+            tail.before, tail.cut, tail.batches = written.sha256, tail.end.revision, tail.batches + 1
         tail.records, tail.seconds, tail.leases, tail.size = [], [], {}, 0
         self._chain.add(name)
         self.last_revision, self.last_second = tail.cut, tail.known

@@ -128,7 +128,11 @@ def _swapped(by_hash: Mapping[str, Batch]) -> errors.BackstayError | None:
 
 def _opened(repository: Repository, blob: Blob) -> Batch | errors.BackstayError:
     try:
-        return open_batch(repository, blob.name, blob.size)
+        batch = open_batch(repository, blob.name, blob.size)
+        writer = repository.trust.writer(batch.notes.writer)
+        if writer is None or writer.revoked is not None:
+            return errors.SIGNATURE_WRONG.error(f"`{blob.name}` is signed by a revoked key", where=blob.name)
+        return batch
     except errors.BackstayError as problem:
         if problem.kind not in (*BROKEN, errors.OBJECT_MISSING):
             raise

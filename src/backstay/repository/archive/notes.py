@@ -45,6 +45,11 @@ class Notes:
     content: str = ""
     writer: str = ""
 
+    def batch_name(self, number: int, sha256: str) -> str:
+        """The name of the batch with these notes. `number` is its position in the chain after its backup, from 1."""
+        second = self.seconds[-1][0] if self.seconds else 0
+        return names.batch(names.BatchName(self.lineage, self.root, number, second), sha256)
+
 
 def encode_notes(notes: Notes, repository: str, key: SigningKey) -> bytes:
     """The signed document."""
@@ -69,12 +74,12 @@ def encode_notes(notes: Notes, repository: str, key: SigningKey) -> bytes:
 def decode_notes(data: bytes, repository: Repository, where: str, *, is_named: bool) -> Notes:
     """The notes in `data`. Raises `SIGNATURE_WRONG`, `OBJECT_DAMAGED`, `REPOSITORY_NEWER`.
 
-    If a manifest names the run, the signature of the manifest is enough. All other notes must be signed by a writer
-    that is not revoked.
+    If a manifest names the run, the signature of the manifest is enough. All other notes must be signed by a writer of the
+    repository. The writer may be revoked: `chains` decides whether such a batch counts. So a follower continues its chain after its
+    host got a new key, and the first batch with the new key confirms the batches before it.
     """
     document = read_document(data, where)
-    writer = repository.trust.writer(document.key)
-    if not is_named and (writer is None or writer.revoked is not None):
+    if not is_named and repository.trust.writer(document.key) is None:
         raise errors.SIGNATURE_WRONG.error(
             f"`{where}` is signed by a key that the repository does not trust",
             where=where,
