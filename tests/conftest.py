@@ -40,6 +40,16 @@ hypothesis.settings.register_profile("test", deadline=None, print_blob=True, der
 hypothesis.settings.register_profile("soak", deadline=None, print_blob=True, max_examples=2000)
 hypothesis.settings.load_profile("soak" if IS_SOAK else "test")
 
+# These modules hold the bodies of tests: a failed `assert` in them shows its values.
+pytest.register_assert_rewrite(
+    "tests.support.backup_histories",
+    "tests.support.killed_server",
+    "tests.support.killed_store",
+    "tests.support.maintained_histories",
+    "tests.support.repository_histories",
+    "tests.support.restore_checks",
+)
+
 
 def pytest_configure(config: pytest.Config) -> None:
     """No test sees the settings of the person who runs it, and gRPC never handles forks."""

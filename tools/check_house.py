@@ -3,6 +3,7 @@
 * A Python file that nobody can read in one go is refused (length), and so is one that does not say what it is.
 * No file names a directory of the machine that it was written on; no lock names a registry.
 * Below `cli` nothing prints.
+* Nothing imports a test file: what tests share is in `tests/support`.
 * No f-string puts a value into a command that people copy: `backstay.suggest` quotes it.
 * A function, class or method of the product that nothing in the product names is refused: use it, or remove it.
 * No two modules of the product import each other, directly or through others. An import inside a function counts: it only hides the
@@ -146,10 +147,21 @@ def check_python(path: str, text: str) -> Iterator[Breach]:
         yield Breach(path, 1, "the module does not say what it is: give it a docstring")
     if path.startswith(PRODUCT):
         yield from check_commands(path, text, tree)
+    else:
+        yield from check_test_imports(path, tree)
     if path.startswith("src/") and PurePosixPath(path).parts[2:3] != ("cli",):
         for node in _nodes(tree):
             if isinstance(node, ast.Call) and isinstance(node.func, ast.Name) and node.func.id == "print":
                 yield Breach(path, node.lineno, "only `cli` prints")
+
+
+def check_test_imports(path: str, tree: ast.AST) -> Iterator[Breach]:
+    """Imports of test files."""
+    for node in _nodes(tree):
+        if isinstance(node, (ast.Import, ast.ImportFrom)):
+            package = f"{node.module}." if isinstance(node, ast.ImportFrom) else ""
+            if any(re.match(r"tests\.(\w+\.)*test_", package + alias.name) for alias in node.names):
+                yield Breach(path, node.lineno, "imports a test file: move what is shared to tests/support")
 
 
 def check_commands(path: str, text: str, tree: ast.AST) -> Iterator[Breach]:

@@ -54,7 +54,7 @@ def say(capfd: pytest.CaptureFixture[str]) -> Any:
     return said
 
 
-def test_what_reads_a_directory_tells_what_it_leaves_out_and_takes_it_when_asked(
+def test_directory_readers_report_uncommitted_entries_and_adopt_them_on_request(
     directory: Path, say: Any, tmp_path: Path
 ) -> None:
     def both(*command: object, status: int = 0, leading: tuple[object, ...] = ()) -> tuple[Any, Any]:

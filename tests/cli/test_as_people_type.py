@@ -118,7 +118,7 @@ def test_certificates_work_as_they_were_saved(
     assert "is not signed by the CA in" in capsys.readouterr().err
 
 
-def test_a_mistake_in_the_configuration_is_told_although_a_directory_has_the_name(person: Typed) -> None:
+def test_a_configuration_error_is_reported_even_if_a_directory_has_the_repositorys_name(person: Typed) -> None:
     file = person.root / "backstay.toml"
     file.write_text(f"{file.read_text()}\n[clusters.etcd\n")
     assert "the configuration file has 1 mistake" in person.type("backup", "near", status=2)[1]
@@ -181,13 +181,13 @@ SLIPS = [
 ]
 
 
-def test_a_slip_is_answered_with_its_cause(person: Typed) -> None:
+def test_a_common_mistake_is_answered_with_its_cause(person: Typed) -> None:
     for words, status, said in SLIPS:
         assert said in person.type(*words.split("|"), status=status)[1], words
 
 
 @pytest.mark.parametrize("typed", ["{:.0f}", "1999-12-31T07:11:40Z"])
-def test_what_is_suggested_for_a_time_without_a_backup_finds_one(person: Typed, typed: str) -> None:
+def test_the_suggestion_for_a_time_without_a_backup_finds_a_backup(person: Typed, typed: str) -> None:
     said = person.type("show", "near", "--at", typed.format(min(time.time() + 60, 1_999_999_999)), status=5)[1]
     (meant,) = re.findall(r"`--at '?([^'`]+)", said)
     person.type("show", "near", "--at", meant)
@@ -236,7 +236,7 @@ def test_a_host_that_lost_its_state_gets_a_new_key_by_the_printed_command(person
     person.type("backup", "near", "--from", "backup.db", "--cluster", "shop")
 
 
-def test_a_clock_time_without_a_zone_is_told_to_be_utc(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_time_of_day_without_a_zone_is_reported_as_utc(monkeypatch: pytest.MonkeyPatch) -> None:
     now = datetime(2026, 12, 24, 12, tzinfo=UTC)
     monkeypatch.setenv("TZ", "Europe/Berlin")
     time.tzset()

@@ -51,7 +51,7 @@ def offered(line: str, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.M
         ("backstay kube lost --from backup.db conf", ["plain,configmaps"]),
     ],
 )
-def test_a_tab_offers_what_the_command_takes(
+def test_tab_completes_the_arguments_of_the_command(
     line: str, some: list[str], here: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     found = offered(line, capsys, monkeypatch)

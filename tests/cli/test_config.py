@@ -65,7 +65,7 @@ def test_every_mistake_has_a_line_that_editors_find(file: Path, capsys: pytest.C
     assert capsys.readouterr().err.count("backstay.toml:") == 4
 
 
-def test_what_is_promised(file: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_json_of_a_valid_configuration_has_its_guarantees(file: Path, capsys: pytest.CaptureFixture[str]) -> None:
     (eu,) = answer(capsys, "explain", "eu")
     assert (eu["tier"], eu["every"], eu["keep"], eu["rto"], eu["rpo"]) == ("critical", "15m", "90d", "5m", "15m")
     assert eu["interval_seconds"] == 750

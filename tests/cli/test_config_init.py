@@ -40,7 +40,7 @@ def host(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.Capture
     return Host(tmp_path, etcd, capsys)
 
 
-def test_what_it_writes_is_enough_to_save_and_to_restore(host: Host) -> None:
+def test_the_generated_configuration_is_enough_to_save_and_restore(host: Host) -> None:
     made = host.run("config", "init", "--to", "backups", "--to", "far=elsewhere", "--tier", "critical")
     assert host.run("config", "check")["mistakes"] == []
     assert tomllib.loads(made["text"])["clusters"]["etcd"]["repositories"] == ["near", "far"]

@@ -15,10 +15,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.cli.test_repository import Desk
 from tests.support.backing_up import Cluster
 from tests.support.console_server import served
 from tests.support.past_cluster import past_cluster
+from tests.support.repository_cli import Desk
 
 
 @pytest.fixture
@@ -77,7 +77,7 @@ def test_a_key_opens_backups_and_downloads_and_appears_on_no_page(desk: Desk, is
     assert not [page for page in pages if secret in page]
 
 
-def test_what_cannot_be_shown_is_refused_before_anything_is_served(desk: Desk) -> None:
+def test_an_unusable_source_is_refused_before_the_console_listens(desk: Desk) -> None:
     assert desk.run("console", desk.directory / "absent.db") != 0
     assert "absent.db" in desk.err
     desk.found()

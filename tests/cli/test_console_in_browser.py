@@ -23,13 +23,12 @@ from backstay.jobs.automation.status import CopyStatus, judge
 from backstay.policy.copies import CopyPlace
 from tests.support.backing_up import Cluster
 from tests.support.browser import PROGRAM, Browser, Page
+from tests.support.console_pages import values_of_secrets
 from tests.support.console_server import Visitor, served, site_of
+from tests.support.console_sites import backups, site_with
 from tests.support.past_cluster import past_cluster
 from tests.support.peers import NOT_FOUND, tool
 from tests.support.sampling import Sample
-from tests.unit.console.test_first_questions import site_with
-from tests.unit.console.test_many_backups import backups
-from tests.unit.console.test_pages import values_of_secrets
 
 PAGES = (
     "/prod", "/prod/objects", "/prod/objects?kind=deployments.apps&ns=staging", "/prod/objects?q=catalog", "/prod/changes",

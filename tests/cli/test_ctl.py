@@ -85,7 +85,7 @@ def test_everything_that_changes_something_has_a_dry_run() -> None:
 
 
 @pytest.mark.parametrize("name", CHANGES)
-def test_a_dry_run_says_what_would_be_done_and_does_nothing(name: str, ctl: Ctl, etcd: Etcd) -> None:
+def test_a_dry_run_prints_the_action_and_changes_nothing(name: str, ctl: Ctl, etcd: Etcd) -> None:
     with etcd.client() as client:
         client.kv.put(b"dry/a", b"1")
         client.kv.put(b"dry/b", b"2")
@@ -124,14 +124,14 @@ def test_a_transaction_may_compare_leases(ctl: Ctl, etcd: Etcd) -> None:
     assert ctl("txn", input=f'lease("leased") = "{lease:x}"\n\nget leased\n\n\n') == (0, "SUCCESS\n\nleased\n1\n", "")
 
 
-def test_bytes_that_are_no_text_come_through(etcd: Etcd, capsysbinary: pytest.CaptureFixture[bytes]) -> None:
+def test_binary_keys_and_values_pass_unchanged(etcd: Etcd, capsysbinary: pytest.CaptureFixture[bytes]) -> None:
     with etcd.client() as client:
         client.kv.put(b"binary", b"\xff\x00\xfe")
     assert run(["ctl", "get", "binary", "--print-value-only"], {"ETCDCTL_ENDPOINTS": etcd.address}) == 0
     assert capsysbinary.readouterr().out == b"\xff\x00\xfe\n"
 
 
-def test_nobody_listening_is_explained_at_once(ctl: Ctl) -> None:
+def test_a_refused_connection_is_explained_at_once(ctl: Ctl) -> None:
     (port,) = free_ports(1)
     status, out, err = ctl("get", "key", ETCDCTL_ENDPOINTS=f"127.0.0.1:{port}")
     assert (status, out) == (1, "")
@@ -175,11 +175,11 @@ def test_a_range_waits_before_it_is_deleted(ctl: Ctl, monkeypatch: pytest.Monkey
     assert err.startswith('Warning: Keys between "r/a" and "r/b" will be deleted.')
 
 
-def test_a_password_is_not_asked_for_where_nobody_can_answer(ctl: Ctl) -> None:
+def test_no_password_is_prompted_for_without_a_terminal(ctl: Ctl) -> None:
     assert ctl("user", "add", "someone") == (128, "", "Error: empty password\n")
 
 
-def test_the_checks_say_what_they_found_and_leave_nothing(ctl: Ctl, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_checks_report_their_results_and_leave_no_keys(ctl: Ctl, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(checks, "_SECONDS", 0.5)
     monkeypatch.setitem(checks._PERF, "s", checks._Size(3, 40))
     monkeypatch.setitem(checks._PERF, "m", checks._Size(3, 1_000_000))

@@ -41,7 +41,7 @@ def deploy(capsys: pytest.CaptureFixture[str], configuration: Path, *words: str,
     return printed.err if status else printed.out
 
 
-def test_what_is_printed_is_yaml_with_the_configuration_in_it(
+def test_the_output_is_yaml_that_contains_the_configuration(
     configuration: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     printed = deploy(capsys, configuration, "cronjob", "--image", "registry.example/backstay:1")
@@ -120,7 +120,7 @@ def test_a_schedule_is_one_that_kubernetes_accepts(
     assert job["spec"]["schedule"] == schedule
 
 
-def test_a_schedule_that_breaks_the_promise_of_the_tier_is_told(
+def test_a_schedule_that_misses_the_rpo_of_the_tier_is_reported(
     configuration: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert run(["deploy", "cronjob", "--schedule", "*/3 1 * * *", "--config", str(configuration)], {}) == 0

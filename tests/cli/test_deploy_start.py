@@ -98,7 +98,7 @@ def test_the_units_get_the_keys_of_the_storage_from_the_shell_and_no_other_varia
     assert "byte-order mark" in host.run("deploy", "systemd", "--start", status=2)["what"]
 
 
-def test_without_systemd_it_says_what_to_run_instead(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_without_systemd_another_command_is_suggested(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(systemd, "running_systemd", lambda: None)
     refused = host.run("deploy", "systemd", "--start", status=7)
     assert "add this line: * * * * * /" in refused["next"]

@@ -74,7 +74,7 @@ def host(tmp_path: Path) -> Path:
     return root
 
 
-def test_a_host_without_etcd_is_told_so(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_host_without_etcd_is_reported(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     status, said = report(tmp_path, capsys, "--only", "installation")
     assert status == 4
     assert said["cause"] == "no-installation"
@@ -186,7 +186,7 @@ def test_a_damaged_data_directory_alone_is_judged(
     assert (status, said["cause"]) == (4, "database-damaged")
 
 
-def test_a_lost_database_that_etcd_rebuilds_from_its_log_is_no_disaster(
+def test_a_lost_database_that_etcd_rebuilds_from_its_log_needs_no_recovery(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     data = golden.unpack("damaged-dirs/3.5.35-db-gone", tmp_path / "data")

@@ -26,7 +26,7 @@ repositories = ["near"]
 """
 
 
-def test_the_next_command_restores_what_was_backed_up_before_the_new_cluster_was(
+def test_the_next_command_restores_the_last_backup_from_before_the_new_cluster(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.chdir(tmp_path)

@@ -135,7 +135,7 @@ def test_a_healthy_host_is_called_healthy(
         ("openshift", "etcd-not-running", "systemctl start kubelet"),
     ],
 )
-def test_what_is_stopped_is_started_and_nothing_restored(
+def test_a_stopped_service_is_started_and_nothing_is_restored(
     layout: str, cause: str, command: str, store: Store, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     said = diagnosed(host_of(layout, store, tmp_path, serves=False), monkeypatch)
@@ -151,7 +151,7 @@ def test_what_is_stopped_is_started_and_nothing_restored(
         ("init-script", "service", "sudo service etcd start"),
     ],
 )
-def test_a_host_without_systemd_is_told_its_own_commands(
+def test_a_host_without_systemd_gets_the_commands_of_its_init_system(
     layout: str, program: str, command: str, store: Store, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     host = host_of(layout.replace("init-script", "systemd"), store, tmp_path, serves=False)
@@ -189,7 +189,7 @@ def test_a_full_disk_is_the_cause_and_space_the_remedy(
         ("openshift", "oc "),
     ],
 )
-def test_expired_certificates_are_renewed_by_who_has_made_them(
+def test_expired_certificates_are_renewed_with_the_tool_that_issued_them(
     layout: str, command: str, store: Store, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     said = diagnosed(host_of(layout, store, tmp_path, pki=store.expired), monkeypatch)
@@ -197,7 +197,7 @@ def test_expired_certificates_are_renewed_by_who_has_made_them(
     assert command in said.next_command
 
 
-def test_kubeadm_is_told_where_it_keeps_its_certificates(
+def test_the_kubeadm_command_names_the_certificate_directory(
     store: Store, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     host = host_of("kubeadm", store, tmp_path, pki=store.expired)
@@ -265,7 +265,7 @@ def test_the_file_of_a_unit_that_names_the_wrong_directory_is_the_one_that_is_co
 
 @pytest.mark.parametrize("layout", ["k3s-etcd", "rke2"])
 @pytest.mark.parametrize("told", ["data-dir: /mnt/typo\n", ""], ids=["other", "forgotten"])
-def test_a_server_that_would_begin_anew_is_told_where_its_etcd_lies(
+def test_a_server_that_would_start_empty_is_pointed_to_its_existing_data(
     told: str, layout: str, store: Store, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     host = host_of(layout, store, tmp_path, serves=False)
@@ -331,7 +331,7 @@ def test_a_copy_of_a_manifest_is_named_before_it_runs(
         ("openshift", "cluster-restore.sh"),
     ],
 )
-def test_after_a_power_cut_the_members_own_files_go_before_the_backup(
+def test_after_a_power_cut_the_members_own_files_are_preferred_to_the_backup(
     layout: str, command: str, store: Store, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     host = host_of(layout, store, tmp_path, serves=False)
@@ -343,7 +343,7 @@ def test_after_a_power_cut_the_members_own_files_go_before_the_backup(
 
 @pytest.mark.parametrize("told", ["configuration", "unit"])
 @pytest.mark.parametrize("layout", ["k3s-etcd", "rke2"])
-def test_a_server_that_joins_is_not_told_to_found_a_cluster(
+def test_a_joining_server_is_not_advised_to_bootstrap_a_cluster(
     layout: str, told: str, store: Store, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """A reset would bootstrap a second cluster beside the existing one."""
@@ -360,7 +360,7 @@ def test_a_server_that_joins_is_not_told_to_found_a_cluster(
     assert "only if no other server is left" in otherwise
 
 
-def test_who_may_not_read_is_sent_to_sudo_and_told_of_no_damage(
+def test_unreadable_files_lead_to_sudo_and_are_not_reported_as_damage(
     store: Store, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """A directory that cannot be listed is not an empty directory."""

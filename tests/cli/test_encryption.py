@@ -15,9 +15,9 @@ from backstay.cli.main import run
 from backstay.formats.sealing_note import name_of
 from backstay.store.sealing.key_file import read_key_file
 from backstay.testing import Etcd
-from tests.cli.test_repository import Desk
 from tests.support.encrypting import CHANGED, MARKER, hearing_hangups, plain_values, until_logged
 from tests.support.kms_plugin import running_plugin
+from tests.support.repository_cli import Desk
 
 GOLDEN = Path(__file__).parents[1] / "data" / "sealing"
 

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.cli.test_repository import Desk
 from tests.support.backing_up import CANARY, Cluster
+from tests.support.repository_cli import Desk
 
 
 @pytest.fixture
@@ -23,7 +23,7 @@ def grown(cluster: Cluster, source: random.Random) -> None:
         cluster.put(b"/registry/events/%d" % (cluster.revision + number), source.randbytes(300))
 
 
-def test_two_snapshots_tell_what_points_cost(desk: Desk) -> None:
+def test_the_size_of_backups_is_estimated_from_two_snapshots(desk: Desk) -> None:
     cluster, source = Cluster(), random.Random(1)
     for number in range(50):
         cluster.put(b"/registry/pods/%d" % number, source.randbytes(500))

@@ -27,7 +27,7 @@ def test_every_message_has_a_page_and_is_found_by_somebody() -> None:
     assert {find_message(text) for text, _ in PASTED} == {*MESSAGES, None}
 
 
-def test_what_a_page_shows_as_its_symptom_is_a_way_in() -> None:
+def test_the_symptom_on_each_page_leads_to_that_page() -> None:
     for page in PAGES.glob("*.md"):
         symptom = page.read_text(encoding="utf-8").partition("## Symptom")[2].partition("## Proof")[0]
         for shown in symptom.split("`")[1::2]:

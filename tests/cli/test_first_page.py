@@ -10,9 +10,9 @@ import pytest
 
 from backstay.cli.main import FIRST_PAGE, build_root, run
 from backstay.repository.points import choosing
-from tests.cli.test_repository import Desk
-from tests.docs.test_help import parse
 from tests.support.backing_up import SetClock, small_history
+from tests.support.command_parser import parse
+from tests.support.repository_cli import Desk
 
 
 def test_backstay_alone_fits_a_terminal_and_every_command_on_it_parses(capsys: pytest.CaptureFixture[str]) -> None:

@@ -34,7 +34,7 @@ SLIPS = (
 )
 
 
-def test_a_slip_in_a_first_setup_is_answered_with_its_cause(capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_mistake_in_a_first_setup_is_answered_with_its_cause(capsys: pytest.CaptureFixture[str]) -> None:
     for words, said in SLIPS:
         assert run(words.split(), {}) == 2, words
         assert said in capsys.readouterr().err, words

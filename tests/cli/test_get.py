@@ -84,7 +84,9 @@ def test_json_names_the_value_after_its_form(
     }  # fmt: skip
 
 
-def test_an_older_revision_and_a_key_that_is_no_text(database: Path, capfdbinary: pytest.CaptureFixture[bytes]) -> None:
+def test_get_reads_an_older_revision_and_a_binary_key(
+    database: Path, capfdbinary: pytest.CaptureFixture[bytes]
+) -> None:
     for arguments, value in (
         ((WEB, "--rev", 2), b"old"),
         (("gone", "--revision", 5), b"1"),
@@ -109,7 +111,7 @@ def test_a_secret_is_shown_only_when_asked_for(database: Path, capfd: pytest.Cap
         assert "hunter2" in capfd.readouterr().out
 
 
-def test_what_counts_as_a_secret() -> None:
+def test_secrets_are_recognized_under_any_prefix() -> None:
     """The prefix of an API server can have several parts, such as `/clusters/shop`."""
     for key, value, expected in (
         (b"/registry/secrets/ns/name", b"", True),

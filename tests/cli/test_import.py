@@ -27,10 +27,10 @@ from backstay.jobs.importing import run as importing
 from backstay.repository.lineage import commit
 from backstay.repository.names import MANIFESTS
 from backstay.repository.points.draft import CommittedPoint
-from tests.cli.test_repository import Desk
-from tests.cli.test_repository_retention import ALLOWED, HURRIED
 from tests.support import peers
 from tests.support.backing_up import CANARY, Cluster
+from tests.support.repository_cli import Desk
+from tests.support.retention_options import ALLOWED, HURRIED
 
 
 class Folder:
@@ -72,7 +72,7 @@ def folder(tmp_path: Path) -> Folder:
     return Folder(tmp_path / "old")
 
 
-def test_every_kind_of_file_becomes_a_point_with_its_own_time(desk: Desk, folder: Folder) -> None:
+def test_every_kind_of_file_is_imported_with_its_own_time(desk: Desk, folder: Folder) -> None:
     identity = pyrage.x25519.Identity.generate()
     (desk.directory / "old.key").write_text(f"# mine\n{identity}\n")
     folder.add()
@@ -110,7 +110,7 @@ def test_every_kind_of_file_becomes_a_point_with_its_own_time(desk: Desk, folder
     assert not left
 
 
-def test_what_continues_is_stored_as_what_is_new_and_a_fork_begins_a_lineage(desk: Desk, folder: Folder) -> None:
+def test_a_continuation_is_imported_incrementally_and_a_fork_starts_a_lineage(desk: Desk, folder: Folder) -> None:
     folder.add()
     fork = folder.cluster.copy()
     folder.add()
@@ -179,7 +179,7 @@ def test_an_import_that_was_interrupted_goes_on(desk: Desk, folder: Folder) -> N
     assert report[1]["point"].endswith("-2")
 
 
-def test_of_two_imports_at_once_one_ends_and_each_backup_is_stored_once(
+def test_one_of_two_concurrent_imports_stops_and_each_backup_is_stored_once(
     desk: Desk, folder: Folder, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     for _ in range(4):
@@ -243,7 +243,9 @@ def test_a_repeated_import_leaves_marked_backups_to_retention(desk: Desk, folder
     assert desk.json("list", desk.place) == kept
 
 
-def test_gpg_opens_what_its_keyring_has(desk: Desk, folder: Folder, tmp_path_factory: pytest.TempPathFactory) -> None:
+def test_gpg_decrypts_with_a_key_from_its_keyring(
+    desk: Desk, folder: Folder, tmp_path_factory: pytest.TempPathFactory
+) -> None:
     if shutil.which("gpg") is None:
         pytest.skip(f"{peers.NOT_FOUND}gpg: it is not on the PATH")
     home = tmp_path_factory.mktemp("g")
@@ -279,7 +281,7 @@ def _fingerprint(environment: dict[str, str]) -> str:
     return next(line.split(b":")[9].decode() for line in listed.stdout.splitlines() if line.startswith(b"fpr"))
 
 
-def test_zones_and_names_that_are_none_are_refused(desk: Desk, folder: Folder) -> None:
+def test_invalid_zones_and_names_are_refused(desk: Desk, folder: Folder) -> None:
     folder.add()
     assert desk.json("import", folder.directory, desk.place, "--zone", "Europe/Berlin", "--dry-run")[0]["time"] == (
         "2024-12-01T13:30:22Z"

@@ -85,7 +85,7 @@ def test_a_data_directory_is_read_with_its_log(tmp_path: Path, capsys: pytest.Ca
     assert [each["mod_revision"] for each in listed] == [row[2] for row in newest]
 
 
-def test_a_damaged_log_is_read_as_far_as_it_goes_with_a_warning(
+def test_a_damaged_log_is_read_up_to_the_damage_with_a_warning(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     name = next(name for name in golden.DAMAGED_DIRS if "torn" in name)
@@ -123,7 +123,7 @@ def test_refusals(
     assert captured.out == ""
 
 
-def test_a_file_that_is_no_database_is_named(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_file_that_is_not_a_database_is_named(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     path = tmp_path / "text.db"
     path.write_bytes(b"no database " * 1000)
     assert keys(path) == 4
@@ -155,7 +155,7 @@ def test_damage_that_is_met_while_reading_names_the_file(tmp_path: Path, capsys:
     assert f"backstay snapshot verify {path}" in said
 
 
-def test_arguments_beyond_what_the_machine_counts_or_writes_are_no_defect(
+def test_huge_numbers_and_invalid_utf8_in_arguments_cause_no_crash(
     snapshot: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert keys(snapshot, "/registry/", "--limit", 1 << 64) == 0

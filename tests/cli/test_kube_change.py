@@ -96,7 +96,7 @@ def test_lost_ends_with_warnings_and_names_volumes(
     assert answer["changes"] == []
 
 
-def test_what_was_going_anyway_and_a_claim_on_its_old_disk_are_not_lost(
+def test_terminating_objects_and_a_claim_on_its_old_disk_do_not_count_as_lost(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     def stored(kind: str, place: str, **metadata: str) -> tuple[bytes, bytes]:
@@ -115,7 +115,7 @@ def test_what_was_going_anyway_and_a_claim_on_its_old_disk_are_not_lost(
     assert (answer["changes"], answer["volumes"], answer["restored"]) == ([], [], 1)
 
 
-def test_export_is_a_stream_that_says_what_it_leaves_out(before: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_export_writes_a_stream_and_reports_omitted_objects(before: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert kube("export", before, "-n", "production", "-o", "-") == 0
     said = capsys.readouterr()
     documents = list(yaml.safe_load_all(said.out))
@@ -303,7 +303,7 @@ def test_trace_tells_a_life_out_of_stored_revisions(after: Path, capsys: pytest.
     assert revisions == sorted(revisions)
 
 
-def test_a_living_object_is_followed_until_it_is_gone(
+def test_a_live_object_is_followed_until_it_is_deleted(
     newest_peer: Peer, start_etcd: StartEtcd, capsys: pytest.CaptureFixture[str]
 ) -> None:
     etcd = start_etcd(newest_peer)

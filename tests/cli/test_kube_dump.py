@@ -60,7 +60,7 @@ def test_a_plugin_that_is_not_there_leaves_its_objects_labelled(
     assert all(line["encrypted"] == "k8s:enc:kms:v2:testkms" and line["json"] is None for line in lines)
 
 
-def test_a_living_etcd_gives_what_its_snapshot_gives(
+def test_a_running_etcd_gives_the_same_dump_as_its_snapshot(
     snapshot: Path, newest_peer: Peer, start_etcd: StartEtcd, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert newest_peer.etcdutl is not None

@@ -11,8 +11,8 @@ import pytest
 
 from backstay.cli.main import run
 from backstay.lab.course import read_snapshot
-from tests.parity.test_kubectl_output import CASES, cluster, printed, without_ages
 from tests.support import kubernetes_cases
+from tests.support.kubectl_output import CASES, cluster, printed, without_ages
 from tests.support.kubernetes_cases import ROOT, differences
 
 
@@ -171,7 +171,7 @@ def test_values_are_shown_when_they_are_asked_for(shell: Shell) -> None:
     assert shell.get("secret opaque -n production --show-secrets -o jsonpath={.data.pass}") == value
 
 
-def test_what_cannot_be_decrypted_is_listed_and_said(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_undecryptable_objects_are_listed_and_reported(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     case = kubernetes_cases.case("k1.37.2-aesgcm", tmp_path)
     shell = Shell(str(case.snapshot), capsys)
     assert "<encrypted>" in shell.get("secrets -A", status=3)
@@ -180,13 +180,15 @@ def test_what_cannot_be_decrypted_is_listed_and_said(tmp_path: Path, capsys: pyt
     assert "<encrypted>" not in shell.get("secrets -A", *case.encryption)
 
 
-def test_of_several_names_those_that_are_there_are_shown(snapshot: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_existing_objects_are_shown_although_other_names_are_missing(
+    snapshot: str, capsys: pytest.CaptureFixture[str]
+) -> None:
     assert run(["kube", "get", snapshot, "cm", "plain", "nope", "-n", "production", "-o", "name"], {}) == 1
     said = capsys.readouterr()
     assert said.out == "configmap/plain\n" and '"nope" not found' in said.err
 
 
-def test_what_is_not_there_is_looked_for(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_missing_object_is_searched_for_elsewhere(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     snapshot = tmp_path / "after.db"
     snapshot.write_bytes(read_snapshot("after"))
     shell = Shell(str(snapshot), capsys)
@@ -198,7 +200,7 @@ def test_what_is_not_there_is_looked_for(tmp_path: Path, capsys: pytest.CaptureF
     assert shell.get(f"secret db-credentials -n production -o name --revision {found[1]}") == "secret/db-credentials\n"
 
 
-def test_what_is_not_understood_is_told(shell: Shell) -> None:
+def test_invalid_arguments_are_reported(shell: Shell) -> None:
     assert "did you mean pods?" in shell.get("podss", status=2)
     assert "unknown output format 'xml'" in shell.get("pods -o xml", status=2)
     assert "the command needs a resource type or an etcd key" in shell.get("", status=2)

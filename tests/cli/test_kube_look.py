@@ -12,8 +12,8 @@ from typing import Any
 import pytest
 
 from backstay.cli.main import run
-from tests.parity.test_kubectl_output import cluster
 from tests.support import kubernetes_cases
+from tests.support.kubectl_output import cluster
 
 
 @pytest.fixture(scope="module")
@@ -125,7 +125,7 @@ def test_a_search_neither_finds_nor_shows_what_a_secret_holds(shell: Shell) -> N
     assert value not in shell.text("search", "opaque", "--history")
 
 
-def test_a_life_is_told_with_what_changed_and_who_did_it(shell: Shell) -> None:
+def test_history_shows_each_change_and_its_writer(shell: Shell) -> None:
     life = shell.json("history", "configmap", "plain", "-n", "production")
     assert life[0]["event"] == "created" and life[0]["authors"][0]["manager"] == "kube-data"
     assert [each["event"] for each in life[1:]] == ["changed"] * 25
@@ -163,7 +163,7 @@ def test_the_history_of_a_secret_keeps_its_values(shell: Shell) -> None:
 
 
 @pytest.mark.parametrize("command", ["tree", "counts", "top", "search", "history"])
-def test_yaml_says_what_json_says(shell: Shell, command: str) -> None:
+def test_yaml_and_json_have_the_same_content(shell: Shell, command: str) -> None:
     import yaml
 
     words = {"search": ["orchid-queue"], "history": ["cm/plain", "-n", "production"]}.get(command, [])

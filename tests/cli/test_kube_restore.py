@@ -102,7 +102,7 @@ def actions(capsys: pytest.CaptureFixture[str]) -> dict[str, str]:
     return {f"{each['resource'].partition('.')[0]}/{each['name']}": each["action"] for each in found}
 
 
-def test_a_deleted_namespace_comes_back_with_what_it_needs(
+def test_a_deleted_namespace_is_restored_with_its_dependencies(
     server: SmallApiServer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     source = backup(tmp_path, *ALL)
@@ -133,7 +133,7 @@ def test_a_deleted_namespace_comes_back_with_what_it_needs(
 
 
 @pytest.mark.parametrize("words", [("namespace/shop",), ("ns", "shop"), (f"crd/orders.{GROUP}", "-n", "shop")])
-def test_a_namespace_and_a_definition_bring_what_was_deleted_with_them(
+def test_a_namespace_or_definition_is_restored_with_the_objects_deleted_with_it(
     words: tuple[str, ...], server: SmallApiServer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert restore(server, backup(tmp_path, *ALL), *words, "--dry-run", "-o", "json") == 0
@@ -223,7 +223,7 @@ def test_a_run_that_was_cut_off_after_any_write_is_finished_by_the_next(
 
 
 @pytest.mark.parametrize("how", ["configmap/app", "configmaps", "secrets,cm"])
-def test_what_is_different_now_stays_unless_it_is_named(
+def test_changed_objects_are_kept_unless_they_are_named(
     how: str, server: SmallApiServer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     source = backup(tmp_path, ROOT, SHOP, CONFIG)
@@ -341,7 +341,7 @@ def test_an_object_that_the_server_refuses_keeps_no_other_from_coming_back(
     assert "exceeded quota: small" in capsys.readouterr().err
 
 
-def test_an_interrupted_restore_says_how_to_go_on(server: SmallApiServer, tmp_path: Path) -> None:
+def test_an_interrupted_restore_explains_how_to_continue(server: SmallApiServer, tmp_path: Path) -> None:
     asked = threading.Event()
 
     def refuse(method: str, path: str, body: Any) -> tuple[int, Json] | None:
@@ -371,7 +371,7 @@ def test_an_interrupted_restore_says_how_to_go_on(server: SmallApiServer, tmp_pa
     assert "run the same command again to restore the others" in said
 
 
-def test_only_what_was_gone_in_a_later_backup_and_only_what_has_the_label(
+def test_restore_selects_by_absence_in_a_later_backup_and_by_label(
     server: SmallApiServer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     others = [made("ConfigMap", name, metadata={"labels": {"tier": name}}) for name in ("a", "b")]

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.cli.test_repository import Desk
 from tests.support.backing_up import Cluster
+from tests.support.repository_cli import Desk
 
 
 @pytest.fixture
@@ -56,7 +56,7 @@ def test_an_older_point_is_the_first_ones_where_both_are_repositories(desk: Desk
     assert changed(desk, "diff", desk.place, f"{desk.place}@first", "--cluster", "shop") == [("deleted", "later")]
 
 
-def test_where_neither_is_a_repository_a_cluster_is_refused(desk: Desk) -> None:
+def test_the_cluster_option_is_refused_if_neither_source_is_a_repository(desk: Desk) -> None:
     now = desk.directory / "now.db"
     assert desk.run("kube", "lost", "--from", now, "--to", now, "--cluster", "shop") == 2
     assert "is not a repository" in desk.err

@@ -168,7 +168,7 @@ def by_released_function(desk: Path, guard: Guard) -> None:
 
 
 @pytest.mark.parametrize("guard", GUARDS, ids=lambda guard: f"{guard.spoil.__name__}-{guard.code}")
-def test_every_door_refuses_alike(desk: Path, guard: Guard) -> None:
+def test_every_entry_point_refuses_with_the_same_error(desk: Path, guard: Guard) -> None:
     guard.spoil(desk)
     assert by_command(desk, guard) == guard.code
     for door in (by_library, by_released_function):
@@ -177,7 +177,7 @@ def test_every_door_refuses_alike(desk: Path, guard: Guard) -> None:
         assert refused.value.kind.code == guard.code, door
 
 
-def test_every_door_opens_what_is_sound(desk: Path) -> None:
+def test_every_entry_point_opens_a_valid_source(desk: Path) -> None:
     for source in (PLACE, "0.db"):
         guard = Guard(nothing, "", source)
         assert by_command(desk, guard) == ""
@@ -185,8 +185,8 @@ def test_every_door_opens_what_is_sound(desk: Path) -> None:
         by_released_function(desk, guard)
 
 
-def test_a_directory_that_an_etcd_holds_is_refused_by_every_door(desk: Path) -> None:
+def test_a_directory_locked_by_etcd_is_refused_by_every_entry_point(desk: Path) -> None:
     assert run(["snapshot", "restore", str(desk / "0.db"), f"--data-dir={desk / 'data'}", "--skip-hash-check"], {}) == 0
     with (desk / "data" / "member" / "snap" / "db").open("rb") as held:
         fcntl.flock(held, fcntl.LOCK_EX)
-        test_every_door_refuses_alike(desk, Guard(nothing, "directory-in-use", "data"))
+        test_every_entry_point_refuses_with_the_same_error(desk, Guard(nothing, "directory-in-use", "data"))

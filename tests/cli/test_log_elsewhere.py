@@ -47,7 +47,7 @@ def test_the_log_is_found_on_its_host_and_named_elsewhere(
     assert capsys.readouterr().out == found
 
 
-def test_a_snapshot_of_a_stopped_member_has_what_only_its_log_has(
+def test_a_snapshot_of_a_stopped_member_includes_entries_that_are_only_in_the_log(
     host: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     target = tmp_path / "rescued.db"

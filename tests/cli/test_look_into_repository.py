@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from backstay.sources import key_text
-from tests.cli.test_repository import Desk
 from tests.support.backing_up import CANARY, Cluster
+from tests.support.repository_cli import Desk
 
 
 @pytest.fixture
@@ -58,11 +58,11 @@ def test_a_configured_name_is_a_source_too(desk: Desk) -> None:
         (("--revision", "99"), 5),
     ],
 )
-def test_what_is_not_held_is_refused(desk: Desk, arguments: tuple[str, ...], status: int) -> None:
+def test_a_revision_that_is_not_stored_is_refused(desk: Desk, arguments: tuple[str, ...], status: int) -> None:
     assert desk.run("keys", desk.place, "-i", desk.key, *arguments) == status, desk.err
 
 
-def test_a_point_of_something_that_is_no_repository_is_refused(desk: Desk) -> None:
+def test_selecting_a_backup_is_refused_if_the_source_is_not_a_repository(desk: Desk) -> None:
     assert desk.run("keys", desk.directory / "2.db", "--at", "latest") == 2
     assert "is not a repository" in desk.err
     assert desk.run("keys", f"{desk.place}@first", "--at", "latest", "-i", desk.key) == 2

@@ -66,7 +66,7 @@ def kube(*words: object) -> int:
         ("search STORE pods anything", 1, "there are no pods"),
     ],
 )  # fmt: skip
-def test_a_command_that_finds_nothing_says_what_is_there(
+def test_an_empty_result_names_the_available_alternatives(
     words: str, status: int, said: str, store: Path, elsewhere: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     places = {"STORE": str(store), "OTHER": str(elsewhere)}
@@ -97,7 +97,7 @@ def test_a_named_secret_needs_its_option(store: Path, capsys: pytest.CaptureFixt
     assert "kind: Secret" in capsys.readouterr().out
 
 
-def test_what_is_left_out_of_an_export_is_named(store: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_objects_omitted_from_an_export_are_named(store: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert kube("export", store, "-o", "-") == 0
     out, err = capsys.readouterr()
     assert [each["metadata"]["name"] for each in yaml.safe_load_all(out)] == ["app", "first"]
@@ -117,7 +117,7 @@ def test_a_type_that_nothing_defines_is_listed(word: str, store: Path, capsys: p
     assert "web" in capsys.readouterr().out
 
 
-def test_a_value_that_is_no_object_is_a_problem(store: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_value_that_is_not_an_object_is_reported(store: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert kube("audit", store, "-o", "json") == 4
     (found,) = [each for each in json.loads(capsys.readouterr().out)["findings"] if each["code"] == "kube-undecodable"]
     assert "emptied (the value is empty)" in found["evidence"]
@@ -126,7 +126,7 @@ def test_a_value_that_is_no_object_is_a_problem(store: Path, capsys: pytest.Capt
     assert "--encryption-config" not in capsys.readouterr().err
 
 
-def test_a_cluster_without_backups_is_told_from_an_empty_repository(
+def test_a_cluster_without_backups_is_distinguished_from_an_empty_repository(
     store: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     place, state = str(tmp_path / "repo"), {"BACKSTAY_STATE_DIR": str(tmp_path / "state")}

@@ -49,5 +49,5 @@ def test_a_terminal_without_a_width_gets_whole_lines(
         assert wrapping.width() == expected
 
 
-def test_who_wants_no_colours_gets_none(damaged: Path) -> None:
+def test_colours_can_be_turned_off(damaged: Path) -> None:
     assert "\x1b" not in on_a_terminal("snapshot", "verify", str(damaged), environment={"NO_COLOR": "1"})[1]

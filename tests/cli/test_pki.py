@@ -63,7 +63,7 @@ def test_show_names_what_is_wrong(tmp_path: Path, capsys: pytest.CaptureFixture[
 
 
 @pytest.mark.parametrize("server", [EtcdProcess, BackstayServer], ids=["etcd", "backstay"])
-def test_a_server_lets_in_who_has_its_certificates(
+def test_a_server_accepts_clients_with_its_certificates(
     server: type[EtcdProcess], newest_peer: Peer, tmp_path: Path
 ) -> None:
     pki = tmp_path / "pki"

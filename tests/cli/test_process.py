@@ -13,19 +13,9 @@ from pathlib import Path
 import pytest
 
 from tests.support.kubernetes_cases import ROOT
+from tests.support.subprocess_cli import backstay, environment
 
-SOURCE = Path(__file__).resolve().parents[2] / "src"
 HEAVY = ("grpc", "rich", "cryptography", "yaml", "google", "asyncio", "backstay.formats", "backstay.snapshot")
-
-
-def environment(**more: str) -> dict[str, str]:
-    kept = {name: value for name, value in os.environ.items() if not name.startswith(("ETCDCTL_", "BACKSTAY_"))}
-    return {**kept, "PYTHONPATH": os.pathsep.join([str(SOURCE), *filter(None, [kept.get("PYTHONPATH")])]), **more}
-
-
-def backstay(*arguments: str, **more: str) -> subprocess.CompletedProcess[str]:
-    command = [sys.executable, "-m", "backstay", *arguments]
-    return subprocess.run(command, capture_output=True, text=True, env=environment(**more), timeout=60, check=False)
 
 
 def imported(*arguments: str) -> list[str]:
@@ -51,7 +41,7 @@ def test_help_imports_no_command_and_nothing_heavy(arguments: list[str]) -> None
     assert len(modules) < 250
 
 
-def test_who_looks_into_a_file_or_a_repository_waits_for_no_network(tmp_path: Path) -> None:
+def test_reading_a_file_or_a_repository_does_not_wait_for_the_network(tmp_path: Path) -> None:
     file, repository = tmp_path / "backup.db", tmp_path / "repository"
     file.write_bytes(lzma.decompress((ROOT / "k1.37.2" / "snapshot.db.xz").read_bytes()))
     network = ("grpc", "google.protobuf", "http.client", "ssl", "asyncio")
@@ -72,7 +62,7 @@ def test_gnu_style_exit_of_an_unknown_command() -> None:
     assert "Did you mean 'explain'?" in done.stderr
 
 
-def test_a_reader_that_leaves_is_no_error() -> None:
+def test_a_closed_output_pipe_is_not_an_error() -> None:
     reader, writer = os.pipe()
     os.close(reader)
     command = [sys.executable, "-m", "backstay", "explain"]

@@ -73,7 +73,7 @@ def test_the_plan_is_printed_and_nothing_is_changed(
     assert sorted(node.root.rglob("*")) == before
 
 
-def test_whatever_begins_while_the_facts_are_gathered_overtakes_the_plan(
+def test_a_change_while_facts_are_gathered_invalidates_the_plan(
     node: ControlPlane, snapshot: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Another recovery may begin and end in that time."""
@@ -113,7 +113,7 @@ def test_the_whole_story_on_the_command_line(
         assert "no interrupted recovery" in capsys.readouterr().err
 
 
-def test_a_host_without_etcd_is_told_where_to_go(
+def test_a_host_without_etcd_gets_a_next_step(
     tmp_path: Path, snapshot: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     (tmp_path / "empty").mkdir()
@@ -123,7 +123,7 @@ def test_a_host_without_etcd_is_told_where_to_go(
     assert "next: run the command on a control-plane host" in said
 
 
-def test_who_may_not_write_is_told_to_use_sudo(
+def test_missing_write_permission_leads_to_sudo(
     node: ControlPlane, snapshot: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(os, "access", lambda path, mode: not mode & os.W_OK)
@@ -155,7 +155,7 @@ def test_a_manifest_that_was_moved_away_is_missed(
     assert f"move etcd's manifest back to {node.manifests / 'etcd.yaml'}" in said
 
 
-def test_of_two_data_directories_one_must_be_named(
+def test_one_of_two_data_directories_must_be_specified(
     node: ControlPlane, snapshot: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     other = node.path("/srv/etcd")
@@ -184,7 +184,7 @@ def test_a_directory_on_which_etcd_waits_for_a_majority_is_freed_by_standing_by(
     assert "stop the control plane of this host with `sudo backstay recover --stand-by --for" in said
 
 
-def test_of_several_members_nobody_may_be_forgotten(
+def test_every_other_member_must_be_accounted_for(
     node: ControlPlane, snapshot: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     command = [word for word in node.etcd_command() if not word.startswith("--initial-cluster=")]
@@ -241,9 +241,7 @@ def test_the_host_that_has_the_file_is_the_one_that_is_reset(
     assert joins <= {"sudo backstay recover --join 'https://[fd00::2]:2379'"}
 
 
-def test_a_reset_of_k3s_is_told_what_stands_in_its_way(
-    tmp_path: Path, snapshot: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
+def test_a_k3s_reset_names_its_obstacles(tmp_path: Path, snapshot: Path, capsys: pytest.CaptureFixture[str]) -> None:
     """It refuses while `server:` is set, and looks for a local file in S3 where snapshots go there."""
     settings = tmp_path / "etc/rancher/k3s/config.yaml"
     settings.parent.mkdir(parents=True)
@@ -274,7 +272,7 @@ def test_a_reset_of_k3s_is_told_what_stands_in_its_way(
     assert "sudo sed" not in capsys.readouterr().out, "a command that is typed knows nothing of the unit's flags"
 
 
-def test_a_server_that_shall_join_gets_the_line_without_which_it_founds_a_cluster(
+def test_a_joining_server_gets_the_setting_that_prevents_a_bootstrap(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     """k3s refuses the server with "duplicate node name found" until its old member and node are removed."""
@@ -352,7 +350,7 @@ def test_a_full_disk_is_refused_before_anything_stops(
         (("--from", "no-such-file"), "does not exist"),
     ],
 )
-def test_what_makes_no_sense_is_refused(
+def test_invalid_combinations_of_options_are_refused(
     arguments: tuple[str, ...], said: str, node: ControlPlane, capsys: pytest.CaptureFixture[str]
 ) -> None:
     status, told = refusal(node.root, capsys, *arguments)

@@ -36,7 +36,7 @@ def stand_by(hosts: Hosts, name: str, *words: str) -> str:
     return line
 
 
-def test_of_three_hosts_with_equal_data_one_founds_a_cluster(hosts: Hosts) -> None:
+def test_only_one_of_three_hosts_with_equal_data_bootstraps_a_cluster(hosts: Hosts) -> None:
     """All stand by as released versions do, and on each the command for the founder is typed."""
     said = {name: stand_by(hosts, name) for name in hosts.planes}
     first = min(hosts.planes, key=lambda name: parse_survivor(said[name]).log.owner.node_id)
@@ -46,7 +46,7 @@ def test_of_three_hosts_with_equal_data_one_founds_a_cluster(hosts: Hosts) -> No
         assert f"--stand-by --for {first}" in problem
 
 
-def test_a_vote_founds_the_cluster_and_binds_its_host(hosts: Hosts) -> None:
+def test_a_vote_bootstraps_the_cluster_and_binds_the_voting_host(hosts: Hosts) -> None:
     """cp3 is silent, and nobody says that it is gone: with the vote of cp2 it is outvoted."""
     first, second, third = hosts
     vote = stand_by(hosts, "cp2", "--for", "cp1")
@@ -71,7 +71,7 @@ def test_a_vote_founds_the_cluster_and_binds_its_host(hosts: Hosts) -> None:
     assert recover(second, "--rollback", *lines(answer))["started"], "cp1 has taken that back"
 
 
-def test_a_founder_that_has_stood_by_since_founds_again_although_the_old_logs_are_longer(hosts: Hosts) -> None:
+def test_a_first_member_on_standby_bootstraps_again_although_the_old_logs_are_longer(hosts: Hosts) -> None:
     """The log of a recovered cluster begins again. Compared with the old ones it looked like less, and no host could found."""
     first = hosts["cp1"]
     founded = recover(first, "--from", first.data, *lines(stand_by(hosts, "cp2", "--for", "cp1")))
@@ -99,7 +99,7 @@ def test_an_old_line_counts_no_more(hosts: Hosts) -> None:
     assert "sudo backstay recover --stand-by --for cp1" in problem
 
 
-def test_a_line_of_a_released_version_founds_where_it_is_safe(hosts: Hosts) -> None:
+def test_a_line_from_a_released_version_allows_a_bootstrap_where_it_is_safe(hosts: Hosts) -> None:
     """One host stands by and the third is lost: as the first guide has it."""
     line = re.sub(r" at=\S+", "", stand_by(hosts, "cp2"))
     assert line.endswith("state=standing-by")

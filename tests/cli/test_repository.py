@@ -2,52 +2,18 @@
 
 from __future__ import annotations
 
-import json
 import subprocess
 import sys
 from pathlib import Path
-from typing import Any
 
 import pytest
 
 from backstay.blobs.wrappers.limited import Rate
-from backstay.cli.main import run
 from backstay.crypto.slots import identity_of
 from backstay.snapshot.opened import open_file
 from tests.support import golden
-from tests.support.backing_up import CANARY, Cluster, small_history
-
-
-class Desk:
-    """A directory with a repository's place, keys and state, and the commands with it."""
-
-    def __init__(self, directory: Path, capsys: pytest.CaptureFixture[str]) -> None:
-        self.directory = directory
-        self.place = directory / "place"
-        self.place.mkdir()
-        self.state = directory / "state"
-        self.key, self.kit = directory / "operator.key", directory / "kit.txt"
-        self._capsys = capsys
-
-    def run(self, *arguments: object, **environment: str) -> int:
-        status = run(
-            [str(each) for each in arguments],
-            {"BACKSTAY_STATE_DIR": str(self.state), "TMPDIR": str(self.directory), **environment},
-        )
-        captured = self._capsys.readouterr()
-        self.out, self.err = captured.out, captured.err
-        return int(status)
-
-    def json(self, *arguments: object, **environment: str) -> Any:
-        assert self.run(*arguments, "-o", "json", "--quiet", **environment) == 0, self.err
-        return json.loads(self.out)
-
-    def found(self) -> None:
-        assert self.run("init", self.place, "--new-identity", self.key, "--recovery-kit", self.kit) == 0, self.err
-
-    def back_up(self, cluster: Cluster, *options: object) -> Any:
-        path = cluster.file(self.directory / f"{cluster.revision}.db")
-        return self.json("backup", self.place, "--from", path, *options)
+from tests.support.backing_up import CANARY, small_history
+from tests.support.repository_cli import Desk
 
 
 @pytest.fixture
@@ -60,7 +26,7 @@ def elements(path: Path) -> list[tuple[bytes, bytes]]:
         return [(data[key:value], data[value:end]) for data, spans in store.pages() for _, key, value, end in spans]
 
 
-def test_a_point_goes_in_and_comes_out(desk: Desk) -> None:
+def test_a_backup_is_stored_and_restored(desk: Desk) -> None:
     desk.found()
     cluster = small_history()
     first = desk.back_up(cluster, "--tag", "before-upgrade")
@@ -152,7 +118,9 @@ def test_init_prints_the_recovery_kit_once_and_keeps_it_nowhere(desk: Desk) -> N
         (["--plaintext", "--new-identity", "key"], 2, "plaintext"),
     ],
 )
-def test_init_refuses_what_could_lose_everything(desk: Desk, options: list[str], status: int, word: str) -> None:
+def test_init_refuses_setups_that_could_lose_all_backups(
+    desk: Desk, options: list[str], status: int, word: str
+) -> None:
     assert desk.run("init", desk.place, *options) == status
     assert word in desk.err
     assert not list(desk.place.iterdir())
@@ -169,7 +137,7 @@ def test_init_changes_nothing_with_dry_run_or_where_something_is(desk: Desk) -> 
 
 
 @pytest.mark.parametrize("options", [("--new-identity", "absent/key"), ("--recovery-kit", "absent/kit")])
-def test_a_repository_whose_keys_cannot_be_kept_is_not_founded(desk: Desk, options: tuple[str, str]) -> None:
+def test_init_creates_no_repository_if_its_keys_cannot_be_saved(desk: Desk, options: tuple[str, str]) -> None:
     """Otherwise backups would succeed into a repository that nobody can decrypt."""
     option, path = options
     assert desk.run("init", desk.place, "--passphrase", option, desk.directory / path, BACKSTAY_PASSPHRASE="some") != 0
@@ -177,7 +145,7 @@ def test_a_repository_whose_keys_cannot_be_kept_is_not_founded(desk: Desk, optio
     assert desk.run("backup", desk.place, "--from", small_history().file(desk.directory / "a.db")) == 10
 
 
-def test_a_repository_whose_recovery_kit_nobody_can_read_is_not_founded(desk: Desk) -> None:
+def test_init_is_refused_if_the_recovery_kit_would_be_unreadable(desk: Desk) -> None:
     command = [sys.executable, "-m", "backstay", "init", desk.place, "--new-identity", desk.key]
     with Path("/dev/full").open("w") as full:
         done = subprocess.run(command, stdout=full, stderr=subprocess.PIPE, env={"BACKSTAY_STATE_DIR": str(desk.state)})
@@ -279,7 +247,7 @@ def test_a_broken_chain_is_tampering(desk: Desk) -> None:
     assert desk.run("restore", desk.place, "--to", desk.directory / "out", "-i", desk.key) == 6
 
 
-def test_rubbish_in_the_way_keeps_nobody_from_a_point_that_he_names(desk: Desk) -> None:
+def test_a_junk_object_does_not_block_a_backup_that_is_selected_by_name(desk: Desk) -> None:
     desk.found()
     first = desk.back_up(small_history())
     (desk.place / "manifests" / first["lineage"] / f"{2:016d}").write_text("planted\n")
@@ -334,7 +302,7 @@ def test_a_verification_is_a_dated_fact_and_the_longest_unverified_comes_first(d
     assert desk.run("verify", desk.place, "--subset", "3/2", "--all") == 2
 
 
-def test_a_fact_of_a_stranger_is_not_believed(desk: Desk) -> None:
+def test_a_record_from_an_untrusted_writer_is_ignored(desk: Desk) -> None:
     desk.found()
     desk.back_up(small_history())
     desk.json("verify", desk.place, "-i", desk.key)
@@ -413,7 +381,7 @@ def test_another_host_is_admitted_by_the_root_key_and_by_nothing_else(desk: Desk
     ]
 
 
-def test_an_identity_that_everybody_may_read_is_told(desk: Desk) -> None:
+def test_a_world_readable_identity_gets_a_warning(desk: Desk) -> None:
     desk.found()
     assert desk.run("list", desk.place, "-i", desk.key) == 0
     assert "everybody" not in desk.err

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from backstay.crypto.slots import identity_of
-from tests.cli.test_repository import Desk
 from tests.support.backing_up import Cluster, small_history
+from tests.support.repository_cli import Desk
 
 KEEPER = identity_of(b"\7" * 32)
 SECRET = b"-----BEGIN EC PRIVATE KEY----- canary-companion-41c7"
@@ -152,7 +152,7 @@ def test_an_unchanged_set_is_stored_once_until_the_next_base(desk: Desk, host: P
         (("--with-companions", "kubeadm", "--companion-recipient", "ssh-ed25519 AAAA"), 2, "age keys"),
     ],
 )
-def test_what_cannot_be_a_companion_is_refused_before_anything_is_read(
+def test_an_invalid_companion_is_refused_before_anything_is_read(
     desk: Desk, host: Path, options: tuple[str, ...], status: int, why: str
 ) -> None:
     assert backed_up(desk, host, small_history(), *options) == status
@@ -160,7 +160,7 @@ def test_what_cannot_be_a_companion_is_refused_before_anything_is_read(
     assert desk.json("list", desk.place) == []
 
 
-def test_what_is_missing_of_a_layout_is_told_and_the_backup_is_made(desk: Desk, host: Path) -> None:
+def test_missing_files_of_a_layout_are_reported_and_the_backup_is_made(desk: Desk, host: Path) -> None:
     server = host / "var/lib/rancher/k3s/server"
     (server / "tls").mkdir(parents=True)
     (server / "tls/server-ca.key").write_bytes(SECRET)

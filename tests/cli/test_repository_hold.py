@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.cli.test_repository import Desk
 from tests.support.backing_up import small_history
+from tests.support.repository_cli import Desk
 
 
 @pytest.fixture
@@ -55,7 +55,7 @@ def test_a_host_without_a_key_holds_nothing(desk: Desk) -> None:
     assert desk.run("hold", "add", desk.place, "--reason", "upgrade", **elsewhere) == 7
 
 
-def test_a_backup_that_cannot_be_held_is_made_and_says_how_to_hold_it(desk: Desk) -> None:
+def test_a_backup_whose_hold_fails_is_kept_and_the_hold_command_is_suggested(desk: Desk) -> None:
     (Path(desk.place) / "holds").write_text("in the way")
     source = str(small_history().file(desk.directory / "source.db"))
     assert desk.run("backup", desk.place, "--from", source, "--cluster", "prod", "--hold") == 3

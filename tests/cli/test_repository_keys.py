@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from backstay.crypto.slots import identity_of
-from tests.cli.test_repository import Desk
 from tests.support.backing_up import Cluster, small_history
+from tests.support.repository_cli import Desk
 
 AUDIT = identity_of(b"\6" * 32)
 
@@ -131,7 +131,7 @@ def test_an_interrupted_rotation_is_finished_by_the_next_backup(desk: Desk) -> N
     assert (directory / "signing.key").read_text() != old
 
 
-def test_a_writer_is_revoked_from_a_point_on_and_admitted_anew(desk: Desk) -> None:
+def test_a_writer_is_revoked_from_a_given_backup_on_and_admitted_again(desk: Desk) -> None:
     cluster = small_history()
     points = [desk.back_up(cluster)["id"]]
     points += [desk.back_up(grown(cluster))["id"] for _ in range(2)]
@@ -153,7 +153,7 @@ def test_a_writer_is_revoked_from_a_point_on_and_admitted_anew(desk: Desk) -> No
     assert desk.run("verify", desk.place, "--all", "--level", "rebuilt", "-i", desk.key) == 0
 
 
-def test_names_that_nobody_could_read_again_are_refused_before_anything_is_written(desk: Desk) -> None:
+def test_names_that_readers_would_reject_are_refused_before_anything_is_written(desk: Desk) -> None:
     cluster = small_history()
     desk.back_up(cluster)
     before, file = stored(desk), cluster.file(desk.directory / "again.db")
@@ -181,7 +181,7 @@ def test_a_host_that_only_backs_up_does_so_with_its_next_key_too(desk: Desk) -> 
     assert [each["label"] for each in desk.json("maintainers", desk.place) if each["maintains"]] == [vault]
 
 
-def test_what_was_found_is_told_where_the_storage_takes_no_record_of_it(desk: Desk) -> None:
+def test_the_result_is_printed_even_if_the_storage_cannot_record_it(desk: Desk) -> None:
     desk.back_up(small_history())
     for name in ("pins", "facts", "proofs"):
         (desk.place / name).write_text("no directory, so nothing can be put below it")

@@ -49,7 +49,7 @@ def answer(capsys: pytest.CaptureFixture[str], *words: object) -> Any:
     return json.loads(say(capsys, *words, "-o", "json", "--quiet")[0])
 
 
-def test_a_name_stands_for_place_state_identity_and_cluster(root: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_name_selects_location_state_identity_and_cluster(root: Path, capsys: pytest.CaptureFixture[str]) -> None:
     say(capsys, "init", "near", "--new-identity", root / "operator.key", "--recovery-kit", root / "kit")
     assert (root / "place" / "backstay.json").exists()
     assert list((root / "state").iterdir())
@@ -114,9 +114,7 @@ def test_retention_of_a_name_goes_by_the_tier_of_its_cluster_unless_a_rule_is_gi
     answer(capsys, "retention", "sweep", "near")
 
 
-def test_where_several_clusters_have_copies_a_plan_asks_which_is_meant(
-    root: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
+def test_a_plan_asks_for_the_cluster_if_several_have_copies(root: Path, capsys: pytest.CaptureFixture[str]) -> None:
     more = '\n[clusters.us]\nendpoints = ["http://127.0.0.1:2"]\ntier = "staging"\nrepositories = ["near"]\n'
     with (root / "work" / "backstay.toml").open("a", encoding="utf-8") as file:
         file.write(more)
@@ -131,7 +129,7 @@ def test_where_several_clusters_have_copies_a_plan_asks_which_is_meant(
     answer(capsys, "retention", "sweep", "near")
 
 
-def test_what_a_backup_stores_under_a_name_is_locked_where_the_configuration_says_so(
+def test_a_backup_by_repository_name_gets_the_configured_object_lock(
     root: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     file = root / "work" / "backstay.toml"

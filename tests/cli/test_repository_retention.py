@@ -6,10 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.cli.test_repository import Desk
 from tests.support.backing_up import small_history
-
-HURRIED = ("--keep", "1h:1h", "--all-within", "0", "--minimum-points", 1)
+from tests.support.repository_cli import Desk
+from tests.support.retention_options import ALLOWED, HURRIED
 
 
 @pytest.fixture
@@ -23,7 +22,7 @@ def desk(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> Desk:
     return desk
 
 
-def test_the_default_keeps_what_is_new(desk: Desk) -> None:
+def test_the_default_policy_keeps_recent_backups(desk: Desk) -> None:
     plan = desk.json("retention", "plan", desk.place)
     assert (plan["kept"], plan["dropped"], plan["freed_bytes"], plan["guards"]) == (4, 0, 0, [])
     assert all(each["reasons"] for each in plan["points"])
@@ -59,9 +58,6 @@ def test_a_policy_that_means_nothing_is_refused(desk: Desk, wrong: list[object])
     assert desk.run("retention", "plan", desk.place, *wrong) == 2
 
 
-ALLOWED = ("--allow", "young-points", "--allow", "many-points", "--allow", "head-unverified")
-
-
 def test_a_plan_is_applied_by_its_hash_and_taken_back(desk: Desk) -> None:
     points = [each["id"] for each in desk.json("list", desk.place)]
     wish = (*HURRIED, *ALLOWED, "-i", desk.key)
@@ -89,7 +85,7 @@ def test_a_plan_is_applied_by_its_hash_and_taken_back(desk: Desk) -> None:
     assert desk.run("check", desk.place, "--read-data") == 0
 
 
-def test_merge_and_sweep_leave_what_stays_restorable(desk: Desk) -> None:
+def test_kept_backups_stay_restorable_after_merge_and_sweep(desk: Desk) -> None:
     wish = (*HURRIED, *ALLOWED, "-i", desk.key)
     plan = desk.json("retention", "plan", desk.place, *wish)
     kept = [each["id"] for each in plan["points"] if each["keep"]]
@@ -126,7 +122,7 @@ def test_a_lease_that_is_held_refuses_and_is_broken_by_its_number(desk: Desk) ->
     assert (lease / "broken").is_file()
 
 
-def test_only_what_another_repository_holds_may_go(desk: Desk, tmp_path: Path) -> None:
+def test_only_backups_that_another_repository_has_may_be_deleted(desk: Desk, tmp_path: Path) -> None:
     wish = (*HURRIED, *ALLOWED, "-i", desk.key)
     copy = tmp_path / "copy"
     copy.mkdir()

@@ -10,8 +10,8 @@ import pytest
 from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
 
 from backstay.snapshot.opened import open_file
-from tests.cli.test_repository import Desk
 from tests.support.backing_up import Cluster
+from tests.support.repository_cli import Desk
 
 ROOT = Path(__file__).resolve().parents[1]
 
@@ -26,7 +26,7 @@ def desk(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> Desk:
     return desk
 
 
-def test_the_plan_says_what_kubernetes_will_see_and_what_is_not_there(desk: Desk) -> None:
+def test_the_plan_lists_visible_and_missing_kubernetes_objects(desk: Desk) -> None:
     before = sorted(desk.place.rglob("*"))
     plan = desk.json("restore", desk.place, "--plan", "-i", desk.key)
     keys = desk.json("keys", desk.directory / "snapshot.db")
@@ -57,7 +57,7 @@ def test_a_plan_refuses_what_the_restore_would_refuse(desk: Desk) -> None:
     assert desk.run("restore", desk.place, "--plan") == 7
 
 
-def test_an_encrypted_volume_is_told_with_the_configuration_that_opens_it(
+def test_an_encrypted_volume_is_reported_with_the_configuration_that_opens_it(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     desk, key = Desk(tmp_path, capsys), b"k" * 32

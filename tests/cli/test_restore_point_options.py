@@ -8,8 +8,8 @@ import pytest
 
 from backstay.formats import schema
 from backstay.snapshot.opened import open_directory, open_file
-from tests.cli.test_repository import Desk
 from tests.support.backing_up import Cluster
+from tests.support.repository_cli import Desk
 
 THREE = "a=http://127.0.0.1:1,b=http://127.0.0.1:2,c=http://127.0.0.1:3"
 
@@ -29,7 +29,7 @@ def desk(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> Desk:
     return desk
 
 
-def test_a_revision_between_points_comes_back_as_a_file(desk: Desk) -> None:
+def test_a_revision_between_backups_is_restored_as_a_file(desk: Desk) -> None:
     target = desk.directory / "between.db"
     report = desk.json("restore", desk.place, "--to", target, "--at", "before-delete:/registry/short", "-i", desk.key)
     assert (report["revision"], report["point"]["revision"]) == (4, 6)

@@ -125,7 +125,7 @@ def test_a_test_fails_if_one_place_gets_no_backup_and_needs_an_agent(host: Host)
     assert "a run with an identity makes none" in host.err
 
 
-def test_a_dry_run_says_what_would_be_done_and_does_nothing(host: Host) -> None:
+def test_a_dry_run_prints_the_action_and_changes_nothing(host: Host) -> None:
     plan = host.once("--dry-run")
     assert plan["due"]
     assert {each["why"] for each in plan["copies"]} == {"nothing is saved yet"}
@@ -209,7 +209,9 @@ def test_status_names_the_keys_of_an_encrypted_store_on_the_host_that_backs_it_u
     assert "a restore needs store-630dcd29" in host.say("status")
 
 
-def test_who_has_an_identity_hears_of_two_clusters_of_one_name(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_two_clusters_with_one_name_are_reported_if_an_identity_is_given(
+    host: Host, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """This happens if backstay.toml is copied to a second cluster and only the endpoint is changed."""
     host.once()
     monkeypatch.setattr(fake_member, "CLUSTER_ID", 0xB0B)
@@ -263,7 +265,7 @@ def test_key_services_make_a_maintainer_as_identities_do(host: Host) -> None:
     assert host.once("--identity", "kms", status=3)["role"] == "maintainer"
 
 
-def test_a_person_who_verifies_measures_the_rto_too(host: Host) -> None:
+def test_a_manual_verify_also_measures_the_rto(host: Host) -> None:
     host.once()
     host.say("verify", "near", "--all", "--level", "rebuilt", "--identity", host.key)
     measured = host.status(0)["rto"]
@@ -271,7 +273,7 @@ def test_a_person_who_verifies_measures_the_rto_too(host: Host) -> None:
     assert measured["measured_by"]["level"] == "rebuilt"
 
 
-def test_who_has_no_identity_can_verify_less_and_accuses_nobody(host: Host) -> None:
+def test_verify_without_an_identity_checks_less_and_records_no_failure(host: Host) -> None:
     """A level that could not be tried must not be stored as a failed verification."""
     host.once()
     host.say("verify", "near", "--level", "rebuilt", status=3)
@@ -316,7 +318,7 @@ def test_two_runs_at_once_are_one(host: Host) -> None:
     host.once()
 
 
-def test_what_is_wrong_with_the_call_is_said_at_once(host: Host) -> None:
+def test_usage_errors_are_reported_at_once(host: Host) -> None:
     host.say("run", "--once", "--cluster", "eu1", status=2)
     assert "did you mean `eu`?" in host.err
     host.say("run", "--once", "--cluster", "eu", "--push-to", "http://user:hunter2@gateway", status=2)

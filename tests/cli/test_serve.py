@@ -24,6 +24,7 @@ from backstay import errors
 from backstay.cli.serve.process import SWITCH_SECONDS
 from backstay.errors import BackstayError, ExitStatus
 from backstay.testing import Certificates, Etcd
+from tests.support.serve_output import log_of, value_of
 
 SECONDS = 60.0
 
@@ -36,19 +37,9 @@ def backstay(*arguments: str, environment: dict[str, str] | None = None) -> subp
     )
 
 
-def log_of(etcd: Etcd) -> list[dict[str, object]]:
-    return [json.loads(line) for line in etcd.log.splitlines()]
-
-
 def put(etcd: Etcd, key: bytes, value: bytes) -> None:
     with etcd.client() as client:
         client.kv.put(key, value)
-
-
-def value_of(etcd: Etcd, key: bytes) -> bytes | None:
-    with etcd.client() as client:
-        found = client.kv.get(key)
-    return found.value if found is not None else None
 
 
 def digests(directory: Path) -> dict[str, str]:
@@ -65,7 +56,7 @@ def listening() -> Iterator[int]:
         yield int(taken.getsockname()[1])
 
 
-def test_it_says_what_etcd_says_and_ends_with_status_0_when_told_to() -> None:
+def test_serve_logs_like_etcd_and_exits_with_0_when_it_is_stopped() -> None:
     with Etcd(flags={"log-level": "info"}) as etcd:
         put(etcd, b"a", b"1")
         pid = etcd.pid
@@ -132,13 +123,13 @@ def refused(
     return done.stderr
 
 
-def test_a_directory_is_founded_with_those_above_it_as_etcd_does(tmp_path: Path) -> None:
+def test_a_data_directory_is_created_with_its_parents_as_etcd_does(tmp_path: Path) -> None:
     with Etcd(tmp_path / "not/there/yet", in_process=True) as etcd:
         put(etcd, b"a", b"1")
     assert (tmp_path / "not").stat().st_mode & 0o777 == 0o700
 
 
-def test_a_port_that_is_taken_is_named_and_nothing_is_founded(tmp_path: Path) -> None:
+def test_a_taken_port_is_named_and_no_data_directory_is_created(tmp_path: Path) -> None:
     with listening() as port:
         url = f"http://127.0.0.1:{port}"
         said = refused(
@@ -193,7 +184,7 @@ def test_a_file_system_that_cannot_be_written_is_an_error() -> None:
     )
 
 
-def test_a_key_of_another_certificate_is_an_error_before_anything_is_founded(tmp_path: Path) -> None:
+def test_a_mismatched_key_is_an_error_before_the_data_directory_is_created(tmp_path: Path) -> None:
     one, other = Certificates.make(tmp_path / "one"), Certificates.make(tmp_path / "other")
     refused(
         ExitStatus.KEY_OR_PERMISSION,
@@ -242,7 +233,7 @@ def served_certificate(etcd: Etcd) -> bytes:
         return connection.getpeercert(binary_form=True) or b""
 
 
-def test_sighup_reads_certificates_again_and_keeps_the_old_ones_when_the_new_are_no_good(tmp_path: Path) -> None:
+def test_sighup_reloads_certificates_and_keeps_the_old_ones_if_the_new_are_invalid(tmp_path: Path) -> None:
     files = Certificates.make(tmp_path / "pki")
     heeded = signal.signal(signal.SIGHUP, signal.SIG_DFL)  # under nohup a child would ignore it, as it should
     try:
@@ -387,7 +378,7 @@ def test_a_revision_that_the_backup_does_not_have_is_an_error(tmp_path: Path, at
     refused(kind.exit_status, kind, f"--from={path}", f"--at-revision={at}", url)
 
 
-def test_what_is_no_backup_is_an_error(tmp_path: Path) -> None:
+def test_a_source_that_is_not_a_backup_is_an_error(tmp_path: Path) -> None:
     (tmp_path / "file").write_bytes(b"nothing" * 9999)
     url = "--listen-client-urls=http://127.0.0.1:0"
     refused(errors.FORMAT_INVALID.exit_status, errors.FORMAT_INVALID, f"--from={tmp_path / 'file'}", url)

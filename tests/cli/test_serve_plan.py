@@ -24,7 +24,7 @@ def test_a_sound_directory_is_served_as_it_is_and_stays_so(tmp_path: Path, capsy
     assert {path: path.read_bytes() for path in data.rglob("*") if path.is_file()} == before
 
 
-def test_what_serve_refuses_the_plan_refuses(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_plan_refuses_the_same_settings_as_serve(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     packed = tmp_path / "backup.zip"
     packed.write_bytes(b"PK\x03\x04")
     of_three = golden.unpack("3.5.35/killed", tmp_path / "three")

@@ -10,9 +10,9 @@ import pytest
 
 from backstay.errors import BackstayError
 from backstay.testing import Etcd
-from tests.cli.test_repository import Desk
-from tests.cli.test_serve import log_of, value_of
 from tests.support.backing_up import CANARY, Cluster
+from tests.support.repository_cli import Desk
+from tests.support.serve_output import log_of, value_of
 
 
 @pytest.fixture
@@ -62,7 +62,7 @@ def test_a_point_or_a_revision_between_is_chosen(desk: Desk, at: str, value: byt
     assert desk.json("get", saved, "a")["text"] == value.decode()
 
 
-def test_a_unit_names_the_point_and_what_is_no_point_is_refused(desk: Desk) -> None:
+def test_a_unit_names_the_backup_and_an_unknown_backup_is_refused(desk: Desk) -> None:
     arguments = ("--from", desk.place, "--at", "first", "-i", desk.key)
     assert desk.run("serve", *arguments, "--print-systemd-unit") == 0
     assert "--at=first" in desk.out

@@ -133,7 +133,7 @@ def test_all_members_at_once(source: str, tmp_path: Path, capsys: pytest.Capture
         (["--data-dir=new", "--wal-dir=new/member/snap"], 1, 'expected "new/member/snap" to be empty'),
     ],
 )
-def test_what_is_refused_has_etcds_exit_status_and_changes_nothing(
+def test_a_refused_restore_has_etcds_exit_status_and_changes_nothing(
     arguments: list[str], status: int, text: str, source: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     """etcd refuses a WAL directory that is not empty. An empty `--name "$NAME"` must not mean `default`."""

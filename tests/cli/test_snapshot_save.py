@@ -44,7 +44,7 @@ def test_the_first_lines_are_etcdctls(member: FakeMember, tmp_path: Path, capsys
     assert target.stat().st_mode & 0o777 == 0o600
 
 
-def test_quiet_says_only_what_etcdctl_says(
+def test_quiet_prints_only_etcdctls_output(
     member: FakeMember, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     target = tmp_path / "saved.db"
@@ -148,7 +148,7 @@ def test_a_fixed_name_is_kept_fresh(
     assert [each.name for each in tmp_path.iterdir()] == ["nightly.db"]
 
 
-def test_what_is_no_snapshot_or_a_newer_one_is_not_replaced(
+def test_other_files_and_newer_snapshots_are_not_replaced(
     member: FakeMember, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     target, cluster = tmp_path / "notes.txt", Cluster()
@@ -177,7 +177,7 @@ def test_a_read_only_target_is_an_error(member: FakeMember, capsys: pytest.Captu
     assert "cannot write `/proc/saved.db`" in err
 
 
-def test_an_endpoint_where_nobody_listens_is_an_error(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_an_unreachable_endpoint_is_an_error(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     err = failing([str(tmp_path / "saved.db"), "--endpoints", "127.0.0.1:1", "--dial-timeout", "1s"], capsys)
     assert "code: endpoint-unreachable" in err
     assert "Connection refused" in err

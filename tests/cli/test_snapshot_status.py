@@ -28,7 +28,7 @@ def stripped(text: str) -> str:
 
 @pytest.mark.parametrize("release", ["own", NEWEST])
 @pytest.mark.parametrize("version", golden.VERSIONS)
-def test_every_format_says_what_etcds_tool_says(
+def test_every_output_format_matches_etcds_tool(
     version: str, release: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     by = version if release == "own" else release
@@ -78,7 +78,7 @@ def test_quiet_leaves_the_doubts_out(tmp_path: Path, capsys: pytest.CaptureFixtu
 
 
 @pytest.mark.parametrize("content", [b"", b"x", b"not a database at all" * 1000])
-def test_what_is_no_database_is_a_clear_error(
+def test_a_file_that_is_not_a_database_is_a_clear_error(
     content: bytes, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert run(["snapshot", "status", saved(tmp_path, content)], {}) == 1

@@ -45,7 +45,7 @@ def test_both_meta_pages_invalid_is_a_failed_verification(tmp_path: Path, capsys
     assert "neither meta page is valid" in err
 
 
-def test_json_says_what_was_looked_at(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_json_lists_the_checks_that_ran(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     file = saved(tmp_path, golden.snapshot("3.7.3"))
     assert run(["snapshot", "verify", file, "--level", "rebuilt", "-o", "json"], {}) == 0
     report = json.loads(capsys.readouterr().out)
@@ -95,7 +95,7 @@ def test_wrong_arguments_have_the_statuses_of_our_own_commands(
 
 
 @pytest.mark.parametrize("command", ["status", "verify"])
-def test_of_a_file_that_an_etcd_writes_to_nobody_says_that_it_is_damaged(
+def test_a_file_that_etcd_is_writing_is_not_reported_as_damaged(
     command: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     """`/var/lib/etcd/member/snap/db` of a busy host, read from one end to the other."""

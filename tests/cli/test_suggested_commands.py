@@ -18,16 +18,16 @@ from backstay.doctor.diagnosis import diagnose
 from backstay.doctor.facts import Facts, OtherMember
 from backstay.etcd.discovery import InstallationKind
 from backstay.jobs.recover.founding.survivors import parse as parse_survivor
-from tests.cli.test_repository import Desk
-from tests.docs.test_help import parse
 from tests.support import golden
 from tests.support.backing_up import small_history
+from tests.support.command_parser import parse
+from tests.support.doctor_failures import DAMAGED, DEAD
+from tests.support.doctor_triggers import TRIGGERS
 from tests.support.kubelet import ControlPlane
 from tests.support.peers import Peer
+from tests.support.repository_cli import Desk
 from tests.support.typed_commands import AWKWARD, arguments_of, commands_in
 from tests.unit.doctor.healthy import INSTALLATION, facts
-from tests.unit.doctor.test_checks import TRIGGERS
-from tests.unit.doctor.test_diagnosis import DAMAGED, DEAD
 
 NAMES = ("control-plane", "cp2", "cp3", "near")
 LINE = "{} member={} cluster=1 last=3,{} revision=9 hash=1 compacted=-1 data=whole state=stopped"
@@ -152,7 +152,7 @@ def test_recover_names_members_that_anybody_may_have_named(
 
 
 @pytest.mark.parametrize("distribution", ["k3s", "rke2", "openshift", "talos"])
-def test_what_a_distribution_wants_typed_takes_an_awkward_file(
+def test_commands_for_distributions_quote_awkward_file_names(
     distribution: str, tmp_path: Path, empty: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     root, snapshot = tmp_path / "host", tmp_path / AWKWARD / "etcd.db"

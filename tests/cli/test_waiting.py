@@ -28,7 +28,7 @@ def until(is_done: Callable[[], bool]) -> None:
         time.sleep(0.001)
 
 
-def test_work_that_cannot_say_how_far_it_is_is_shown_when_it_takes_long(
+def test_slow_work_without_a_known_total_shows_progress(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     said = Reporting(log_format=LogFormat.JSON)
@@ -41,7 +41,7 @@ def test_work_that_cannot_say_how_far_it_is_is_shown_when_it_takes_long(
     assert json.loads(capsys.readouterr().err)["phase"] == "counting"
 
 
-def test_what_is_printed_one_by_one_is_waited_for_in_between(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_streamed_output_shows_progress_between_items(monkeypatch: pytest.MonkeyPatch) -> None:
     def found() -> Iterator[str]:
         yield "at once"
         waiting_drawn.clear()  # on a busy machine "at once" was waited for too

@@ -35,7 +35,7 @@ def open_place() -> Iterator[Path]:
 
 
 @needs_root
-def test_another_user_sees_nothing_of_what_commands_read_and_write(open_place: Path, newest_peer: Peer) -> None:
+def test_another_user_cannot_see_the_data_that_commands_read_and_write(open_place: Path, newest_peer: Peer) -> None:
     place = open_place
     cluster = Cluster()
     for number in range(40):

@@ -124,7 +124,7 @@ def test_a_raised_revision_is_a_hole_and_a_new_backup(
     assert raised.value.kind is errors.POINT_NOT_FOUND
 
 
-def test_a_compaction_while_nobody_follows_is_a_hole_with_both_ends(
+def test_a_compaction_while_the_archive_is_stopped_leaves_a_gap_with_both_ends(
     newest_peer: Peer, start_etcd: StartEtcd, tmp_path: Path, place: Place
 ) -> None:
     repository, state, etcd = place.repository(), state_of(place, tmp_path / "state"), start_etcd(newest_peer)
@@ -180,7 +180,7 @@ def test_a_member_that_slept_leaves_out_nothing(newest_peer: Peer, tmp_path: Pat
     assert value_at(repository, str(revisions[200])) == b"200"
 
 
-def test_what_happens_while_the_repository_is_away_arrives_later(
+def test_changes_during_a_repository_outage_are_uploaded_later(
     newest_peer: Peer, start_etcd: StartEtcd, tmp_path: Path, place: Place
 ) -> None:
     repository, state, etcd = place.repository(), state_of(place, tmp_path / "state"), start_etcd(newest_peer)
@@ -196,7 +196,7 @@ def test_what_happens_while_the_repository_is_away_arrives_later(
     assert len(read_catalogue(repository).points) == 1
 
 
-def test_what_is_known_when_it_is_stopped_is_sent(
+def test_received_changes_are_uploaded_at_shutdown(
     newest_peer: Peer, start_etcd: StartEtcd, tmp_path: Path, place: Place
 ) -> None:
     repository, state, etcd = place.repository(), state_of(place, tmp_path / "state"), start_etcd(newest_peer)
@@ -262,9 +262,7 @@ def test_more_than_the_spool_may_hold_is_one_hole(
     assert raised.value.kind is errors.POINT_NOT_FOUND
 
 
-def test_without_a_leader_the_problem_is_told_until_there_is_one(
-    newest_peer: Peer, tmp_path: Path, place: Place
-) -> None:
+def test_a_missing_leader_is_reported_until_one_is_elected(newest_peer: Peer, tmp_path: Path, place: Place) -> None:
     repository, state = place.repository(), state_of(place, tmp_path / "state")
     with EtcdCluster(newest_peer, tmp_path / "cluster") as cluster:
         left, *others = cluster.members.values()

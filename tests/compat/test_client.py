@@ -146,7 +146,7 @@ def test_leases_are_granted_renewed_and_revoked(client: Client) -> None:
         client.lease.revoke(granted.lease_id)
 
 
-def test_a_watch_delivers_history_and_then_what_happens(client: Client) -> None:
+def test_a_watch_delivers_history_and_then_new_events(client: Client) -> None:
     first = client.kv.put(b"watch/a", b"1").header.revision
     client.kv.delete_range(b"watch/a")
     with client.watch(b"watch/", range_end=prefix_end(b"watch/"), start_revision=first, previous=True) as watcher:
@@ -177,7 +177,7 @@ def test_a_watch_that_waits_ends_when_another_thread_cancels_it(client: Client) 
     assert batches == []
 
 
-def test_a_watch_below_the_compaction_says_what_is_gone(client: Client) -> None:
+def test_a_watch_below_the_compaction_reports_the_compact_revision(client: Client) -> None:
     first = client.kv.put(b"compact/a", b"1").header.revision
     newest = client.kv.put(b"compact/a", b"2").header.revision
     client.kv.compact(newest, physical=True)

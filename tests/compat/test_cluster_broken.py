@@ -18,7 +18,7 @@ from tests.support.acknowledged import held
 from tests.support.peers import Peer
 
 
-def test_a_killed_member_starts_again_and_an_emptied_one_joins_anew(
+def test_a_killed_member_restarts_and_an_emptied_member_joins_again(
     newest_peer: Peer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     directory = tmp_path / "lab"

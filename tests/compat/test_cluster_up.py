@@ -169,7 +169,7 @@ def test_a_backup_is_served_by_three_members(
 
 
 @pytest.mark.parametrize("version", JOINING)
-def test_who_joins_a_restored_store_has_everything(
+def test_a_member_that_joins_a_restored_store_gets_all_keys(
     version: str, cluster: Cluster, directory: Path, tmp_path: Path
 ) -> None:
     """The keys of a restore are in no entry of its log, so the log must not be what a new member is sent."""
@@ -204,7 +204,7 @@ def test_a_store_with_users_grows_for_root_alone(cluster: Cluster, start_etcd: S
         assert held(client) == {"a": "1"}
 
 
-def test_what_cannot_grow_is_refused_and_left_alone(
+def test_a_cluster_that_cannot_grow_is_refused_and_unchanged(
     cluster: Cluster, start_etcd: StartEtcd, directory: Path, tmp_path: Path
 ) -> None:
     newest, older = peers.peer("3.7.3"), peers.peer("3.6.16")

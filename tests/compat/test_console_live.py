@@ -11,10 +11,10 @@ from backstay.console.site import LIVE, Book, Site
 from backstay.etcd.messages.results import AlarmType
 from backstay.kube.objects import Settings
 from backstay.telemetry import SilentReporter
+from tests.support.console_pages import follow
 from tests.support.console_server import served
 from tests.support.etcd_process import EtcdProcess
 from tests.support.peers import Peer
-from tests.unit.console.test_plain_keys import follow
 
 
 def test_members_and_leases_are_shown(newest_peer: Peer, tmp_path: Path) -> None:

@@ -81,7 +81,7 @@ def hosts(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Hosts]:
 
 @pytest.mark.soak
 @pytest.mark.parametrize("cause", causes_of_one.CAUSES, ids=str)
-def test_one_of_three_is_told_to_join_and_no_backup_is_taken(cause: OneOfThree, hosts: Hosts) -> None:
+def test_one_broken_member_of_three_is_advised_to_join_and_not_to_restore(cause: OneOfThree, hosts: Hosts) -> None:
     broken = hosts["cp3"]
     stop(broken)
     log = broken.root / "etcd.log"

@@ -33,7 +33,7 @@ def rehearse(snapshot: Path, program: EtcdProgram | None, **options: str) -> Dri
     )
 
 
-def test_every_release_answers_what_the_file_promised(etcd_peer: Peer, snapshot: Path) -> None:
+def test_every_release_serves_the_contents_of_the_file(etcd_peer: Peer, snapshot: Path) -> None:
     report = rehearse(snapshot, EtcdProgram(etcd_peer.etcd, etcd_peer.version), user="root", password=PASSWORDS["root"])
     assert report.passed
     assert report.level == "drilled"
@@ -42,7 +42,7 @@ def test_every_release_answers_what_the_file_promised(etcd_peer: Peer, snapshot:
     assert report.keys == sum(report.resources.values())
 
 
-def test_without_a_user_the_report_says_what_was_not_asked(newest_peer: Peer, snapshot: Path) -> None:
+def test_without_a_user_the_report_lists_the_skipped_checks(newest_peer: Peer, snapshot: Path) -> None:
     report = rehearse(snapshot, EtcdProgram(newest_peer.etcd, newest_peer.version))
     assert report.level == "rebuilt"
     assert all(each.answered is None for each in report.comparisons)
@@ -82,7 +82,7 @@ def test_a_server_that_cannot_start_is_an_error_with_its_words(snapshot: Path, t
     assert "panic: no" in refused.value.why
 
 
-def test_a_program_that_is_no_etcd_is_refused() -> None:
+def test_a_program_that_is_not_etcd_is_refused() -> None:
     with pytest.raises(BackstayError) as refused:
         find_etcd(Path("/bin/true"), "")
     assert refused.value.kind is errors.ETCD_PROGRAM_MISSING

@@ -59,7 +59,7 @@ def test_web_pages_and_host_names_are_let_in_as_by_etcd(
     assert not different, "\n".join(different)
 
 
-def test_a_token_of_the_gateway_opens_what_its_user_may(newest_peer: Peer, start_backstay: StartEtcd) -> None:
+def test_a_gateway_token_has_the_permissions_of_its_user(newest_peer: Peer, start_backstay: StartEtcd) -> None:
     server = start_backstay(newest_peer)
     for path, body in (
         ("auth/user/add", {"name": "root", "password": "secret"}),

@@ -9,9 +9,9 @@ from typing import Any
 
 import pytest
 
-from tests.cli.test_repository import Desk
 from tests.support.backing_up import small_history
 from tests.support.golden_host import ROUNDS, go_on
+from tests.support.repository_cli import Desk
 
 GOLDEN = Path(__file__).resolve().parents[1] / "data" / "repository" / "host-6084967.tar.xz"
 

@@ -70,7 +70,7 @@ def test_every_release_starts_from_our_raft_snapshot(etcd_peer: Peer, tmp_path: 
     assert list((data_dir / "member" / "snap").glob("*.broken")) == []
 
 
-def test_up_to_36_the_file_is_what_makes_it_start(etcd_peer: Peer, tmp_path: Path, start_etcd: StartEtcd) -> None:
+def test_etcd_up_to_36_needs_the_raft_snapshot_to_start(etcd_peer: Peer, tmp_path: Path, start_etcd: StartEtcd) -> None:
     data_dir = shortened_directory(tmp_path / "data")
     (snapshot,) = (data_dir / "member" / "snap").glob("*.snap")
     snapshot.unlink()

@@ -139,7 +139,7 @@ def test_a_log_on_another_path_is_exchanged_too(newest_peer: Peer, tmp_path: Pat
         assert sorted(each.name for each in plane.path(log).parent.iterdir()) == ["wal", Path(report.kept[1]).name]
 
 
-def test_a_data_directory_that_is_a_mount_point_keeps_its_place(newest_peer: Peer, tmp_path: Path) -> None:
+def test_a_data_directory_that_is_a_mount_point_stays_mounted(newest_peer: Peer, tmp_path: Path) -> None:
     snapshot = tmp_path / "etcd.db"
     snapshot.write_bytes(golden.snapshot("3.6.16"))
     with ControlPlane(tmp_path / "host", newest_peer, starts=False) as plane:

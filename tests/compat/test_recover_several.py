@@ -67,6 +67,6 @@ def everything_lost(hosts: Hosts, snapshot: Path) -> None:
     assert hosts.same_everywhere().revision >= founded["revision_after"]
 
 
-def test_what_is_left_of_a_member_is_read_from_its_line(newest_peer: Peer) -> None:
+def test_the_surviving_state_of_a_member_is_read_from_its_line(newest_peer: Peer) -> None:
     line = "cp2 member=1f3a cluster=9c01 last=3,13 revision=12 hash=2718 compacted=-1 data=whole state=standing-by"
     assert str(parse_survivor(line)) == line

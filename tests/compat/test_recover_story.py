@@ -28,7 +28,7 @@ OF_KUBEADM = [version for version in reversed(peers.VERSIONS) if not version.sta
 
 
 @pytest.mark.parametrize("version", few(OF_KUBEADM, 1))
-def test_a_dead_control_plane_is_ready_again_and_says_what_it_lost(
+def test_a_dead_control_plane_is_recovered_and_the_loss_is_reported(
     version: str, newest_peer: Peer, tmp_path: Path
 ) -> None:
     with ControlPlane(tmp_path / "host", peers.peer(version)) as plane:

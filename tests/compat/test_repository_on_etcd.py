@@ -47,7 +47,7 @@ def do_something(client: Client, source: random.Random) -> None:
         client.maintenance.defragment()
 
 
-def test_every_point_of_a_living_etcd_comes_back(
+def test_every_backup_of_a_running_etcd_is_restored(
     etcd_peer: Peer, start_etcd: StartEtcd, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     environment = {"BACKSTAY_STATE_DIR": str(tmp_path / "state"), "TMPDIR": str(tmp_path)}

@@ -45,7 +45,7 @@ def restore(etcd: EtcdProcess) -> Restore:
 
 
 @pytest.mark.parametrize("count", few([1000, 10_000], 1))
-def test_keys_come_back_beside_a_client_that_goes_on_writing(
+def test_keys_are_restored_while_a_client_keeps_writing(
     count: int,
     client: Client,
     restore: Restore,

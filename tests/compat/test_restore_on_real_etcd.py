@@ -7,8 +7,6 @@ server, every release's snapshot as a source, with and without bump, one member 
 
 from __future__ import annotations
 
-import base64
-import hashlib
 import json
 import subprocess
 from pathlib import Path
@@ -19,12 +17,19 @@ import pytest
 from backstay.snapshot.restore import Changes, LeaseTreatment
 from tests.conftest import StartEtcd
 from tests.support import golden, peers
-from tests.support.etcd_process import EtcdCluster, EtcdProcess
 from tests.support.peers import Peer
-from tests.support.restoring import WITHOUT_BUMP, Restored, golden_snapshot, restore_all, restore_one
-
-BUMPED = Changes(clear_alarms=True)
-KEPT = Changes(keep_revision=True, clear_alarms=True)
+from tests.support.restore_checks import (
+    BUMPED,
+    KEPT,
+    all_keys,
+    check_one_member,
+    check_three_members,
+    expected_keys,
+    hash_kv,
+    predicted,
+    write_and_read,
+)
+from tests.support.restoring import WITHOUT_BUMP, golden_snapshot, restore_one
 
 ONE_MEMBER = [
     pytest.param("3.4.23", "3.7.3", KEPT, id="3.7.3-on-3.4.23"),
@@ -43,102 +48,16 @@ THREE_MEMBERS = [
 ]
 
 
-def login(version: str) -> list[str]:
-    """The options that a store needs whose authentication is on."""
-    passwords = golden.expectation(f"{version}/snapshot").get("passwords") or {}
-    enabled = golden.expectation(f"{version}/snapshot").get("auth", {}).get("enabled", False)
-    return [f"--user=root:{passwords['root']}"] if enabled else []
-
-
-def hash_kv(etcd: EtcdProcess, user: list[str]) -> tuple[int, int, int]:
-    """(hash, revision, compact revision) that the member answers now."""
-    (answer,) = json.loads(etcd.etcdctl("endpoint", "hashkv", "-w", "json", *user).stdout)
-    found = answer["HashKV"]
-    return found["hash"], found["header"]["revision"], found.get("compact_revision", 0)
-
-
-def all_keys(etcd: EtcdProcess, user: list[str], *options: str) -> list[list[Any]]:
-    """What the member serves, in the form of the golden expectations."""
-    answer = json.loads(etcd.etcdctl("get", "", "--prefix", "-w", "json", *options, *user).stdout)
-    return [golden_row(each) for each in answer.get("kvs", [])]
-
-
-def golden_row(item: dict[str, Any]) -> list[Any]:
-    value: Any = item.get("value", "")
-    whole = base64.b64decode(value)
-    if len(whole) > 256:
-        value = {"len": len(whole), "sha256": hashlib.sha256(whole).hexdigest()}
-    return [item["key"], item["create_revision"], item["mod_revision"], item["version"], item.get("lease", 0), value]
-
-
-def expected_keys(version: str) -> list[list[Any]]:
-    expectation = golden.expectation(f"{version}/snapshot")
-    rows: list[list[Any]] = expectation["ranges"][str(expectation["revision"])]
-    return rows
-
-
-def predicted(restored: Restored) -> tuple[int, int, int]:
-    result = restored.result
-    return result.hash, result.hash_revision, result.compact_revision
-
-
-def check_compacted(etcd: EtcdProcess, restored: Restored, user: list[str]) -> None:
-    """After a bump a client that comes with a revision of before is told to start anew."""
-    old = str(restored.plan.revision_before)
-    got = etcd.etcdctl("get", "", "--prefix", f"--rev={old}", *user, check=False)
-    assert "required revision has been compacted" in got.stdout + got.stderr
-    watched = etcd.etcdctl("watch", "/registry/", "--prefix", f"--rev={old}", *user, check=False)
-    assert "required revision has been compacted" in watched.stdout + watched.stderr
-
-
-def write_and_read(etcd: EtcdProcess, user: list[str]) -> None:
-    before = json.loads(etcd.etcdctl("get", "none", "-w", "json", *user).stdout)["header"]["revision"]
-    put = json.loads(etcd.etcdctl("put", "after/restore", "written", "-w", "json", *user).stdout)
-    assert put["header"]["revision"] == before + 1
-    assert etcd.etcdctl("get", "after/restore", "--print-value-only", *user).stdout.strip() == "written"
-
-
 @pytest.mark.parametrize(("server", "source", "changes"), ONE_MEMBER)
 def test_a_restored_member_serves_everything_and_answers_the_predicted_hash(
     server: str, source: str, changes: Changes, tmp_path: Path, start_etcd: StartEtcd
 ) -> None:
-    peer = peers.peer(server)
-    user = login(source)
-    restored = restore_one(golden_snapshot(source, tmp_path), tmp_path / "data", changes)
-    etcd = start_etcd(peer, tmp_path / "data", ready_path="/version")
-    assert hash_kv(etcd, user) == predicted(restored)
-    assert all_keys(etcd, user) == expected_keys(source)
-    if restored.plan.bump:
-        check_compacted(etcd, restored, user)
-    write_and_read(etcd, user)
-    etcd.kill()
-    etcd.start()
-    assert etcd.etcdctl("get", "after/restore", "--print-value-only", *user).stdout.strip() == "written"
-    write_and_read(etcd, user)
+    check_one_member(server, source, changes, tmp_path, start_etcd)
 
 
 @pytest.mark.parametrize(("server", "source", "changes"), THREE_MEMBERS)
 def test_three_restored_members_form_a_cluster(server: str, source: str, changes: Changes, tmp_path: Path) -> None:
-    peer = peers.peer(server)
-    user = login(source)
-    parent = tmp_path / "restored"
-    cluster = EtcdCluster(peer, parent, names=("one.etcd", "two.etcd", "three.etcd"))
-    names = cluster.initial_cluster.replace(".etcd", "")
-    restored = restore_all(golden_snapshot(source, tmp_path), parent, names, changes)
-    with cluster:
-        for member in cluster.members.values():
-            assert hash_kv(member, user) == predicted(restored)
-        first, *others = cluster.members.values()
-        listed = json.loads(first.etcdctl("member", "list", "-w", "json", *user).stdout)["members"]
-        assert {f"{each['ID']:x}" for each in listed} == {each.id for each in restored.plan.members}
-        write_and_read(first, user)
-        for member in others:
-            assert member.etcdctl("get", "after/restore", "--print-value-only", *user).stdout.strip() == "written"
-        cluster.kill()
-        cluster.start()
-        assert others[0].etcdctl("get", "after/restore", "--print-value-only", *user).stdout.strip() == "written"
-        write_and_read(others[0], user)
-        cluster.kill()  # a stop would first hand the leadership round, for seconds
+    check_three_members(server, source, changes, tmp_path)
 
 
 def test_a_directory_restored_for_3_5_upgrades_to_3_6(tmp_path: Path, start_etcd: StartEtcd) -> None:

@@ -68,7 +68,7 @@ def informer(client: Client, seen: int) -> None:
     assert client.kv.get(b"/registry/pods/default/1").mod_revision < newest  # type: ignore[union-attr]
 
 
-def test_a_watch_from_before_the_restore_is_told_that_its_revision_is_compacted(place: Place, tmp_path: Path) -> None:
+def test_a_watch_from_before_the_restore_gets_a_compacted_error(place: Place, tmp_path: Path) -> None:
     seen = place.reader(place.catalogue().points[-1]).facts.revision
     made = restored(place, tmp_path / "data", is_directory=True)
     with Etcd(tmp_path / "data", in_process=True) as etcd, etcd.client() as client:
@@ -86,7 +86,7 @@ def test_real_etcd_tells_a_watch_the_same(
         informer(client, seen)
 
 
-def test_every_revision_of_the_history_restores_to_what_it_was(place: Place, tmp_path: Path) -> None:
+def test_every_revision_of_the_history_restores_exactly(place: Place, tmp_path: Path) -> None:
     whole = restored(place, tmp_path / "whole.db")
     facts = whole.plan.facts
     with open_file(tmp_path / "whole.db") as reference:
@@ -114,7 +114,7 @@ def test_a_key_whose_lease_is_over_since_does_not_become_immortal(place: Place, 
 
 
 @pytest.mark.parametrize("ending", ["a put", "a deletion", "nothing left"])
-def test_a_point_whose_history_has_faded_opens_in_every_release_at_its_own_revision(
+def test_a_backup_without_history_opens_in_every_release_at_its_own_revision(
     etcd_peer: Peer, start_etcd: StartEtcd, tmp_path: Path, ending: str
 ) -> None:
     place, cluster = Maintained(spill=tmp_path), small_history()

@@ -109,7 +109,7 @@ def check(store: Store, found: Salvage, records: dict[bytes, bytes], hit: set[in
 
 
 @pytest.mark.parametrize("seed", range(4))
-def test_of_ten_overwritten_pages_only_their_own_records_are_lost(
+def test_only_the_records_on_ten_overwritten_pages_are_lost(
     seed: int, stores: tuple[Store, Store], tmp_path: Path
 ) -> None:
     _, store = stores
@@ -122,7 +122,7 @@ def test_of_ten_overwritten_pages_only_their_own_records_are_lost(
     check(store, *salvaged(directory, tmp_path / "of-directory.db"), hit, with_log=True)
 
 
-def test_what_the_last_page_held_is_reported_as_lost(stores: tuple[Store, Store], tmp_path: Path) -> None:
+def test_the_records_of_the_last_page_are_reported_as_lost(stores: tuple[Store, Store], tmp_path: Path) -> None:
     _, store = stores
     hit = set(store.pages[max(store.pages)])
     (tmp_path / "alone.db").write_bytes(overwritten(store.database, hit, random.Random(1)))
@@ -168,7 +168,7 @@ DAMAGE: dict[str, Callable[[bytes], set[int]]] = {
 
 
 @pytest.mark.parametrize("what", DAMAGE)
-def test_leaves_are_found_without_what_leads_to_them(what: str, stores: tuple[Store, Store], tmp_path: Path) -> None:
+def test_leaves_are_found_without_their_branch_pages(what: str, stores: tuple[Store, Store], tmp_path: Path) -> None:
     _, store = stores
     hit = DAMAGE[what](store.database)
     damaged = overwritten(store.database, hit)
@@ -213,7 +213,7 @@ def test_a_log_that_begins_the_history_brings_everything_back(
     assert found.is_complete and not found.tally.doubtful
 
 
-def test_a_real_etcd_starts_on_it_and_verify_says_where_it_comes_from(
+def test_real_etcd_starts_on_the_salvaged_file_and_verify_names_its_origin(
     stores: tuple[Store, Store], tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     _, store = stores
@@ -243,14 +243,14 @@ def test_a_real_etcd_starts_on_it_and_verify_says_where_it_comes_from(
     assert report.level == "drilled" and report.keys == said["keys"]
 
 
-def test_what_holds_nothing_is_refused(tmp_path: Path) -> None:
+def test_a_file_without_records_is_refused(tmp_path: Path) -> None:
     (tmp_path / "noise").write_bytes(random.Random(3).randbytes(64 * PAGE))
     with pytest.raises(BackstayError) as refused, open_damaged(tmp_path / "noise", Unpacking()):
         pass
     assert refused.value.kind.code == "format-invalid"
 
 
-def test_a_changed_value_is_told_by_the_checksum_alone(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_changed_value_is_detected_only_by_the_checksum(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     """Every page is legal, and nothing is missing."""
     damaged = tmp_path / "etcd.db"
     for name, is_told in (("05-flip-in-value", True), ("00-good", False)):

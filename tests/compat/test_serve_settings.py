@@ -94,7 +94,7 @@ REFUSED: dict[str, tuple[list[str], dict[str, str], str]] = {
 
 
 @pytest.mark.parametrize("case", REFUSED)
-def test_what_etcd_refuses_is_refused(newest_peer: Peer, tmp_path: Path, case: str) -> None:
+def test_settings_that_etcd_refuses_are_refused(newest_peer: Peer, tmp_path: Path, case: str) -> None:
     arguments, environment, file = REFUSED[case]
     for who, program in (("etcd", (str(newest_peer.etcd),)), ("backstay", OURS)):
         place = tmp_path / who
@@ -149,7 +149,7 @@ def accepted(client: str, peer: str) -> dict[str, Case]:
 
 
 @pytest.mark.parametrize("case", accepted("", ""))
-def test_what_etcd_takes_gives_the_same_member(newest_peer: Peer, tmp_path: Path, case: str) -> None:
+def test_settings_that_etcd_accepts_give_the_same_member(newest_peer: Peer, tmp_path: Path, case: str) -> None:
     client_port, peer_port = free_ports(2)
     client, peer = f"http://127.0.0.1:{client_port}", f"http://127.0.0.1:{peer_port}"
     arguments, environment, file = accepted(client, peer)[case]

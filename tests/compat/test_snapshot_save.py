@@ -104,7 +104,7 @@ def test_a_restored_server_holds_every_key_that_was_saved(
         assert client.maintenance.hash_kv(report.revision).hash == (report.hash_kv and report.hash_kv.hash)
 
 
-def test_a_hash_that_the_member_remembers_of_a_compaction_is_no_difference(
+def test_a_hash_that_the_member_cached_at_a_compaction_is_not_a_mismatch(
     etcd_peer: Peer, start_etcd: StartEtcd, tmp_path: Path
 ) -> None:
     etcd = start_etcd(etcd_peer)

@@ -94,7 +94,7 @@ def test_the_reader_follows_marks_merges_and_a_chain_that_begins_late(tmp_path: 
     assert "begins late" in read(tmp_path / "repository", tmp_path / "x", *options).stderr
 
 
-def test_the_reader_goes_through_what_a_forged_merge_replaces_and_ignores_who_only_backs_up(tmp_path: Path) -> None:
+def test_the_reader_ignores_a_forged_merge_and_merges_by_backup_only_writers(tmp_path: Path) -> None:
     (tmp_path / "repository").mkdir()
     place = Maintained(spill=tmp_path, store=LocalStore(tmp_path / "repository"), plaintext=True)
     cluster = small_history()
@@ -113,7 +113,7 @@ def test_the_reader_goes_through_what_a_forged_merge_replaces_and_ignores_who_on
     assert (tmp_path / "with-roles").read_bytes() == (tmp_path / "through-the-originals").read_bytes()
 
 
-def test_the_reader_extracts_the_state_of_points_whose_history_has_faded(tmp_path: Path) -> None:
+def test_the_reader_extracts_backups_whose_history_was_dropped(tmp_path: Path) -> None:
     (tmp_path / "repository").mkdir()
     place = Maintained(spill=tmp_path, store=LocalStore(tmp_path / "repository"))
     cluster = small_history()

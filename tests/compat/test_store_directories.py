@@ -48,7 +48,7 @@ def serves(etcd: EtcdProcess, expected: dict[str, str], revision: int) -> None:
     assert dict(zip(lines[::2], lines[1::2], strict=True)) == expected
 
 
-def test_every_release_starts_on_a_store_and_the_store_goes_on_after_it(
+def test_every_release_starts_on_a_store_and_the_store_continues_afterwards(
     etcd_peer: Peer, start_etcd: StartEtcd, tmp_path: Path
 ) -> None:
     data = tmp_path / "data"

@@ -100,7 +100,7 @@ def test_history_comes_in_batches_of_a_thousand_revisions(
     assert same(servers, look) == [1_000, 1_000, 304]
 
 
-def test_an_idle_watcher_is_told_how_far_the_store_is(
+def test_an_idle_watcher_gets_progress_notifications(
     newest_peer: Peer, start_etcd: StartEtcd, start_backstay: StartEtcd
 ) -> None:
     arguments = ("--watch-progress-notify-interval=200ms",)

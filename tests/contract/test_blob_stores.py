@@ -136,7 +136,7 @@ def test_azure_keeps_the_contract(new_azure: Callable[[], BlobStore]) -> None:
     check_blob_store(new_azure)
 
 
-def test_gcs_keeps_the_contract_over_what_google_documents(new_gcs: Callable[[], BlobStore]) -> None:
+def test_gcs_keeps_the_contract_against_the_documented_api(new_gcs: Callable[[], BlobStore]) -> None:
     check_blob_store(new_gcs)
 
 
@@ -170,7 +170,7 @@ def test_a_date_in_a_bucket_that_locks_is_made_longer_in_either_mode(locking_ser
             assert store.locked_until("runs/a+b=c@d,e") == now + timedelta(seconds=seconds)
 
 
-def test_who_may_not_lock_is_told_so_and_who_has_no_key_too(locking_server: LockingS3Server) -> None:
+def test_missing_lock_permission_and_missing_credentials_are_reported(locking_server: LockingS3Server) -> None:
     location, environment = locking_server.location("denied", "locked"), dict(locking_server.environment)
     open_store(location, environment).put("a", b"1")
     wrong = open_store(location, {**environment, "AWS_SECRET_ACCESS_KEY": "wrong"})
@@ -245,7 +245,7 @@ def test_the_probe_answers_for_real_servers(service: str, request: pytest.Fixtur
 
 
 @pytest.mark.parametrize("service", ["s3", "azure", "gcs"])
-def test_what_is_larger_than_one_request_goes_up_in_parts(service: str, request: pytest.FixtureRequest) -> None:
+def test_a_large_blob_is_uploaded_in_parts(service: str, request: pytest.FixtureRequest) -> None:
     store: BlobStore = request.getfixturevalue(f"new_{service}")()
     size = 70 * MEBIBYTE
 
@@ -268,9 +268,7 @@ def test_what_is_larger_than_one_request_goes_up_in_parts(service: str, request:
     assert [blob.name for blob in store.list()] == ["large"]
 
 
-def test_s3_says_what_is_wrong_with_keys_buckets_and_addresses(
-    s3_server: S3Server, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_s3_explains_bad_keys_buckets_and_addresses(s3_server: S3Server, monkeypatch: pytest.MonkeyPatch) -> None:
     right, wrong = s3_server.environment, {**s3_server.environment, "AWS_SECRET_ACCESS_KEY": "guessed"}
     denied = open_store(s3_server.location("x"), wrong)
     for call in (denied.list, lambda: denied.put("a", b""), lambda: list(denied.get("a")), lambda: denied.stat("a")):
@@ -289,7 +287,7 @@ def test_s3_says_what_is_wrong_with_keys_buckets_and_addresses(
     assert not open_store(s3_server.location("y"), right).list()
 
 
-def test_azure_says_what_is_wrong_with_keys_containers_and_addresses(
+def test_azure_explains_bad_keys_containers_and_addresses(
     azure_server: AzureServer, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     right, guessed = azure_server.environment, b64encode(b"guessed").decode()
@@ -321,9 +319,7 @@ def test_azure_takes_a_connection_string(azure_server: AzureServer) -> None:
     assert [blob.name for blob in open_store(azure_server.location("string"), azure_server.environment).list()] == ["a"]
 
 
-def test_gcs_says_what_is_wrong_with_tokens_buckets_and_addresses(
-    google: GoogleStandIn, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_gcs_explains_bad_tokens_buckets_and_addresses(google: GoogleStandIn, monkeypatch: pytest.MonkeyPatch) -> None:
     right, wrong = google.environment, {"GOOGLE_OAUTH_ACCESS_TOKEN": "guessed"}
     denied = open_store(google.location("x"), wrong)
     for call in (denied.list, lambda: denied.put("a", b""), lambda: list(denied.get("a")), lambda: denied.stat("a")):
@@ -375,7 +371,7 @@ def test_sftp_reads_its_files_as_windows_saves_them(sftp_server: SftpServer, tmp
         store.close()
 
 
-def test_sftp_says_what_is_wrong_with_keys_directories_and_addresses(sftp_server: SftpServer, tmp_path: Path) -> None:
+def test_sftp_explains_bad_keys_directories_and_addresses(sftp_server: SftpServer, tmp_path: Path) -> None:
     def first_call(location: str, **changes: str) -> str:
         store = open_store(location, {**sftp_server.environment, **changes})
         try:

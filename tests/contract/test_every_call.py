@@ -17,7 +17,7 @@ STREAMING = sorted(STREAMS - NOT_BY_THE_HANDLER)
 
 
 @pytest.mark.parametrize("op", ONE_ANSWER, ids=lambda op: op.name)
-def test_a_call_is_answered_whatever_it_says(op: Op) -> None:
+def test_every_request_gets_a_response(op: Op) -> None:
     served = Served()
     chosen = random.Random(op)
     broken = [b"\x0a\xff\xff", b"\xff", b"\x0a\x05abc"]

@@ -20,11 +20,11 @@ from backstay.crypto.sealing import EpochId, EpochKey
 from backstay.crypto.slots import SlotContext, open_epoch, wrap_epoch
 from backstay.errors import BackstayError
 from backstay.testing import SteppingClock
-from tests.cli.test_repository import Desk
 from tests.support import peers
 from tests.support.backing_up import small_history
 from tests.support.etcd_process import free_ports
 from tests.support.key_service_stand_ins import AwsKmsStandIn, StandbyStandIn, VaultStandIn
+from tests.support.repository_cli import Desk
 from tests.support.transit import TransitServer
 
 KEY = EpochKey(EpochId(20261125, b"12345678"), bytes(range(32)))
@@ -92,7 +92,7 @@ def test_a_slot_opens_for_its_repository_and_epoch_alone(service: Service) -> No
         assert operator.unwrap(other, context) is None, other
 
 
-def test_what_an_alias_closed_opens_after_the_alias_was_given_a_new_key() -> None:
+def test_a_key_wrapped_through_an_alias_opens_after_the_alias_has_changed() -> None:
     """A key must be unwrapped with the KMS key that wrapped it, not with the present target of the alias."""
     with AwsKmsStandIn() as kms:
         of_alias = KeyServices(kms.environment).service("aws-kms", f"aws-kms:{kms.ALIAS}")
@@ -216,7 +216,7 @@ def test_a_service_is_asked_before_it_becomes_a_recipient(desk: Desk, service: S
         ("aws-kms:arn:aws:s3:eu-central-1:111122223333:key/x", "arn:"),
     ],
 )
-def test_what_names_no_key_of_a_service_is_refused(desk: Desk, public: str, why: str) -> None:
+def test_an_invalid_key_name_is_refused(desk: Desk, public: str, why: str) -> None:
     assert desk.run("init", desk.place, "--recipient", public, "--recovery-kit", desk.kit) == 2
     assert why in desk.err
     assert list(desk.place.iterdir()) == []

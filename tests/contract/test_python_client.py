@@ -29,7 +29,9 @@ def test_a_watch_goes_on_after_a_restart_and_misses_nothing(newest_peer: Peer, s
         changes.close()
 
 
-def test_one_server_keeps_what_client_and_async_client_promise(newest_peer: Peer, start_backstay: StartEtcd) -> None:
+def test_client_and_async_client_keep_their_contract_with_one_server(
+    newest_peer: Peer, start_backstay: StartEtcd
+) -> None:
     address = start_backstay(newest_peer).endpoint
     with connect(address) as etcd:
         keys_are_like_the_prefix(etcd)

@@ -85,7 +85,7 @@ def sftp(directory: Path) -> Iterator[BlobStore]:
 
 
 @pytest.mark.parametrize("opened", [memory, local, wrapped, s3, azure, gcs, sftp], ids=lambda opened: opened.__name__)
-def test_points_go_into_any_store_and_come_back(
+def test_backups_round_trip_through_every_store(
     opened: Callable[[Path], object], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """S3, Azure and Google offer conditional writes only for single requests, so large data files are written without one."""
@@ -151,7 +151,7 @@ class Interrupted(MeteredStore):
         return super().put(name, content, create_only=create_only)
 
 
-def test_a_bucket_that_locks_keeps_what_a_sweep_would_take(tmp_path: Path) -> None:
+def test_object_lock_protects_objects_from_a_sweep(tmp_path: Path) -> None:
     policy = Policy((Rule.parse("1d:30d"),), timedelta(days=3), 1)
     with (
         LockingS3Server(peers.tool("versitygw"), tmp_path) as server,

@@ -190,7 +190,7 @@ def test_a_client_may_pack_its_messages_with_gzip(transports: Transports) -> Non
     on_a_loop(story)
 
 
-def test_bytes_that_are_no_message_are_refused(transports: Transports) -> None:
+def test_malformed_messages_are_refused(transports: Transports) -> None:
     async def story() -> None:
         async with transports() as (served, channel):
             with pytest.raises(grpc.aio.AioRpcError) as caught:
@@ -230,7 +230,7 @@ def test_the_token_comes_from_its_metadata(
     on_a_loop(story)
 
 
-def test_a_stream_says_what_it_is_told_and_ends_with_a_status(transports: Transports) -> None:
+def test_a_stream_sends_the_handlers_messages_and_ends_with_a_status(transports: Transports) -> None:
     async def story() -> None:
         async with transports() as (_, channel):
             stream = channel.stream_stream(PATHS[Op.WATCH])(timeout=SECONDS)
@@ -269,7 +269,7 @@ def test_a_client_that_cancels_a_stream_is_news_to_the_handler(transports: Trans
     on_a_loop(story)
 
 
-def test_a_deadline_ends_a_call_whose_handler_is_told(transports: Transports) -> None:
+def test_a_deadline_ends_a_call_and_notifies_its_handler(transports: Transports) -> None:
     async def story() -> None:
         async with transports() as (served, channel):
             with pytest.raises(grpc.aio.AioRpcError) as caught:
@@ -313,7 +313,7 @@ def test_a_write_whose_client_left_is_done_all_the_same(transports: Transports) 
     on_a_loop(story)
 
 
-def test_nobody_hears_of_a_write_that_is_not_on_disk(transports: Transports) -> None:
+def test_no_write_is_acknowledged_before_it_is_on_disk(transports: Transports) -> None:
     async def story() -> None:
         journal = HeldJournal()
         async with transports(journal=journal) as (_, channel):
@@ -370,7 +370,7 @@ def test_a_server_that_stops_ends_streams_as_unavailable_and_finishes_calls(tran
     on_a_loop(story)
 
 
-def test_whoever_still_waits_at_a_stop_hears_unavailable(transports: Transports) -> None:
+def test_pending_calls_get_unavailable_at_shutdown(transports: Transports) -> None:
     """grpcio ends the remaining calls with CANCELLED, which clients do not retry."""
 
     async def story() -> None:
@@ -438,7 +438,7 @@ def test_a_tls_client_that_takes_its_time_gets_the_end_of_an_answer_too(
     on_a_loop(story)
 
 
-def test_what_a_client_says_on_a_stream_that_has_just_ended_keeps_no_other_call_from_being_heard() -> None:
+def test_data_on_a_closed_stream_does_not_block_other_calls() -> None:
     """A list of which nothing was left for the store was taken for the end of what there is, and nothing woke Python again."""
     needs_native()
     message = frame(0, 0, 1, bytes(5))
@@ -471,7 +471,7 @@ async def _until(condition: Callable[[], bool]) -> None:
         await asyncio.sleep(0.005)
 
 
-def test_whoever_comes_when_no_more_files_may_be_open_hears_it_at_once(
+def test_a_client_is_refused_at_once_at_the_open_file_limit(
     monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     """He waited until his patience was over, and the store had no file left for its log."""

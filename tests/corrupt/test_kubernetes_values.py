@@ -23,7 +23,7 @@ def items() -> list[KeyValue]:
 
 
 @pytest.mark.parametrize("seed", [1, 2, 3])
-def test_what_is_spoiled_is_labelled_and_never_raises(seed: int, items: list[KeyValue]) -> None:
+def test_corrupt_values_are_labelled_and_never_raise(seed: int, items: list[KeyValue]) -> None:
     examiner = Examiner()
     for good, hostile in Spoiler(items, seed).items(SAMPLE):
         begun = time.process_time()
@@ -32,7 +32,7 @@ def test_what_is_spoiled_is_labelled_and_never_raises(seed: int, items: list[Key
 
 
 @pytest.mark.parametrize("depth", [199, 201, 900, 100_000])
-def test_json_without_end_is_damaged_and_does_not_break_who_recurses(depth: int) -> None:
+def test_deeply_nested_json_counts_as_damaged_and_does_not_overflow_the_stack(depth: int) -> None:
     """Python parses JSON that is nested 300 levels deep, but recursive printers run out of stack."""
     value = b'{"kind":"ConfigMap","apiVersion":"v1","data":' + b'{"a":' * depth + b"1" + b"}" * (depth + 1)
     item = KeyValue(b"/registry/configmaps/shop/a", 1, 2, 1, value)

@@ -36,7 +36,7 @@ NUMBERS = (0, 1, 1 << 20, 1 << 51, 1 << 52, (1 << 63) - 1, 1 << 63, (1 << 64) - 
 
 
 @pytest.mark.parametrize("reader", READERS)
-def test_whatever_number_a_branch_names_is_damage_and_no_defect(reader: str, tmp_path: Path) -> None:
+def test_any_page_number_in_a_branch_is_reported_as_damage_without_a_crash(reader: str, tmp_path: Path) -> None:
     whole = snapshot_of(b"o", keys=50)
     with open_file(_written(tmp_path / "whole.db", whole)) as store:
         branch = next(each for each in range(2, store.database.meta.high_water) if _is_branch(store, each))

@@ -239,7 +239,7 @@ FIELDS_OF_BACKUPS = frozenset(
 )  # fmt: skip
 
 
-def test_a_slot_of_an_epoch_whose_points_are_gone_is_verified_as_long_as_a_run_needs_it(tmp_path: Path) -> None:
+def test_a_key_slot_is_verified_as_long_as_a_data_file_needs_it(tmp_path: Path) -> None:
     place, cluster = Maintained(spill=tmp_path), Cluster()
     cluster.put(b"a", b"x" * 5000)
     first = place.back_up(cluster)

@@ -75,7 +75,7 @@ def test_every_truncation_is_reported(tmp_path: Path) -> None:
             assert "bbolt-truncated" in {finding.code for finding in verification.findings}, size
 
 
-def test_with_the_trailer_computed_anew_only_bytes_of_the_listed_kinds_change_unseen() -> None:
+def test_with_a_recomputed_trailer_only_the_listed_kinds_of_bytes_change_undetected() -> None:
     """No crash either: anything but findings or a `FormatError` would end this test."""
     data = content()
     of_them, unseen = unseen_bytes.measure(data, range(0, len(data), 9))
@@ -87,7 +87,7 @@ def test_with_the_trailer_computed_anew_only_bytes_of_the_listed_kinds_change_un
 
 
 @pytest.mark.soak
-def test_with_the_trailer_computed_anew_the_unseen_bytes_are_the_listed_ones() -> None:
+def test_with_a_recomputed_trailer_the_undetected_bytes_are_the_listed_ones() -> None:
     """A lowered element count leaves a legal page; only a comparison with how bbolt packs pages shows it."""
     data = content()
     of_them, unseen = unseen_bytes.measure(data, range(len(data)))

@@ -161,7 +161,7 @@ def test_two_writers_at_once_get_a_number_each_and_need_nothing_of_each_other() 
         assert assert_every_listed_point_is_rebuilt(place, store) == 3
 
 
-def test_a_writer_that_always_loses_says_so_and_leaves_no_point() -> None:
+def test_a_writer_that_loses_every_race_fails_and_leaves_no_backup() -> None:
     place, cluster = Place(), small_history()
     place.back_up(cluster)
 

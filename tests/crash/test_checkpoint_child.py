@@ -8,7 +8,7 @@ import sys
 from pathlib import Path
 
 
-def test_the_child_ends_with_whoever_wanted_the_base(tmp_path: Path) -> None:
+def test_the_checkpoint_child_exits_with_its_parent(tmp_path: Path) -> None:
     snap = tmp_path / "member" / "snap"
     snap.mkdir(parents=True)
     os.mkfifo(snap / "db")  # opening it takes for ever

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from datetime import timedelta
 from typing import Any
 
@@ -14,80 +14,21 @@ from backstay.blobs.contract import Blob, BlobStore
 from backstay.errors import BackstayError
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.points.continuing import BaseRule
-from tests.support.backing_up import Cluster, small_history
+from tests.support.backing_up import small_history
+from tests.support.maintenance_events import LONG, WORDS, StoreWithEvents, nothing, ready
 from tests.support.memory_store import MemoryStore
 from tests.support.retaining import Maintained, copied
 from tests.support.sampling import Sample
 
-LONG = BaseRule(timedelta(days=9000), 1e9)
 STEPS = ("expire", "fade", "merge", "sweep")
-WORDS = ("expire", "fade")
-"""Steps that are one commit each and delete nothing."""
 
 
 class Killed(BaseException):
     """What a test throws instead of a signal: nothing may catch it."""
 
 
-class StoreWithEvents:
-    """`inner`; at call number `at` something happens, before or after its effect."""
-
-    def __init__(self, inner: BlobStore, at: int, event: Callable[[], None], *, after: bool = False) -> None:
-        self._inner, self._at, self._event, self._after = inner, at, event, after
-        self.calls = 0
-
-    @property
-    def location(self) -> str:
-        return self._inner.location
-
-    def __getattr__(self, name: str) -> Any:
-        method = getattr(self._inner, name)
-        if name not in ("put", "get", "stat", "list", "delete"):
-            return method
-
-        def call(*arguments: Any, **options: Any) -> Any:
-            self.calls += 1
-            is_now = self.calls == self._at
-            if is_now and not self._after:
-                self._event()
-            result = method(*arguments, **options)
-            if name == "get":
-                result = (chunk for chunk in list(result))
-            if is_now and self._after:
-                self._event()
-            return result
-
-        return call
-
-
-def nothing() -> None:
-    """What happens where nothing does."""
-
-
 def killed() -> None:
     raise Killed
-
-
-def ready(step: str, *, plaintext: bool = False) -> tuple[Maintained, Cluster]:
-    """A repository in which `step` has something to do."""
-    place, cluster = Maintained(plaintext=plaintext), small_history()
-    for number in range(5):
-        cluster.put(b"number", b"%d" % number)
-        cluster.put(b"number", b"%d again" % number)
-        cluster.put(b"other-%d" % (number % 2), b"x")
-        cluster.compact(cluster.revision - 3)  # so that each point has a history that no other needs
-        place.back_up(cluster, rule=LONG)
-    if step in WORDS:
-        return place, cluster
-    points = place.catalogue().points
-    place.expire([points[0], points[2], points[3]])
-    place.fade([points[1]])
-    if step == "merge":
-        return place, cluster
-    place.merge()
-    place.store.put("runs/" + points[0].lineage + "/state/2026/11/25/" + "0" * 16 + "-" + "0" * 64, b"an orphan")
-    place.pass_time(days=8)
-    return place, cluster
 
 
 def do(place: Maintained, step: str, store: BlobStore | None = None) -> None:
@@ -264,7 +205,7 @@ def test_an_agent_that_was_stopped_for_a_week_takes_a_base_and_reports_no_rollba
     assert place.assert_all_restore() == 2
 
 
-def test_a_manifest_under_a_number_that_had_been_removed_is_noticed_and_made_anew() -> None:
+def test_a_manifest_under_a_swept_number_is_detected_and_committed_again() -> None:
     """A writer reads the head, sleeps for weeks, and finds its number free again because a sweep removed what took it."""
     place, cluster = Maintained(), small_history()
     place.back_up(cluster, rule=LONG)

@@ -8,13 +8,11 @@ from pathlib import Path
 
 import pytest
 
-from backstay.durable import is_temporary
 from tests.crash.restore_then_die import restore_shape
+from tests.support.directory_contents import ROOT, contents, names_at
 from tests.support.faulty_disk import DEAD, CountingDisk
 from tests.support.restoring import golden_snapshot
 from tests.support.sampling import few
-
-ROOT = Path(__file__).resolve().parents[2]
 
 
 @pytest.mark.parametrize("shape", few(["log-elsewhere", "one-member", "all-members"], 2))
@@ -53,12 +51,3 @@ def test_a_killed_restore_leaves_nothing_that_is_not_whole(shape: str, tmp_path:
             assert contents(place / name) == wanted, f"a restore after {name} is not whole"
     assert outcomes["1-before"] == []
     assert contents(place / f"{counting.steps}-after") == wanted
-
-
-def names_at(place: Path) -> list[str]:
-    """The final names that exist; what a killed restore leaves besides is no final name."""
-    return sorted(path.name for path in place.iterdir() if not is_temporary(Path(path.name)))
-
-
-def contents(directory: Path) -> dict[str, bytes]:
-    return {str(path.relative_to(directory)): path.read_bytes() for path in directory.rglob("*") if path.is_file()}

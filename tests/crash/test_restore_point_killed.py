@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from tests.crash.restore_point_then_die import restore_shape
-from tests.crash.test_restore_killed import ROOT, contents, names_at
 from tests.support.backing_up import CANARY
+from tests.support.directory_contents import ROOT, contents, names_at
 from tests.support.faulty_disk import DEAD, CountingDisk
 
 

@@ -16,7 +16,7 @@ from backstay.values import span_text
 TEXT = (Path(__file__).parents[2] / PAGE).read_text(encoding="utf-8")
 
 
-def test_the_example_says_what_the_page_says(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_example_matches_the_description_on_the_page(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     (example,) = re.findall(r"^```toml\n(.*?)^```$", TEXT, re.DOTALL | re.MULTILINE)
     (explained,) = re.findall(r"^```text\n(.*?)^```$", TEXT, re.DOTALL | re.MULTILINE)
     file = tmp_path / "backstay.toml"

@@ -15,7 +15,7 @@ from backstay.doctor.diagnosis import RULES
 from backstay.lab.lab import NAMES
 from tests.docs.guide_runner import Session, command_lines, commands_in_sentences, copied_words, difference, sessions
 from tests.docs.guide_scenes import SCENES, scene
-from tests.docs.test_help import backstay_lines, parse
+from tests.support.command_parser import backstay_lines, parse
 
 DOCS = Path(__file__).parents[2] / "docs"
 GUIDE = DOCS / "guide"

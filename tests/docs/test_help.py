@@ -3,18 +3,17 @@
 from __future__ import annotations
 
 import re
-import shlex
 from collections.abc import Iterator
 from pathlib import Path
 
 import click
 import pytest
 
-from backstay.cli.commands import ALONE, GROUPS, TABLE, CommandRow
+from backstay.cli.commands import GROUPS, TABLE, CommandRow
 from backstay.cli.ctl import table as ctl
 from backstay.cli.groups import Command, LazyGroup, load
-from backstay.cli.invocation import Invocation
 from backstay.cli.main import build_root
+from tests.support.command_parser import backstay_lines, parse
 from tools.manpages import write_pages
 
 
@@ -55,27 +54,6 @@ def test_every_example_parses(entry: CommandRow) -> None:
     for line in examples_of(load(entry)):
         for words in backstay_lines(line):
             parse(build_root(), words)
-
-
-def backstay_lines(line: str) -> Iterator[list[str]]:
-    """The arguments of each call of backstay in a shell line."""
-    for call in re.split(r"\||&&|;|<\(|\$\(", line):
-        before, found, arguments = call.partition("backstay ")
-        if found and not before.strip(" $").replace("sudo", "").strip():
-            yield shlex.split(re.split(r"[<>)]", arguments)[0], comments=True)
-
-
-def parse(root: LazyGroup, words: list[str]) -> None:
-    """Go through the groups as click does, without running the command."""
-    command, ctx, rest = root, root.make_context("backstay", list(words), obj=Invocation()), list(words)
-    while isinstance(command, click.Group):
-        rest = [*ctx._protected_args, *ctx.args]
-        if not rest and getattr(command, "path", "") in ALONE:
-            return
-        name, found, rest = command.resolve_command(ctx, rest)
-        assert found is not None
-        ctx = found.make_context(name, rest, parent=ctx)
-        command = found  # type: ignore[assignment]
 
 
 def test_every_group_has_a_summary() -> None:

@@ -63,7 +63,7 @@ def test_an_example_runs_as_it_stands(example: str, scene: Path, capsys: pytest.
         assert "changed deployments.apps default/web ['metadata.resourceVersion', 'spec.replicas']" in printed
 
 
-def test_what_reads_from_a_source_keeps_it_open(scene: Path) -> None:
+def test_views_and_iterators_keep_their_source_open(scene: Path) -> None:
     key = "/registry/deployments/default/web"
     assert open_source("backup.db").at(2)[key]["spec"]["replicas"] == 1
     assert key in list(open_source("backup.db"))

@@ -24,7 +24,9 @@ def test_every_row_is_read() -> None:
 
 
 @pytest.mark.parametrize(("number", "unit", "name", "file", "test"), ROWS, ids=lambda each: each)
-def test_a_limit_is_what_the_page_says_and_is_tried(number: str, unit: str, name: str, file: str, test: str) -> None:
+def test_every_documented_limit_matches_the_code_and_has_a_test(
+    number: str, unit: str, name: str, file: str, test: str
+) -> None:
     module, _, constant = name.rpartition(".")
     wanted = int(number) << {"": 0, "K": 10, "M": 20, "G": 30}[unit]
     assert getattr(importlib.import_module(f"backstay.{module}"), constant) == wanted

@@ -13,7 +13,7 @@ import pytest
 
 from backstay.cli.learn.explain import explanations
 from backstay.cli.main import build_root
-from tests.docs.test_help import backstay_lines, parse
+from tests.support.command_parser import backstay_lines, parse
 
 SOURCE = Path(__file__).parents[2] / "src" / "backstay"
 COMMAND = re.compile(r"`((?:sudo )?backstay [^`]+)`")

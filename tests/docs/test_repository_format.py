@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-from tests.unit.crypto import test_sealing, test_signing, test_slots
+from tests.support.crypto_vectors import DOCUMENT, PUBLIC, SEALED, SECRET
 
 ROOT = Path(__file__).resolve().parents[2]
 PAGE = (ROOT / "docs" / "formats" / "repository.md").read_text(encoding="utf-8")
@@ -13,8 +13,8 @@ PAGE = (ROOT / "docs" / "formats" / "repository.md").read_text(encoding="utf-8")
 
 def test_the_vectors_of_the_page_are_those_that_the_tests_hold() -> None:
     compact = re.sub(r"\s+", "", PAGE)
-    assert test_sealing.SEALED in compact
-    for line in test_signing.DOCUMENT.decode().splitlines():
+    assert SEALED in compact
+    for line in DOCUMENT.decode().splitlines():
         assert line in PAGE
-    for text in (test_slots.SECRET, test_slots.PUBLIC):
+    for text in (SECRET, PUBLIC):
         assert text in PAGE

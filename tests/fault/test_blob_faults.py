@@ -101,7 +101,7 @@ def test_a_directory_that_is_not_mounted_is_not_created(tmp_path: Path) -> None:
     assert not (tmp_path / "backup-disk").exists()
 
 
-def test_what_a_dead_writer_left_is_swept_and_a_living_one_is_not_disturbed(tmp_path: Path) -> None:
+def test_leftovers_of_a_dead_writer_are_swept_and_a_running_writer_is_not_disturbed(tmp_path: Path) -> None:
     os.close(hold_file(LocalDisk(), tmp_path, 0o600).descriptor)  # what ends with its process
     store, other = LocalStore(tmp_path), LocalStore(tmp_path)
     assert not store.list()
@@ -116,7 +116,7 @@ def test_what_a_dead_writer_left_is_swept_and_a_living_one_is_not_disturbed(tmp_
     assert read_all(store, "one", limit_bytes=100) == b"first second"
 
 
-def test_links_pipes_and_odd_names_are_no_blobs(tmp_path: Path) -> None:
+def test_links_pipes_and_odd_names_are_not_blobs(tmp_path: Path) -> None:
     (tmp_path / "secret").write_bytes(b"not yours")
     root = tmp_path / "root"
     root.mkdir()
@@ -140,7 +140,7 @@ def test_a_file_that_shrinks_while_it_is_read_is_not_taken_for_the_whole(tmp_pat
     assert code(lambda: list(chunks)) == "storage-broken-off"
 
 
-def test_patience_brings_a_flaky_store_to_success() -> None:
+def test_retries_succeed_on_a_flaky_store() -> None:
     clock = SteppingClock()
     inner = Unreliable(3)
     assert patient(inner, clock).put("one", lambda: iter([b"con", b"tent"])) == 7
@@ -149,7 +149,7 @@ def test_patience_brings_a_flaky_store_to_success() -> None:
     assert all(ceiling / 2 <= nap <= ceiling for nap, ceiling in zip(clock.naps, (0.5, 1, 2), strict=True))
 
 
-def test_patience_ends_with_the_history_of_all_attempts() -> None:
+def test_exhausted_retries_report_all_attempts() -> None:
     clock = SteppingClock()
     with pytest.raises(RetriesExhausted) as caught:
         patient(Unreliable(99), clock, attempts=4).put("one", b"x")
@@ -161,7 +161,7 @@ def test_patience_ends_with_the_history_of_all_attempts() -> None:
     assert len(clock.naps) == 3
 
 
-def test_patience_is_bounded_in_time_too() -> None:
+def test_retries_have_a_time_limit() -> None:
     clock = SteppingClock()
     with pytest.raises(RetriesExhausted):
         patient(Unreliable(99), clock, attempts=1000, total_seconds=60.0).put("one", b"x")
@@ -169,7 +169,7 @@ def test_patience_is_bounded_in_time_too() -> None:
     assert max(clock.naps) <= 30.0
 
 
-def test_what_cannot_be_repeated_is_not_repeated() -> None:
+def test_a_non_repeatable_call_is_not_retried() -> None:
     clock = SteppingClock()
     assert code(lambda: patient(Unreliable(1), clock).put("one", iter([b"x"]))) == "storage-unreachable"
     full = MemoryStore()

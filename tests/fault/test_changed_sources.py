@@ -16,7 +16,6 @@ from backstay.cli.main import run
 from backstay.errors import BackstayError
 from backstay.snapshot.opened import MappedFile, open_file
 from backstay.testing import Etcd
-from tests.cli.test_repository import Desk
 from tests.support.changing import (
     DAMAGING,
     HARMLESS,
@@ -34,6 +33,7 @@ from tests.support.changing import (
     restrict,
     snapshot_of,
 )
+from tests.support.repository_cli import Desk
 from tests.support.sampling import Sample
 
 LONGEST_SECONDS = 0.15
@@ -60,7 +60,7 @@ def restored_during_a_change(seed: int, place: Path) -> tuple[str, str]:
     return change.__name__, said.getvalue().rpartition("code: ")[2].split()[0]
 
 
-def test_a_restore_never_mixes_what_was_there_before_and_after_a_change(sample: Sample, tmp_path: Path) -> None:
+def test_a_restore_never_mixes_two_versions_of_its_source(sample: Sample, tmp_path: Path) -> None:
     ends = Counter[tuple[str, str]]()
     for seed in sample(range(1000), 50):
         place = tmp_path / f"{seed}"
@@ -104,7 +104,7 @@ READERS = (
 
 @pytest.mark.parametrize("change", [overwrite_at_once, cut_short])
 @pytest.mark.parametrize("command", READERS)
-def test_a_command_whose_source_changes_after_it_was_opened_says_so_and_leaves_nothing(
+def test_a_command_fails_and_leaves_no_output_if_its_source_changes(
     command: str, change: Change, tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     desk, source, target = Desk(tmp_path, capsys), tmp_path / "backup.db", tmp_path / "new"
@@ -127,7 +127,7 @@ def test_a_command_whose_source_changes_after_it_was_opened_says_so_and_leaves_n
         assert desk.json("list", desk.place) == []
 
 
-def test_a_program_that_reads_a_changed_file_hears_of_it_when_it_closes_it(tmp_path: Path) -> None:
+def test_closing_a_file_that_changed_while_it_was_read_raises_an_error(tmp_path: Path) -> None:
     source = tmp_path / "backup.db"
     source.write_bytes(snapshot_of(b"o", keys=50))
     with pytest.raises(BackstayError, match="changed while it was read"), open_source(source) as backup:

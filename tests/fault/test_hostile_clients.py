@@ -62,7 +62,7 @@ async def _http(served: Served, data: bytes) -> bytes:
     return answer
 
 
-def test_nobody_waits_while_a_long_message_of_json_is_read(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_long_json_message_does_not_block_other_clients(monkeypatch: pytest.MonkeyPatch) -> None:
     """Four megabytes of it took seven seconds, in which no other client was answered."""
     others = threading.Event()
 
@@ -112,7 +112,7 @@ async def _closed(reader: asyncio.StreamReader) -> bytes:
     ],
     ids=range(17),
 )
-def test_garbage_harms_only_whoever_sends_it(data: bytes) -> None:
+def test_garbage_affects_only_the_client_that_sends_it(data: bytes) -> None:
     async def story() -> None:
         async with serving() as served:
             _, writer = await asyncio.open_connection("127.0.0.1", served.port)

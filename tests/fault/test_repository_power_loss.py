@@ -47,7 +47,7 @@ def rebuilt(place: Place, directory: Path) -> int:
     return len(points)
 
 
-def test_no_cut_of_the_power_loses_a_point_that_was_reported_or_lists_half_a_one(tmp_path: Path) -> None:
+def test_a_power_cut_loses_no_reported_backup_and_lists_no_partial_backup(tmp_path: Path) -> None:
     root, place_of_images = tmp_path / "root", tmp_path / "images"
     root.mkdir()
     place_of_images.mkdir()

@@ -49,7 +49,7 @@ def test_a_failing_step_is_reported_and_leaves_nothing_behind(shape: str, error_
 
 
 @pytest.mark.parametrize("shape", SHAPES)
-def test_a_name_that_cannot_be_flushed_is_an_error_and_what_it_names_is_whole(shape: str, tmp_path: Path) -> None:
+def test_a_failed_directory_sync_is_an_error_and_the_target_is_complete(shape: str, tmp_path: Path) -> None:
     source = golden_snapshot("3.5.35", tmp_path)
     counting = CountingDisk()
     for name in ("whole", "flushed"):
@@ -61,7 +61,7 @@ def test_a_name_that_cannot_be_flushed_is_an_error_and_what_it_names_is_whole(sh
     assert contents(tmp_path / "flushed") == contents(tmp_path / "whole")
 
 
-def test_a_volume_keeps_what_was_there_whichever_step_fails(tmp_path: Path) -> None:
+def test_a_volume_keeps_its_contents_whichever_step_fails(tmp_path: Path) -> None:
     source = golden_snapshot("3.5.35", tmp_path)
     roots = [tmp_path / "data", tmp_path / "log"]
     for root in roots:

@@ -57,7 +57,7 @@ def test_a_failing_step_leaves_nothing(place: Place, is_directory: bool, error_n
 
 
 @pytest.mark.parametrize("is_directory", [False, True], ids=["file", "directory"])
-def test_a_disk_without_room_is_told_before_anything_is_read(
+def test_a_full_disk_is_reported_before_anything_is_read(
     place: Place, is_directory: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("backstay.durable.room.free_bytes", lambda _: 5_000)
@@ -69,7 +69,7 @@ def test_a_disk_without_room_is_told_before_anything_is_read(
     assert list(tmp_path.iterdir()) == []
 
 
-def test_on_a_volume_of_its_own_a_point_needs_nothing_of_the_disk_above_it(
+def test_a_restore_into_a_volume_needs_no_space_on_the_parent_disk(
     place: Place, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """In a pod, the file system above the volume is often read-only."""
@@ -117,7 +117,7 @@ def test_a_bit_that_the_disk_changes_is_found_before_the_file_has_its_name(place
 
 
 @pytest.mark.parametrize("kind", ["file", "directory", "link"])
-def test_what_is_there_is_never_touched(place: Place, kind: str, tmp_path: Path) -> None:
+def test_an_existing_target_is_never_changed(place: Place, kind: str, tmp_path: Path) -> None:
     target = tmp_path / "target"
     if kind == "file":
         target.write_text("mine")

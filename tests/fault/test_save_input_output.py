@@ -34,7 +34,7 @@ def test_a_failing_step_is_reported_and_leaves_nothing_behind(error_number: int,
         assert list(place.iterdir()) == [], counting.log[step - 1]
 
 
-def test_a_name_that_cannot_be_flushed_is_an_error_and_what_it_names_is_whole(tmp_path: Path) -> None:
+def test_a_failed_directory_sync_is_an_error_and_the_target_is_complete(tmp_path: Path) -> None:
     content = content_of()
     counting = CountingDisk()
     save_content(tmp_path / "whole.db", content, disk=counting)
@@ -72,7 +72,7 @@ def test_a_target_without_room_is_refused_before_a_byte_is_written(tmp_path: Pat
     assert list(tmp_path.iterdir()) == []
 
 
-def test_a_disk_that_fills_up_meanwhile_is_told_with_what_was_needed(tmp_path: Path) -> None:
+def test_a_disk_that_fills_up_is_reported_with_the_space_needed(tmp_path: Path) -> None:
     content = content_of()
     counting = CountingDisk()
     save_content(tmp_path / "whole.db", content, disk=counting)

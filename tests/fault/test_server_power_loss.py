@@ -107,7 +107,7 @@ def losses(
     return seen, lost
 
 
-def test_no_cut_of_the_power_loses_what_a_client_was_told(recorded: RecordedDisk, tmp_path: Path) -> None:
+def test_a_power_cut_loses_no_acknowledged_write(recorded: RecordedDisk, tmp_path: Path) -> None:
     kinds = {kind for kind, _, _ in recorded.steps}
     assert kinds >= {"create", "write", "sync", "rename", "sync_directory", "mkdir"}
     around_checkpoints = [step for step, (kind, _, _) in enumerate(recorded.steps) if kind in ("rename", "remove")]
@@ -124,7 +124,7 @@ def test_a_disk_that_does_not_sync_is_found_out(recorded: RecordedDisk, tmp_path
 
 
 @pytest.mark.soak
-def test_no_cut_anywhere_loses_what_a_client_was_told(recorded: RecordedDisk, tmp_path: Path) -> None:
+def test_a_power_cut_at_any_step_loses_no_acknowledged_write(recorded: RecordedDisk, tmp_path: Path) -> None:
     seen, lost = losses(recorded, tmp_path, steps=None, variants=VARIANTS)
     assert seen > 1000
     assert lost == []

@@ -100,7 +100,7 @@ class AuthEnabled(NoStatistics):
         return True
 
 
-def test_a_certificate_names_nobody_to_the_gateway(certificates: Certificates) -> None:
+def test_a_client_certificate_does_not_authenticate_a_gateway_user(certificates: Certificates) -> None:
     ask = (
         b"POST /v3/kv/range HTTP/1.1\r\nHost: a\r\nContent-Length: 14\r\nConnection: close\r\n\r\n" + b'{"key":"YQ=="}'
     )
@@ -120,7 +120,7 @@ def test_a_certificate_names_nobody_to_the_gateway(certificates: Certificates) -
     on_a_loop(story)
 
 
-def test_a_client_without_a_certificate_is_told_why(certificates: Certificates) -> None:
+def test_a_client_without_a_certificate_gets_a_tls_alert(certificates: Certificates) -> None:
     """asyncio drops the alert of a failed handshake when it closes the connection."""
 
     async def story() -> None:
@@ -236,7 +236,7 @@ def test_a_renewal_that_is_half_done_leaves_the_old_certificate(
     on_a_loop(story)
 
 
-def test_a_renewal_with_a_key_of_a_rare_kind_keeps_nobody_out(certificates: Certificates) -> None:
+def test_a_renewal_with_a_rare_key_type_locks_out_no_client(certificates: Certificates) -> None:
     """rustls has no such curve, OpenSSL has: a running server keeps the certificate that it can serve."""
 
     async def story() -> None:

@@ -19,11 +19,11 @@ from backstay.blobs import objects
 from backstay.blobs.sftp import connection as sftp
 from backstay.blobs.wrappers import retrying
 from backstay.blobs.wrappers.retrying import Patience
-from tests.cli.test_repository import Desk
 from tests.support import peers
 from tests.support.backing_up import Cluster, small_history
 from tests.support.blob_servers import AzureServer, RcloneServer, S3Server, SftpServer
 from tests.support.faulty_proxy import PASS, REFUSE, STALL, FaultyProxy, answer, cut_after
+from tests.support.repository_cli import Desk
 
 RETAINED = ("--keep", "1h:1h", "--all-within", "0", "--minimum-points", "2", "--allow", "young-points")
 RETAINED += ("--allow", "many-points", "--allow", "head-unverified")
@@ -135,9 +135,7 @@ def test_ten_backups_an_outage_in_the_middle_of_one_retention_a_copy_and_a_resto
     assert (hand.directory / "one.db").read_bytes() == (hand.directory / "two.db").read_bytes()
 
 
-def test_whatever_the_storage_does_errors_are_clear_and_nothing_is_lost(
-    hand: Hand, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_every_storage_fault_gives_a_clear_error_and_loses_nothing(hand: Hand, monkeypatch: pytest.MonkeyPatch) -> None:
     hand.found()
     cluster = small_history()
     first = hand.json("backup", hand.place, "--from", hand.snapshot(cluster))["id"]
@@ -186,7 +184,7 @@ def test_whatever_the_storage_does_errors_are_clear_and_nothing_is_lost(
     assert [each["id"] for each in hand.json("list", hand.place)] == [first, last]
 
 
-def test_a_server_that_overwrites_gets_no_repository_whatever_is_promised(
+def test_a_server_that_ignores_conditional_writes_gets_no_repository(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(retrying, "Patience", lambda: QUICK)

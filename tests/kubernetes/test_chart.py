@@ -14,10 +14,10 @@ from pathlib import Path
 import pytest
 
 import backstay
-from tests.kubernetes.test_scheduled import Cluster, scheduler
 from tests.support import peers
 from tests.support.kubelet import PKI, ControlPlane
 from tests.support.kubernetes_api import KubernetesApi
+from tests.support.kubernetes_scheduler import Cluster, scheduler
 from tests.support.node import Node
 from tests.support.peers import Peer, Tool
 from tools.chart import pack_chart

@@ -6,30 +6,14 @@
 from __future__ import annotations
 
 import subprocess
-import sys
 from pathlib import Path
 
 import pytest
 
 from tests.support.kubelet import PKI, ControlPlane
+from tests.support.kubernetes_deployment import CONFIGURATION, deployed
 from tests.support.peers import Peer, Tool
 
-CONFIGURATION = """
-[repositories.near]
-location = "file:///srv/backups"
-
-[repositories.far]
-location = "s3://etcd-backups/payments?endpoint=https://s3.ams.example"
-
-[clusters.payments]
-endpoints = ["https://127.0.0.1:2379"]
-cacert = "/etc/kubernetes/pki/etcd/ca.crt"
-cert = "/etc/kubernetes/pki/etcd/healthcheck-client.crt"
-key = "/etc/kubernetes/pki/etcd/healthcheck-client.key"
-tier = "TIER"
-companions = ["kubeadm"]
-repositories = ["near", "far"]
-"""
 VARIATIONS = (
     [],
     ["--node", "control-plane-1", "--signing-key-secret", "signing", "--metrics-dir", "/var/lib/node_exporter"],
@@ -68,11 +52,3 @@ def test_every_manifest_passes_a_server_side_dry_run(newest_peer: Peer, kubernet
 def _remarks(said: str) -> list[str]:
     # A namespace that was made without `apply` gets an annotation from it; that is no remark on the manifest.
     return [line for line in said.splitlines() if "missing the kubectl.kubernetes.io/last-applied" not in line]
-
-
-def deployed(place: Path, variation: list[str]) -> str:
-    """What the command prints."""
-    command = [sys.executable, "-m", "backstay", "deploy", "cronjob", "--config", "backstay.toml", *variation]
-    done = subprocess.run(command, cwd=place, capture_output=True, text=True, check=False)
-    assert done.returncode == 0, done.stderr
-    return done.stdout

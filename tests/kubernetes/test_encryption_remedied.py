@@ -15,9 +15,9 @@ from typing import Any
 
 import pytest
 
-from tests.kubernetes.test_deleted_namespace import NAMESPACE, Desk
 from tests.support import kubernetes_shop
 from tests.support.kubelet import PKI, ControlPlane
+from tests.support.kubernetes_cli import NAMESPACE, Desk
 from tests.support.peers import Peer, Tool
 
 FILE = "encryption.yaml"

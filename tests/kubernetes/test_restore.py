@@ -18,13 +18,13 @@ import pytest
 import trustme
 import yaml
 
-from tests.kubernetes.test_deleted_namespace import Desk
 from tests.support import kubernetes_cases, kubernetes_shop, peers
+from tests.support.api_server_client import serving
 from tests.support.cut_connection import CutConnection
 from tests.support.kubelet import PKI, ControlPlane
+from tests.support.kubernetes_cli import Desk
 from tests.support.peers import Tool
 from tests.unit.kube.kubernetes_values import write_store
-from tests.unit.kube.test_api_server import serving
 
 Json = dict[str, Any]
 GROUP = "shop.example.com"
@@ -420,7 +420,7 @@ def test_deleting_a_restored_owner_deletes_its_children(cluster: Cluster) -> Non
     )
 
 
-def test_what_has_changed_stays_until_it_is_named(cluster: Cluster) -> None:
+def test_changed_objects_are_kept_until_they_are_named(cluster: Cluster) -> None:
     name = "changed"
     maps = [made("ConfigMap", each, name, data={"a": "1"}) for each in ("edited", "again")]
     cluster.create(made("Namespace", name), *maps, workload("Deployment", "web", name, replicas=1))
@@ -490,7 +490,7 @@ def test_a_rollout_can_be_undone_after_the_restore(cluster: Cluster) -> None:
     assert image == "registry.example.com/shop:1"
 
 
-def test_a_user_without_rights_on_secrets_is_told_before_anything_is_written(cluster: Cluster) -> None:
+def test_missing_rights_on_secrets_are_reported_before_anything_is_written(cluster: Cluster) -> None:
     name = "rights"
     cluster.create(made("Namespace", name), made("Secret", "login", name), made("ConfigMap", "app", name))
     source = cluster.save(name)

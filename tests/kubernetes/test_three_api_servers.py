@@ -11,16 +11,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.kubernetes.test_recover_under_an_api_server import (
-    CONFIGMAPS,
-    VERSIONS,
-    change_after_backup,
-    check_objects,
-    fill,
-)
 from tests.support import peers
 from tests.support.kubelet import PKI, ControlPlane
 from tests.support.kubernetes_api import Informer, KubernetesApi
+from tests.support.kubernetes_recovery import CONFIGMAPS, VERSIONS, change_after_backup, check_objects, fill
 from tests.support.peers import Tool
 from tests.support.recovering import save
 from tests.support.three_hosts import Hosts, joining, recover

@@ -13,9 +13,9 @@ from typing import Any
 
 import pytest
 
-from tests.kubernetes.test_deleted_namespace import Desk
 from tests.support.kubelet import PKI, ControlPlane
 from tests.support.kubernetes_api import KubernetesApi
+from tests.support.kubernetes_cli import Desk
 from tests.support.peers import Peer, Tool
 
 PODS = "/api/v1/namespaces/default/pods"

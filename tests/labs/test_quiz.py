@@ -37,7 +37,7 @@ def test_there_are_forty_questions_and_more_and_words_are_judged() -> None:
         assert not questions[number].accepts(WRONG[number]), WRONG[number]
 
 
-def test_what_was_wrong_comes_first() -> None:
+def test_wrongly_answered_questions_are_asked_first() -> None:
     questions = read_questions(7)
     streaks = {str(each.number): 1 for each in questions} | {str(questions[3].number): 0}
     assert choose(questions, streaks, 2)[0] is questions[3]

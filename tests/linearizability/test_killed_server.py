@@ -2,25 +2,14 @@
 
 from __future__ import annotations
 
-import sys
 from pathlib import Path
 
 import pytest
 
 from tests.linearizability.clients import problems_of_history
 from tests.support.etcd_process import EtcdProcess
-from tests.support.etcd_server import BackstayServer
+from tests.support.linearizability_server import WAYS, server_for
 from tests.support.peers import Peer
-
-WAYS = 3
-
-
-def server_for(seed: int, peer: Peer, data: Path) -> BackstayServer:
-    """By turns: as it is, with many checkpoints, and on a disk for which a kill is a power cut."""
-    server = BackstayServer(peer, data, extra_args=("--snapshot-count=60",) if seed % WAYS == 1 else ())
-    if seed % WAYS == 2:
-        server.command = (sys.executable, "-m", "tests.linearizability.serve_on_lazy_disk", "serve")
-    return server
 
 
 def test_the_checker_agrees_with_a_real_etcd(newest_peer: Peer, tmp_path: Path) -> None:

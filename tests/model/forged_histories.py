@@ -43,11 +43,13 @@ from backstay.repository.retention.holds import put_hold, read_holds
 from backstay.repository.trust.changing import put_trust, with_maintainers
 from backstay.repository.trust.documents import TrustedWriter
 from backstay.telemetry import SilentProgress
-from tests.model.test_repository_histories import step
 from tests.support.backing_up import Cluster, Place
 from tests.support.forging import FORGERIES, Forger
+from tests.support.repository_histories import step
 from tests.support.retaining import GRACE, Maintained
 
+HISTORIES = 40
+"""How many `make test` runs; `make soak` continues from there."""
 THIEVES = ("host", "maintainer", "revoked")
 _MAINTAINER, _REVOKED = SigningKey(b"\1" * 32), SigningKey(b"\2" * 32)
 _REFUSALS = (errors.RETENTION_REFUSED, errors.SIGNING_KEY_INVALID, errors.POINT_NOT_EXPIRED)

@@ -17,9 +17,9 @@ from backstay.policy.retention.periods import Period
 from backstay.policy.tiers import Tier, retention_of
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.lineage.manifest import Manifest
-from tests.model.test_automation_on_repositories import DAY, Estate
 from tests.support.backing_up import Place
-from tests.support.days import DOWN, Outage
+from tests.support.days import DAY, DOWN, Outage
+from tests.support.simulated_deployment import Estate
 from tests.support.workers import InTurn
 
 FOUR_DAYS = Tier("four-days", Period.parse("4h"), Period.parse("4d"), Period.parse("1h"), Period.parse("4h"))
@@ -51,7 +51,7 @@ class Careful(Estate):
         return memory, reports
 
 
-def test_a_short_near_copy_lets_go_only_what_the_far_one_holds(tmp_path: Path) -> None:
+def test_the_local_copy_deletes_only_backups_that_the_remote_copy_has(tmp_path: Path) -> None:
     estate = Careful(tmp_path, FOUR_DAYS, (Outage("far", 1.0 * DAY, 2.0 * DAY, DOWN),))
     estate.live(3.4)
     near, far = estate.points("near"), {each.time for each in estate.points("far")}
@@ -68,7 +68,7 @@ def test_a_short_near_copy_lets_go_only_what_the_far_one_holds(tmp_path: Path) -
     assert len(left) <= 1, "once nobody is promised them any more they go"
 
 
-def test_what_a_run_stores_is_locked_and_a_sweep_leaves_it(tmp_path: Path) -> None:
+def test_stored_objects_are_locked_and_survive_a_sweep(tmp_path: Path) -> None:
     estate = Careful(tmp_path, FOUR_DAYS, ())
     memory, reports = estate.live(0.5)
     assert all(report.exit_status is ExitStatus.OK for report in reports)

@@ -6,154 +6,30 @@ retention, and a maintainer every day with the identity. Simulated are time, the
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
 from datetime import timedelta
 from pathlib import Path
 
-from backstay import errors
-from backstay.blobs.contract import Blob, Chunks, Content
-from backstay.crypto.signing import SigningKey
-from backstay.durable import LocalDisk
 from backstay.errors import ExitStatus
 from backstay.jobs.automation.agent import Agent
 from backstay.jobs.automation.journal import RunMemory
 from backstay.jobs.automation.maintainer import maintain
-from backstay.jobs.automation.plain_copy import PlainCopy
-from backstay.jobs.automation.promised import promised
-from backstay.jobs.automation.repository_copy import RepositoryCopy, Tools
 from backstay.jobs.automation.status import CopyStatus, judge
-from backstay.jobs.backup.reading import ReadCluster
-from backstay.jobs.backup.state import WriterState
 from backstay.jobs.points.verify import verify
-from backstay.jobs.rotate.places import Place as PlainPlace
-from backstay.jobs.rotate.seal import Sealing
 from backstay.policy.retention.periods import Period
-from backstay.policy.tiers import BUILT_IN, Tier
+from backstay.policy.tiers import Tier
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.notes.facts import read_facts
-from backstay.repository.repository import Repository, open_repository
-from backstay.snapshot.save import SnapshotSource, save
 from backstay.snapshot.verify import Level
 from backstay.telemetry import SilentProgress
-from tests.support.backing_up import Cluster, Place, entropy_of
-from tests.support.days import DAY, DOWN, FULL, PLACES, Outage, World
-from tests.support.memory_store import MemoryStore
-from tests.support.saving import answering, chunks_of
+from tests.support.backing_up import entropy_of
+from tests.support.days import DAY, PLACES
+from tests.support.simulated_deployment import OUTAGES, Estate
 from tests.support.workers import InTurn
 
 DAYS = 3
-OUTAGES = (
-    Outage("near", 0.4 * DAY, 0.7 * DAY),
-    Outage("far", 0.9 * DAY, 1.2 * DAY, FULL),
-    Outage("files", 1.3 * DAY, 1.4 * DAY),
-    Outage("source", 1.6 * DAY, 1.7 * DAY),
-    Outage("clock", 1.9 * DAY, 2.1 * DAY, step=-5400.0),
-    Outage("far", 2.2 * DAY, 2.3 * DAY),
-)
-TIER = BUILT_IN["production"]
 
 
-class Troubled(MemoryStore):
-    """A store of the world: down or full when the world says so."""
-
-    def __init__(self, name: str, world: World) -> None:
-        super().__init__(world)
-        self._name, self._world = name, world
-
-    def _reach(self) -> None:
-        if self._world.is_so(self._name, DOWN):
-            raise errors.STORAGE_UNREACHABLE.error("it is down", where=self._name)
-
-    def put(self, name: str, content: Content, *, create_only: bool = True) -> int:
-        self._reach()
-        if self._world.is_so(self._name, FULL):
-            raise errors.STORAGE_FULL.error("it is full", where=self._name)
-        return super().put(name, content, create_only=create_only)
-
-    def get(self, name: str, *, offset: int = 0, length: int | None = None) -> Chunks:
-        self._reach()
-        return super().get(name, offset=offset, length=length)
-
-    def list(self, prefix: str = "") -> Sequence[Blob]:
-        self._reach()
-        return super().list(prefix)
-
-
-class Estate:
-    """A cluster, two repositories and a place of plain files."""
-
-    def __init__(self, directory: Path, tier: Tier = TIER, outages: Sequence[Outage] = OUTAGES) -> None:
-        self.world = World(outages)
-        self.directory = directory
-        self.cluster = Cluster()
-        self.promise = promised("prod", "fra", tier)
-        self.repositories = {
-            name: Place(Troubled(name, self.world), seed=number) for number, name in enumerate(("near", "far"), 1)
-        }
-        self.files = Troubled("files", self.world)
-        self.tools = Tools(self.world, entropy_of(7), directory, SilentProgress())
-
-    def copies(self, *, readable: bool) -> list[RepositoryCopy | PlainCopy]:
-        """For an agent, or with the identities for a maintainer."""
-        found: list[RepositoryCopy | PlainCopy] = [
-            self._repository_copy(name, place, readable=readable) for name, place in self.repositories.items()
-        ]
-
-        @contextmanager
-        def opened() -> Iterator[PlainPlace]:
-            yield PlainPlace(self.files)
-
-        within = self.promise.verified_within
-        found.append(
-            PlainCopy(
-                "files", PLACES["files"], self.promise.keep, Sealing(compress=True), within, opened, LocalDisk(), "prod"
-            )
-        )
-        return found
-
-    def _repository_copy(self, name: str, place: Place, *, readable: bool) -> RepositoryCopy:
-        @contextmanager
-        def opened() -> Iterator[Repository]:
-            yield open_repository(place.store, (place.operator,) if readable else ())
-
-        def state_of(repository: Repository) -> WriterState:
-            key: SigningKey = place.writer
-            return WriterState(self.directory / "state", repository.id, LocalDisk(), key)
-
-        return RepositoryCopy(
-            name,
-            PLACES[name],
-            "prod",
-            self.promise.retention,
-            self.promise.verified_within,
-            opened,
-            state_of,
-            self.tools,
-        )
-
-    @contextmanager
-    def read(self) -> Iterator[ReadCluster]:
-        """What etcd would have streamed."""
-        if self.world.is_so("source"):
-            raise errors.ENDPOINT_UNREACHABLE.error("it is down", where="source")
-        for number in range(5):
-            self.cluster.put(f"key-{self.world.chance.randrange(40)}".encode(), f"{self.world.time}-{number}".encode())
-        place = self.directory / f"reading-{self.world.time:.0f}"
-        place.mkdir()
-        content = self.cluster.file(place / "db").read_bytes()
-
-        @contextmanager
-        def stream() -> Iterator[Iterator[object]]:
-            yield iter(chunks_of(content))
-
-        source = SnapshotSource(stream, answering(content), "3.6.16")  # type: ignore[arg-type]
-        saved = save(place / "snapshot.db", source, clock=self.world)
-        self.world.sleep(20)
-        yield ReadCluster(saved.path, saved, {"kind": "etcd"}, place)
-
-
-def test_old_points_are_marked_and_swept_and_the_rest_comes_back(tmp_path: Path) -> None:
+def test_old_backups_are_marked_and_swept_and_the_rest_can_be_restored(tmp_path: Path) -> None:
     one_day = Tier("one-day", Period.parse("2h"), Period.parse("1d"), Period.parse("1h"), Period.parse("2h"))
     estate, memory = Estate(tmp_path, one_day, ()), RunMemory()
     world = estate.world

@@ -6,9 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.model.forged_histories import forged_history
-
-HISTORIES = 40
+from tests.model.forged_histories import HISTORIES, forged_history
 
 
 @pytest.mark.parametrize("seed", range(HISTORIES))

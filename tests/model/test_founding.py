@@ -21,23 +21,23 @@ STATES_OF_THREE = 2_000
 counted, missing_votes = founder.counted, founder.missing_votes
 
 
-def test_three_hosts_found_one_cluster_in_every_order_of_events_and_are_never_stuck() -> None:
+def test_three_hosts_bootstrap_one_cluster_in_every_order_of_events_and_are_never_stuck() -> None:
     model = Search(3)
     assert model.run() > STATES_OF_THREE
     assert not model.stuck()
 
 
 @pytest.mark.soak
-def test_three_hosts_found_one_cluster_whatever_their_clocks_say() -> None:
+def test_three_hosts_bootstrap_one_cluster_regardless_of_their_clocks() -> None:
     assert search(3, wrong_clocks=True) > STATES_OF_THREE
 
 
-def test_five_hosts_found_one_cluster_in_the_first_events() -> None:
+def test_five_hosts_bootstrap_one_cluster_in_the_first_events() -> None:
     search(5, events=4)
 
 
 @pytest.mark.soak
-def test_five_hosts_found_one_cluster_in_every_order_of_events() -> None:
+def test_five_hosts_bootstrap_one_cluster_in_every_order_of_events() -> None:
     search(5)
 
 

@@ -10,60 +10,14 @@ import pytest
 
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.points.continuing import BaseRule
-from tests.model.test_repository_histories import step
 from tests.support.backing_up import Cluster
+from tests.support.maintained_histories import HISTORIES, maintained_history
 from tests.support.retaining import Maintained
-
-HISTORIES = 15
 
 
 @pytest.mark.parametrize("seed", range(HISTORIES))
-def test_every_point_that_stays_gives_back_what_the_cluster_held(seed: int, tmp_path: Path) -> None:
+def test_every_kept_backup_restores_the_clusters_state(seed: int, tmp_path: Path) -> None:
     maintained_history(seed, tmp_path, random.Random(seed).randrange(6, 16))
-
-
-def maintained_history(seed: int, directory: Path, rounds: int) -> Maintained:
-    """A history of so many rounds, checked after each piece of maintenance."""
-    source = random.Random(seed)
-    place, cluster = Maintained(seed=seed, spill=directory, plaintext=seed % 9 == 0), Cluster()
-    gone: set[str] = set()
-    for _ in range(rounds):
-        for _ in range(source.randrange(0, 25)):
-            step(cluster, source)
-        if source.random() < 0.05:
-            place.memory = None  # the state directory is lost
-        place.back_up(cluster, rule=BaseRule(timedelta(hours=source.choice((20, 400))), source.choice((2.0, 99.0))))
-        gone |= maintain(place, source)
-        place.pass_time(hours=source.choice((0, 1, 9, 25, 200)))
-    place.assert_all_restore()
-    assert all(run in place.run_names() for each in place.catalogue().points for run in (run.name for run in each.runs))
-    assert {each.id for each in place.catalogue().points}.isdisjoint(gone)
-    assert place.catalogue().points[-1].id == list(place.held)[-1]
-    return place
-
-
-def maintain(place: Maintained, source: random.Random) -> set[str]:
-    """Something that maintenance does; returns the points that are gone by it."""
-    what, catalogue = source.random(), place.catalogue()
-    if what < 0.3:
-        going = [each for each in catalogue.points[:-1] if source.random() < 0.5]
-        if going:
-            place.expire(going)
-    elif what < 0.45:
-        fading = [each for each in catalogue.points if source.random() < 0.4]
-        if fading:
-            place.fade(fading)
-    elif what < 0.55 and place.recallable():
-        place.recall(source.sample(place.recallable(), 1))
-    elif what < 0.7:
-        place.merge()
-    elif what < 0.9:
-        before = {each.id for each in catalogue.points}
-        swept = set(place.sweep().points)
-        assert swept.isdisjoint(before)
-        place.assert_all_restore()
-        return swept
-    return set()
 
 
 def test_a_long_history_shrinks_to_what_is_kept(tmp_path: Path) -> None:

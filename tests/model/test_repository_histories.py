@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import random
-from datetime import timedelta
 from pathlib import Path
 
 import pytest
@@ -13,67 +12,14 @@ from backstay.errors import BackstayError
 from backstay.jobs.automation.heads import read_heads
 from backstay.repository import names
 from backstay.repository.lineage.catalogue import read_catalogue
-from backstay.repository.points.continuing import BaseRule
-from tests.support.backing_up import Cluster, Element, Place, normalised
+from tests.support.backing_up import Cluster, Place
+from tests.support.repository_histories import HISTORIES, check_history
 from tests.support.retaining import Maintained
-
-HISTORIES = 60
-KEYS = [
-    b"a",
-    b"a/b",
-    b"b",
-    b"\0",
-    b"\0\0",
-    b"\xff\xfe",
-    b"long/" + b"k" * 300,
-    *(b"/registry/pods/%d" % n for n in range(9)),
-]
 
 
 @pytest.mark.parametrize("seed", range(HISTORIES))
-def test_every_point_gives_back_what_the_cluster_held(seed: int, tmp_path: Path) -> None:
-    source = random.Random(seed)
-    place, cluster = Place(seed=seed, spill=tmp_path, plaintext=seed % 9 == 0), Cluster()
-    kept: list[tuple[str, list[Element], dict[bytes, bytes], list[tuple[bytes, bytes, bytes]], int]] = []
-    for _ in range(source.randrange(3, 9)):
-        for _ in range(source.randrange(0, 40)):
-            step(cluster, source)
-        if source.random() < 0.1:
-            place.memory = None  # the state directory is lost
-        rule = BaseRule(timedelta(hours=source.choice((1, 24))), source.choice((0.5, 8.0)))
-        point = place.back_up(cluster, rule=rule)
-        kept.append(
-            (point.manifest.id, normalised(cluster), cluster.live(), list(cluster.entries()), cluster.hash_kv())
-        )
-    points = {each.id: each for each in place.catalogue().points}
-    assert list(points) == [each[0] for each in kept]
-    for identifier, elements, live, entries, hash_kv in kept:
-        point = points[identifier]
-        assert place.elements(point) == elements, f"{identifier} of seed {seed}"
-        assert place.live(point) == live
-        assert list(place.reader(point).entries()) == entries
-        assert place.reader(point).facts.hash_kv.hash == hash_kv
-
-
-def step(cluster: Cluster, source: random.Random) -> None:
-    """Something that happens to a cluster."""
-    what = source.random()
-    if what < 0.5:
-        cluster.put(source.choice(KEYS), source.randbytes(source.choice((0, 1, 30, 2000))), source.choice((0, 0, 7)))
-    elif what < 0.7:
-        cluster.delete(*source.sample(KEYS, source.randrange(1, 4)))
-    elif what < 0.85:
-        keys = source.sample(KEYS, source.randrange(1, 6))
-        live = cluster.live()
-        cluster.write([(key, None if key in live and source.random() < 0.4 else source.randbytes(20)) for key in keys])
-    elif what < 0.95 and cluster.revision > max(cluster.compact_revision, 1):
-        cluster.compact(
-            source.randrange(max(cluster.compact_revision, 1) + 1, cluster.revision + 1),
-            keeps_tombstones=source.random() < 0.7,
-            share=source.choice((1.0, 1.0, 0.5)),
-        )
-    else:
-        cluster.leases[source.randrange(1, 9)] = source.randrange(60)
+def test_every_backup_restores_the_clusters_state(seed: int, tmp_path: Path) -> None:
+    check_history(seed, tmp_path)
 
 
 def test_a_deletion_that_was_compacted_away_before_the_backup_is_known() -> None:
@@ -147,9 +93,7 @@ def test_a_run_that_is_gone_leads_to_a_new_base() -> None:
 
 @pytest.mark.parametrize("above", [1, 900])
 @pytest.mark.parametrize("is_remembered", [True, False])
-def test_rubbish_that_somebody_put_above_the_head_keeps_no_backup_from_being_made(
-    above: int, is_remembered: bool
-) -> None:
+def test_a_junk_object_above_the_head_does_not_block_backups(above: int, is_remembered: bool) -> None:
     place, cluster = Place(), Cluster()
     cluster.put(b"a", b"1")
     point = place.back_up(cluster).manifest

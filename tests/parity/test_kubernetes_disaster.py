@@ -36,7 +36,7 @@ def test_the_differences_are_exactly_what_was_done(is_one_file: bool, tmp_path: 
         assert_as_told(list(changes(before, after)))
 
 
-def test_two_sources_that_are_no_files_are_compared_alike(tmp_path: Path) -> None:
+def test_sources_that_are_not_files_give_the_same_comparison(tmp_path: Path) -> None:
     with objects_of("k1.37.2-disaster", tmp_path) as after, objects_of("k1.37.2", tmp_path) as before:
         whole = [(each.key, each.change, each.fields) for each in changes(before, after)]
         before.source = _Bare(before.source)  # type: ignore[assignment]
@@ -70,7 +70,7 @@ def assert_as_told(found: list[ObjectChange]) -> None:
             assert bool(change.fields) or line["valueEqual"]
 
 
-def test_lost_names_what_somebody_did_and_nothing_that_controllers_did(tmp_path: Path) -> None:
+def test_lost_lists_changes_by_users_and_none_by_controllers(tmp_path: Path) -> None:
     with objects_of("k1.37.2-disaster", tmp_path) as after, objects_of("k1.37.2", tmp_path) as before:
         answer = lost(before, after)
         found = {str(each.identity): each.change for each in answer.changes}

@@ -50,7 +50,7 @@ def test_every_object_is_what_its_api_server_printed(
 
 
 @pytest.mark.parametrize("name", kubernetes_cases.NAMES)
-def test_the_release_is_told_from_the_data(name: str, tmp_path: Path) -> None:
+def test_the_release_is_detected_from_the_data(name: str, tmp_path: Path) -> None:
     from backstay.kube.objects import open_objects
     from backstay.kube.release import Release
     from backstay.sources import open_direct

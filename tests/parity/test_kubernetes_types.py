@@ -2,10 +2,7 @@
 
 from __future__ import annotations
 
-import functools
 import json
-import tarfile
-from pathlib import Path
 
 import pytest
 
@@ -14,20 +11,9 @@ from backstay.kube.decode.plan import Plans
 from backstay.kube.release import Release
 from backstay.kube.schema import shipped_table
 from tests.support.kubernetes_cases import differences
+from tests.support.kubernetes_type_samples import files
 
-ARCHIVE = Path(__file__).resolve().parents[1] / "data" / "kubernetes-types" / "types.tar.xz"
 RELEASES = ("1.32", "1.33", "1.34", "1.35", "1.36", "1.37")
-
-
-@functools.cache
-def files() -> dict[str, bytes]:
-    found = {}
-    with tarfile.open(ARCHIVE) as archive:
-        for member in archive:
-            content = archive.extractfile(member)
-            if content is not None:
-                found[member.name] = content.read()
-    return found
 
 
 @pytest.mark.parametrize("release", RELEASES)

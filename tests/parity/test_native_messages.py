@@ -17,8 +17,8 @@ from backstay.kube.searching import for_text
 from backstay.kube.text_sieve import sieve_for
 from backstay.sources import open_direct
 from backstay.sources.selection import Selection
-from tests.parity.test_native_stores import without_extension
 from tests.support import kubernetes_cases
+from tests.support.native_twins import without_extension
 
 RELEASE = Release(1, 37)
 
@@ -64,7 +64,7 @@ def texts(value: Any) -> Iterator[str]:
         yield str(value)
 
 
-def test_whatever_a_search_finds_the_sieve_lets_through(values: list[bytes]) -> None:
+def test_the_prefilter_passes_every_match_of_a_search(values: list[bytes]) -> None:
     decoder, chance = ValueDecoder(Plans(shipped_table(), RELEASE)), random.Random(3)
     objects = [(value, json) for value in values if (json := decoder.decode(value).json) is not None]
     words = sorted({text for _, json in chance.sample(objects, 60) for text in texts(json) if text})
@@ -79,7 +79,7 @@ def test_whatever_a_search_finds_the_sieve_lets_through(values: list[bytes]) -> 
 
 
 @pytest.mark.parametrize("wanted", ["8080", "true", "metadata", "10m0s", "2026-11", 'a"b', "", "<x"])
-def test_what_may_be_made_while_printing_is_not_sifted(wanted: str) -> None:
+def test_text_that_printing_may_generate_is_not_prefiltered(wanted: str) -> None:
     assert sieve_for(wanted, RELEASE) is None
 
 

@@ -15,8 +15,8 @@ from backstay.sources.newest import NativePlaces
 from backstay.sources.sieve import Sieve
 from backstay.sources.stored import StoredSource
 from backstay.values import Revision
-from tests.parity.test_native_stores import both, random_records
 from tests.support import golden
+from tests.support.native_twins import both, random_records
 
 pytestmark = pytest.mark.skipif(native.absent is not None, reason=f"there is nothing to compare: {native.absent}")
 
@@ -66,7 +66,7 @@ def test_random_histories_have_the_same_newest_records(seed: int, tmp_path: Path
 
 
 @pytest.mark.parametrize("name", golden.KILLED)
-def test_what_only_a_log_has_is_among_them(name: str, tmp_path: Path) -> None:
+def test_records_that_are_only_in_the_log_are_included(name: str, tmp_path: Path) -> None:
     directory = golden.unpack(name, tmp_path / "data")
 
     def looked_at() -> object:

@@ -16,8 +16,8 @@ from backstay.repository.records import record_of
 from backstay.repository.run.rows import decode_rows, encode_rows
 from backstay.snapshot.opened import OpenedStore, open_file
 from backstay.telemetry import SilentProgress
-from tests.parity.test_native_stores import both
 from tests.support.backing_up import Cluster, Place, entropy_of, small_history
+from tests.support.native_twins import both
 
 pytestmark = pytest.mark.skipif(native.absent is not None, reason=f"there is nothing to compare: {native.absent}")
 

@@ -5,16 +5,12 @@ from __future__ import annotations
 import random
 import subprocess
 import sys
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
 from pathlib import Path
-from typing import TypeVar
 from unittest import mock
 
 import pytest
 
 from backstay import native
-from backstay.errors import BackstayError
 from backstay.formats import mvcc, schema
 from backstay.formats.bbolt import Grown, build, open_database
 from backstay.formats.hashkv import CURRENT_RULE, rule_of
@@ -25,30 +21,9 @@ from backstay.snapshot.opened import open_store
 from backstay.values import Revision
 from tests.corrupt.small_snapshot import content
 from tests.support import golden
+from tests.support.native_twins import both, random_records
 
 pytestmark = pytest.mark.skipif(native.absent is not None, reason=f"there is nothing to compare: {native.absent}")
-
-Result = TypeVar("Result")
-
-
-@contextmanager
-def without_extension() -> Iterator[None]:
-    with mock.patch.object(native, "absent", "a test turned it off"):
-        yield
-
-
-def both(action: Callable[[], Result]) -> tuple[Result | str, Result | str]:
-    """What the extension gives, and what Python alone does: results, or errors in their words."""
-    found = answer_of(action)
-    with without_extension():
-        return found, answer_of(action)
-
-
-def answer_of(action: Callable[[], Result]) -> Result | str:
-    try:
-        return action()
-    except BackstayError as problem:
-        return str(problem)
 
 
 def inspected(data: bytes) -> Inspection:
@@ -134,29 +109,6 @@ def test_the_same_elements_give_the_same_file(seed: int) -> None:
 
 def chance_of(seed: int) -> int:
     return random.Random(seed).choice([4096, 4096, 1024])
-
-
-def random_records(chance: random.Random) -> list[mvcc.Record]:
-    """A history as etcd writes it, and now and then something that etcd never writes."""
-    lives: dict[bytes, tuple[int, int]] = {}
-    made = []
-    for main in range(2, chance.choice([3, 40, 900])):
-        for sub in range(chance.choice([1, 1, 1, 3])):
-            key = b"/%d" % chance.randrange(40) * chance.choice([1, 1, 60])
-            if key in lives and chance.random() < 0.2:
-                del lives[key]
-                made.append(mvcc.Record(mvcc.RevisionKey(main, sub, tombstone=True), mvcc.KeyValue(key)))
-                continue
-            create, version = lives.get(key, (main, 0))
-            lives[key] = create, version + 1
-            if chance.random() < 0.0003:
-                version += 1
-            lease = chance.choice([0, 0, 7, -5, 1 << 62])
-            value = bytes(chance.choice([0, 5, 130, 5000]))
-            made.append(
-                mvcc.Record(mvcc.RevisionKey(main, sub), mvcc.KeyValue(key, create, main, version + 1, value, lease))
-            )
-    return made
 
 
 @pytest.mark.parametrize("seed", range(24))

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.compat import test_backed_up_history as history
 from tests.conftest import StartEtcd
 from tests.support import peers
+from tests.support.backup_histories import EMBEDDED, play
 from tests.support.peers import Peer
 
 MANY = 40
@@ -16,7 +16,7 @@ MANY = 40
 
 @pytest.mark.soak
 @pytest.mark.timeout(7200)
-@pytest.mark.parametrize("release", [*peers.VERSIONS, history.EMBEDDED])
+@pytest.mark.parametrize("release", [*peers.VERSIONS, EMBEDDED])
 def test_every_point_of_many_lives_answers_as_its_source_did(
     release: str,
     start_etcd: StartEtcd,
@@ -28,7 +28,7 @@ def test_every_point_of_many_lives_answers_as_its_source_did(
     for seed in range(2, MANY):
         place = tmp_path / str(seed)
         place.mkdir()
-        if release == history.EMBEDDED:
-            history.play(release, start_backstay, newest_peer, seed, place, capsys)
+        if release == EMBEDDED:
+            play(release, start_backstay, newest_peer, seed, place, capsys)
         else:
-            history.play(release, start_etcd, peers.peer(release), seed, place, capsys)
+            play(release, start_etcd, peers.peer(release), seed, place, capsys)

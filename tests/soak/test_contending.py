@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.crash.test_contending import NAMES, contended
+from tests.support.contended_commands import NAMES, contended
 
 pytestmark = pytest.mark.soak
 

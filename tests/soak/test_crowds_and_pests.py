@@ -14,10 +14,10 @@ import pytest
 
 from backstay.etcd.pb import rpc_pb2 as rpc
 from tests.conftest import StartEtcd
-from tests.soak.test_slow_watchers import resident
 from tests.support import http2_bytes
 from tests.support.etcd_process import EtcdProcess
 from tests.support.peers import Peer
+from tests.support.process_memory import resident
 
 CROWD = 10_000
 PER_CLIENT_BYTES = 8 << 10
@@ -84,7 +84,7 @@ def calls_without_end(kind: str) -> Iterator[bytes]:
 
 @pytest.mark.soak
 @pytest.mark.parametrize("kind", ["resets", "unread answers", "pings", "half frames", "half messages", "open calls"])
-def test_a_client_that_never_stops_harms_nobody_else(newest_peer: Peer, start_backstay: StartEtcd, kind: str) -> None:
+def test_a_flooding_client_does_not_harm_other_clients(newest_peer: Peer, start_backstay: StartEtcd, kind: str) -> None:
     server = start_backstay(newest_peer)
     is_served(server)
     before = resident(server)

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from tests.compat.etcdctl_script import STEPS_WITH_GROWTH, Step
-from tests.compat.test_ctl_against_etcdctl import both_tools
+from tests.support.ctl_comparison import both_tools
 
 pytestmark = pytest.mark.soak
 

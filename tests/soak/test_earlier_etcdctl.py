@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from tests.compat.etcdctl_script import STEPS
-from tests.compat.test_etcdctl_against_backstay import RELEASES, compare
 from tests.support import peers
+from tests.support.etcdctl_comparison import RELEASES, compare
 
 pytestmark = pytest.mark.soak
 

@@ -6,8 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.model.forged_histories import forged_history
-from tests.model.test_forged_histories import HISTORIES
+from tests.model.forged_histories import HISTORIES, forged_history
 
 pytestmark = pytest.mark.soak
 TOGETHER = 100

@@ -13,7 +13,7 @@ SECONDS = 600
 
 @pytest.mark.soak
 @pytest.mark.timeout(SECONDS + 120)
-def test_nothing_that_a_store_may_hold_breaks_what_shows_it() -> None:
+def test_no_stored_value_crashes_a_printer() -> None:
     seed = datetime.now(UTC).toordinal() * 1000
     ended = subprocess.run(
         [sys.executable, "-m", "tests.support.kubernetes_fuzz", "--seconds", str(SECONDS), "--seed", str(seed)],

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from tests.linearizability.clients import problems_of_history
-from tests.linearizability.test_killed_server import server_for
+from tests.support.linearizability_server import server_for
 from tests.support.peers import Peer
 
 

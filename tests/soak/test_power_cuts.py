@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.crash.test_adopted_log import cut_the_power
+from tests.support.adopted_log import cut_the_power
 from tests.support.peers import Peer
 
 pytestmark = pytest.mark.soak

@@ -6,7 +6,7 @@ import random
 
 import pytest
 
-from tests.crash.test_recover_killed import Broken, broken, contend
+from tests.support.broken_control_plane import Broken, broken, contend
 
 __all__ = ["broken"]
 

@@ -6,13 +6,13 @@ from pathlib import Path
 
 import pytest
 
-from tests.model import test_repository_histories as histories
+from tests.support.repository_histories import HISTORIES, check_history
 
 MANY = 5_000
 
 
 @pytest.mark.soak
 @pytest.mark.timeout(7200)
-def test_every_point_of_thousands_of_histories_comes_back(tmp_path: Path) -> None:
-    for seed in range(histories.HISTORIES, MANY):
-        histories.test_every_point_gives_back_what_the_cluster_held(seed, tmp_path)
+def test_every_backup_of_thousands_of_histories_is_restored(tmp_path: Path) -> None:
+    for seed in range(HISTORIES, MANY):
+        check_history(seed, tmp_path)

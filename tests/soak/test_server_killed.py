@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.crash.test_server_killed import kill_again_and_again
+from tests.support.killed_server import kill_again_and_again
 from tests.support.peers import Peer
 
 

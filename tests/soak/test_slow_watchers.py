@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from contextlib import ExitStack
-from pathlib import Path
 from queue import SimpleQueue
 from typing import Any
 
@@ -15,6 +14,7 @@ from tests.conftest import StartEtcd
 from tests.model import wire
 from tests.support.etcd_process import EtcdProcess
 from tests.support.peers import Peer
+from tests.support.process_memory import resident
 from tests.support.writing_at_once import write_until_broken
 
 WATCHERS = 12
@@ -23,12 +23,6 @@ VALUE_SIZE = 4_000
 """What is written is 32 MB, and what all watchers together must be given 384 MB."""
 MOST_MEMORY = 420 << 20
 """The store itself, and 16 MiB for each of them, which is where a server stops giving to who does not take."""
-
-
-def resident(server: EtcdProcess) -> int:
-    """Bytes of memory of the server's process."""
-    status = Path(f"/proc/{server.pid}/status").read_text(encoding="ascii")
-    return next(int(line.split()[1]) << 10 for line in status.splitlines() if line.startswith("VmRSS"))
 
 
 def watch(server: EtcdProcess, stack: ExitStack) -> Any:

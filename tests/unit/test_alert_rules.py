@@ -53,7 +53,7 @@ def after_five_hours(given: list[dict[str, str]], alerts: dict[str, list[dict[st
     }
 
 
-def test_a_host_that_is_gone_with_its_exporter_is_an_alarm_and_a_healthy_one_is_none(tmp_path: Path) -> None:
+def test_a_vanished_host_raises_an_alert_and_a_healthy_host_does_not(tmp_path: Path) -> None:
     critical = {"cluster": "prod", "severity": "critical"}
     gone: dict[str, list[dict[str, str]]] = {
         "BackstayRPOBreached": [critical],

@@ -146,7 +146,7 @@ def test_a_failure_before_a_directory_is_complete_leaves_nothing(tmp_path: Path,
 
 
 @pytest.mark.parametrize("act", [write_sample, fill_sample])
-def test_a_failure_after_publishing_is_reported_and_what_is_there_is_whole(
+def test_a_failure_after_publishing_is_reported_and_the_target_is_complete(
     tmp_path: Path, act: Callable[[Disk, Path], None]
 ) -> None:
     last = len(FILE_STEPS if act is write_sample else DIRECTORY_STEPS)
@@ -169,7 +169,7 @@ def test_a_failure_after_publishing_is_reported_and_what_is_there_is_whole(
         (errno.EIO, errors.INPUT_OUTPUT),
     ],
 )
-def test_what_the_operating_system_says_has_a_name(tmp_path: Path, number: int, kind: ErrorKind) -> None:
+def test_os_errors_map_to_declared_errors(tmp_path: Path, number: int, kind: ErrorKind) -> None:
     assert target_error(OSError(number, os.strerror(number)), tmp_path).kind is kind
     with refused(kind):
         write_sample(FailingDisk(2, number), tmp_path / "f")
@@ -184,7 +184,7 @@ def test_an_exception_of_the_caller_passes_and_leaves_nothing(tmp_path: Path) ->
 
 
 @pytest.mark.parametrize("kind", ["file", "directory", "broken link"])
-def test_a_file_is_never_written_over_what_is_there(tmp_path: Path, kind: str) -> None:
+def test_a_file_never_overwrites_an_existing_one(tmp_path: Path, kind: str) -> None:
     final = tmp_path / "f"
     occupy(final, kind)
     with refused(errors.TARGET_EXISTS):
@@ -202,7 +202,7 @@ def test_a_file_that_appears_meanwhile_is_not_written_over(tmp_path: Path) -> No
 
 
 @pytest.mark.parametrize("kind", ["file", "full directory", "broken link", "link to an empty directory"])
-def test_a_directory_is_never_put_over_what_is_there(tmp_path: Path, kind: str) -> None:
+def test_a_directory_never_replaces_an_existing_one(tmp_path: Path, kind: str) -> None:
     final = tmp_path / "d"
     occupy(final, kind)
     before = sorted(os.listdir(tmp_path))
@@ -273,7 +273,9 @@ def occupy(path: Path, kind: str) -> None:
             path.symlink_to(path.with_name("empty"))
 
 
-def test_what_fits_exactly_has_room_and_one_byte_more_has_not(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_space_check_accepts_an_exact_fit_and_refuses_one_more_byte(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(resource, "getrlimit", lambda _: (1000, 5000))  # the soft limit counts
     assert require_room(tmp_path, 2000, "it", largest_file_bytes=1000, count_free=lambda _: 2000) == 2000
     for needed, largest in ((2001, 1000), (2000, 1001)):

@@ -79,7 +79,7 @@ def test_no_descriptor_stays_open(tmp_path: Path) -> None:
     assert open_ones() <= before
 
 
-def test_what_removes_a_directory_in_clear_outlives_the_terminal_and_ends_with_it(
+def test_the_cleaner_of_a_plaintext_directory_survives_the_terminal_and_exits_with_the_directory(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Its process also removes the directory if this one is killed."""
@@ -223,7 +223,7 @@ def test_a_large_file_is_flushed_each_time_that_enough_is_written(monkeypatch: p
     assert file.steps.count("sync") == 2
 
 
-def test_a_flush_includes_what_is_still_being_written() -> None:
+def test_a_flush_includes_writes_in_progress() -> None:
     is_synced = threading.Event()
     file: Any = File(before_write=lambda: is_synced.wait(0.05))  # a flush that does not wait is first
     sync = file.sync

@@ -41,7 +41,7 @@ def test_a_configuration_file_names_the_members(tmp_path: Path) -> None:
     assert shim.members_of([f"--config-file={settings}"]) == 2
 
 
-def test_the_stand_in_becomes_the_program_and_says_so(tmp_path: Path) -> None:
+def test_the_stand_in_executes_the_program_and_reports_it(tmp_path: Path) -> None:
     journal = tmp_path / "starts"
     settings = tmp_path / "shim.json"
     script = [sys.executable, "-c", "import sys; print(*sys.argv[1:]); sys.exit(7)"]

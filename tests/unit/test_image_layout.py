@@ -46,7 +46,7 @@ def test_one_more_byte_gives_another_digest(tmp_path: Path) -> None:
     assert write_layout(tmp_path / "second", {OWN_MACHINE: layers}, FACTS) != first
 
 
-def test_what_was_packed_comes_out(tmp_path: Path) -> None:
+def test_the_packed_image_round_trips(tmp_path: Path) -> None:
     write_layout(tmp_path / "image", {OWN_MACHINE: tree(tmp_path / "a")}, FACTS)
     config = unpack_layout(tmp_path / "image", tmp_path / "root")
     assert config["config"]["Entrypoint"] == ["/usr/bin/backstay"]

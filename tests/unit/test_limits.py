@@ -71,7 +71,7 @@ def test_a_packed_file_that_wants_much_memory_is_refused_with_the_tool_that_take
     assert "7z" in refused(lambda: open_file(tmp_path / "a.zip")).next_step
 
 
-def test_of_an_archive_only_so_many_files_are_looked_at(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_number_of_files_read_from_an_archive_is_limited(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     Cluster().file(tmp_path / "a.db")
     with tarfile.open(tmp_path / "a.tar", "w") as archive:
         for number in range(20):
@@ -120,7 +120,7 @@ def test_objects_are_only_so_deep() -> None:
         assert (problem(cbor_head + b"\x81" * depth + b"\x00") is None) is (depth < cbor.MAX_DEPTH)
 
 
-def test_what_no_reader_would_take_is_not_signed(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_document_that_readers_would_refuse_is_not_signed(monkeypatch: pytest.MonkeyPatch) -> None:
     key = signing.SigningKey(bytes(32))
     fields = {"points": list(range(20))}
     size = len(signing.sign_document(fields, key))
@@ -128,7 +128,7 @@ def test_what_no_reader_would_take_is_not_signed(monkeypatch: pytest.MonkeyPatch
     assert refused(lambda: signing.sign_document(fields, key)).kind is errors.DOCUMENT_TOO_LARGE
 
 
-def test_a_sweep_lets_go_what_one_document_can_name_and_the_next_one_the_rest(
+def test_a_sweep_deletes_up_to_the_document_limit_and_the_next_sweep_the_rest(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     place, cluster = Maintained(spill=tmp_path), Cluster()

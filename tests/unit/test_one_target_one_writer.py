@@ -54,7 +54,7 @@ def grow_old(path: Path) -> None:
         os.utime(each, (two_hours_ago, two_hours_ago))
 
 
-def test_of_two_files_written_at_once_the_first_stays_whole_and_the_second_is_refused(tmp_path: Path) -> None:
+def test_the_second_concurrent_writer_of_a_file_is_refused(tmp_path: Path) -> None:
     final = tmp_path / "f"
     with pytest.raises(BackstayError) as caught, durable_file(DISK, final) as slow:
         slow.write([b"slow, "])
@@ -66,7 +66,7 @@ def test_of_two_files_written_at_once_the_first_stays_whole_and_the_second_is_re
     assert os.listdir(tmp_path) == ["f"]
 
 
-def test_of_two_directories_filled_at_once_the_first_stays_whole_and_the_second_is_refused(tmp_path: Path) -> None:
+def test_the_second_concurrent_writer_of_a_directory_is_refused(tmp_path: Path) -> None:
     final = tmp_path / "d"
     final.mkdir()
     with pytest.raises(BackstayError) as caught, durable_directory(DISK, final) as slow:
@@ -78,9 +78,7 @@ def test_of_two_directories_filled_at_once_the_first_stays_whole_and_the_second_
 
 
 @pytest.mark.parametrize("act", [lambda final: write_durable(DISK, final, b"new"), fill], ids=["file", "directory"])
-def test_whatever_is_called_part_stays_unless_it_is_proven_to_be_ours(
-    act: Callable[[Path], None], tmp_path: Path
-) -> None:
+def test_a_part_file_is_kept_unless_it_is_proven_to_be_ours(act: Callable[[Path], None], tmp_path: Path) -> None:
     (tmp_path / "x.part").write_bytes(b"half of somebody's download")
     act(tmp_path / "x")
     assert (tmp_path / "x.part").read_bytes() == b"half of somebody's download"
@@ -102,7 +100,7 @@ def test_a_link_called_part_is_neither_followed_nor_removed(tmp_path: Path) -> N
     assert (tmp_path / "f.part").is_symlink()
 
 
-def test_half_a_database_of_an_earlier_release_goes_when_nobody_writes_to_it_any_more(tmp_path: Path) -> None:
+def test_a_partial_database_of_an_earlier_release_is_removed_once_it_is_idle(tmp_path: Path) -> None:
     half = tmp_path / "point.db.part"
     half.write_bytes(HALF_A_DATABASE)
     half.chmod(0o600)
@@ -122,7 +120,7 @@ def test_half_a_database_of_an_earlier_release_goes_when_nobody_writes_to_it_any
     assert not unproven(tmp_path / "data")
 
 
-def test_what_killed_runs_left_is_removed_by_the_next_one_whatever_it_writes(tmp_path: Path) -> None:
+def test_leftovers_of_killed_runs_are_removed_by_the_next_run(tmp_path: Path) -> None:
     killed_while_writing(tmp_path / "yesterday.db")
     killed_while_filling(tmp_path / "data")
     assert temporary.leftover_bytes(tmp_path) >= len(b"half of a file, and longer than the new one") + len(b"half")
@@ -145,7 +143,7 @@ def test_leftovers_are_recognised_by_the_name_of_a_machine_that_numbers_no_boots
     assert os.listdir(tmp_path) == ["new"]
 
 
-def test_what_a_living_run_is_writing_is_left_to_it(tmp_path: Path) -> None:
+def test_the_temporary_file_of_a_running_writer_is_kept(tmp_path: Path) -> None:
     with ExitStack() as writers:
         file = writers.enter_context(durable_file(DISK, tmp_path / "f"))
         directory = writers.enter_context(durable_directory(DISK, tmp_path / "d"))
@@ -156,7 +154,7 @@ def test_what_a_living_run_is_writing_is_left_to_it(tmp_path: Path) -> None:
     assert sorted(os.listdir(tmp_path)) == ["d", "f", "other"]
 
 
-def test_what_another_machine_left_on_a_shared_disk_goes_only_when_it_has_been_still(
+def test_another_machines_leftovers_are_removed_only_after_they_stop_changing(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     with monkeypatch.context() as elsewhere:
@@ -209,7 +207,7 @@ def test_a_name_that_leaves_no_room_for_more_can_be_written(tmp_path: Path) -> N
     assert sorted(os.listdir(tmp_path)) == ["d" * 250, "n" * 250]
 
 
-def test_a_scratch_directory_is_private_and_what_killed_runs_left_in_clear_goes_first(tmp_path: Path) -> None:
+def test_a_scratch_directory_is_private_and_plaintext_leftovers_are_removed_first(tmp_path: Path) -> None:
     killed = killed_while_filling(tmp_path / "data")
     with scratch_directory(tmp_path) as first:
         assert not killed.exists()
@@ -223,7 +221,7 @@ def test_a_scratch_directory_is_private_and_what_killed_runs_left_in_clear_goes_
     assert raised.value.kind is errors.TARGET_UNWRITABLE
 
 
-def test_what_is_taken_for_a_leftover_before_it_is_locked_is_made_again(tmp_path: Path) -> None:
+def test_a_directory_removed_as_a_leftover_before_its_lock_is_created_again(tmp_path: Path) -> None:
     class Late(LocalDisk):
         steps = 0
 

@@ -68,7 +68,7 @@ def test_values_are_frozen_and_can_be_copied() -> None:
     assert dataclasses.replace(value, text="c") == Quick(1, "c", items=(3,))
 
 
-def test_what_is_wrong_with_arguments_is_said_alike() -> None:
+def test_argument_errors_match_those_of_dataclasses() -> None:
     for arguments in ((), (1, 2, 3, 4, 5)):
         with pytest.raises(TypeError) as quick:
             Quick(*arguments)

@@ -11,7 +11,7 @@ import pytest
 from backstay.durable import scratch_place
 
 
-def test_the_place_for_large_files_is_what_was_said_else_a_disk(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_large_files_go_to_the_specified_directory_or_else_to_a_disk(monkeypatch: pytest.MonkeyPatch) -> None:
     assert scratch_place({"TMPDIR": "/scratch"}) == Path("/scratch")
     monkeypatch.setattr(tempfile, "gettempdir", lambda: "/tmp")
     monkeypatch.setattr(os, "access", lambda path, mode: True)

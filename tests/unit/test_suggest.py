@@ -77,7 +77,7 @@ def test_another_host_receives_the_same_words(tmp_path: Path) -> None:
     assert on_host("cp2", Command("sudo backstay doctor")) == "ssh cp2 sudo backstay doctor"
 
 
-def test_a_comment_is_told_from_a_value_that_looks_like_one() -> None:
+def test_a_comment_is_distinguished_from_a_value_that_looks_like_one() -> None:
     line = suggest("show {}", "a   # b", note="it's a note")
     assert split_note(line) == ("show 'a   # b'", "   # it's a note")
     assert split_note("show") == ("show", "")

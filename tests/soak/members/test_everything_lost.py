@@ -34,7 +34,7 @@ def test_all_data_is_gone(hosts: Hosts, peer: Peer, backup: Path, tell: Tell) ->
     assert founded["proof"] == "quarantine"
 
 
-def test_the_first_host_had_founded_an_empty_store(hosts: Hosts, backup: Path) -> None:
+def test_the_first_host_had_bootstrapped_an_empty_store(hosts: Hosts, backup: Path) -> None:
     """As kubeadm's first host does when it boots with an empty disk, and nobody types a command in time."""
     first = hosts["cp1"]
     hosts.power_cut()
@@ -85,7 +85,7 @@ def go_back(plane: ControlPlane) -> dict[str, Any]:
     return recover(plane, "--rollback", "--before", found[1])
 
 
-def test_everybody_goes_back_to_before_the_recovery(hosts: Hosts, backup: Path) -> None:
+def test_all_hosts_roll_back_to_before_the_recovery(hosts: Hosts, backup: Path) -> None:
     with hosts["cp1"].client() as client:
         client.kv.put(OLD, b"2")
     for plane in hosts:

@@ -101,7 +101,7 @@ def watched(plane: ControlPlane) -> Iterator[dict[str, float]]:
             thread.join()
 
 
-def test_an_emptied_disk_founds_nothing(hosts: Hosts, tell: Tell) -> None:
+def test_an_emptied_disk_bootstraps_no_cluster(hosts: Hosts, tell: Tell) -> None:
     served = 0
     for name in NAMES:
         plane, other = hosts[name], next(hosts[other] for other in NAMES if other != name)

@@ -14,7 +14,7 @@ from tests.support.three_hosts import Hosts, recover, refused
 pytestmark = pytest.mark.soak
 
 
-def test_what_must_not_be_done_is_refused_and_changes_nothing(hosts: Hosts, backup: Path, tell: Tell) -> None:
+def test_unsafe_recoveries_are_refused_and_change_nothing(hosts: Hosts, backup: Path, tell: Tell) -> None:
     first, second = hosts["cp1"], hosts["cp2"]
     for plane in hosts:
         recover(plane, "--stand-by")

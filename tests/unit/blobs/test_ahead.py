@@ -31,7 +31,7 @@ class Counting:
         return number
 
 
-def test_results_come_in_order_while_as_many_run_at_once_as_were_said() -> None:
+def test_results_keep_their_order_at_the_specified_concurrency() -> None:
     counting = Counting(4)
     assert [each() for each in ahead((partial(counting.call, n) for n in range(40)), 4)] == list(range(40))
     assert counting.most == 4
@@ -45,7 +45,7 @@ def test_an_error_is_raised_at_its_turn_and_those_before_it_count() -> None:
     assert seen == [0, 1, 2, 3, 4]
 
 
-def test_who_stops_early_has_asked_for_little_more_and_leaves_no_thread() -> None:
+def test_stopping_early_bounds_the_prefetch_and_leaves_no_thread() -> None:
     counting = Counting(1)
     reading = ahead((partial(counting.call, n) for n in range(1000)), 4)
     assert next(iter(reading))() == 0

@@ -36,7 +36,7 @@ def test_it_is_a_blob_store(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("size", [0, 1, 99, 100, 101, 200, 1234, 5000])
-def test_every_range_is_what_the_store_gives_the_first_and_the_second_time(size: int, tmp_path: Path) -> None:
+def test_every_range_equals_the_stores_on_the_first_and_second_read(size: int, tmp_path: Path) -> None:
     source, inner = random.Random(size), MemoryStore()
     data = source.randbytes(size)
     inner.put("runs/a", data)
@@ -49,7 +49,7 @@ def test_every_range_is_what_the_store_gives_the_first_and_the_second_time(size:
     assert store.usage.hits
 
 
-def test_what_was_read_is_not_fetched_again_and_other_names_always_are(tmp_path: Path) -> None:
+def test_cached_blobs_are_fetched_once_and_other_names_every_time(tmp_path: Path) -> None:
     inner = MemoryStore()
     inner.put("runs/a", bytes(1000))
     inner.put("facts/a", bytes(1000))
@@ -97,7 +97,7 @@ def test_a_cache_that_cannot_be_used_is_in_nobodys_way(tmp_path: Path) -> None:
     assert raised.value.kind is errors.BLOB_NOT_FOUND
 
 
-def test_a_point_is_looked_into_from_the_cache_alone_and_no_value_lies_in_it(tmp_path: Path) -> None:
+def test_a_backup_is_read_from_the_cache_alone_which_holds_no_plaintext(tmp_path: Path) -> None:
     place = Place()
     place.back_up(small_history())
     metered = MeteredStore(place.store, SystemClock())

@@ -130,7 +130,7 @@ def test_a_unit_of_systemd_finds_the_known_hosts_of_its_account() -> None:
     store.close()
 
 
-def test_azure_is_told_what_its_own_tools_are_told() -> None:
+def test_azure_uses_the_settings_of_its_own_tools() -> None:
     key = "c2VzYW1l"
     options = azure_options("container", "a", {"account": "name"}, {"AZURE_STORAGE_KEY": key})
     assert (options.account, options.account_key, options.endpoint) == ("name", key, "")
@@ -171,7 +171,7 @@ def test_wrong_secrets_of_azure_are_refused_and_not_repeated(variable: str, valu
     assert "sesame" not in str(caught.value)
 
 
-def test_google_is_told_what_its_own_tools_are_told(tmp_path: Path) -> None:
+def test_google_uses_the_settings_of_its_own_tools(tmp_path: Path) -> None:
     options = gcs_options("bucket", "a", {}, {"CLOUDSDK_AUTH_ACCESS_TOKEN": "sesame"})
     assert "sesame" not in repr(options)
     store = GcsBlobStore(options)

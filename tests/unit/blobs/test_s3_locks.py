@@ -76,7 +76,7 @@ def code(name: str) -> bytes:
         (500, code("InternalError")), (200, b"<ListBucketResult></ListBucketResult>"), (204, b""), (502, b"<html>a proxy</html>"),
     ],
 )  # fmt: skip
-def test_whatever_a_server_answers_that_knows_no_locks_it_is_one_and_is_asked_once(bucket: tuple[int, bytes]) -> None:
+def test_a_server_without_object_lock_is_detected_with_one_request(bucket: tuple[int, bytes]) -> None:
     server = Server(bucket, (200, b"the content of the object"))
     with server.locks() as locks:
         for _ in range(2):
@@ -87,7 +87,7 @@ def test_whatever_a_server_answers_that_knows_no_locks_it_is_one_and_is_asked_on
     assert server.asked == ["GET object-lock="]
 
 
-def test_who_may_not_ask_is_told_so() -> None:
+def test_missing_permission_to_query_locks_is_reported() -> None:
     with Server((403, code("AccessDenied")), (403, code("AccessDenied"))).locks() as locks:
         with pytest.raises(BackstayError) as raised:
             locks.lock("name", TOMORROW)

@@ -51,7 +51,9 @@ def always(status: int, code: str = "") -> Callable[[str, str, Mapping[str, str]
         ("https://s3.example/gate/", "x", True, "https://s3.example/gate/bkt"),
     ],
 )
-def test_a_bucket_has_one_address_whoever_asks(endpoint: str, region: str, path_style: bool, address: str) -> None:
+def test_every_request_uses_the_same_address_for_a_bucket(
+    endpoint: str, region: str, path_style: bool, address: str
+) -> None:
     assert bucket_address("bkt", endpoint, region, path_style=path_style) == address
 
 
@@ -74,7 +76,7 @@ def test_a_number_has_no_virtual_hosts() -> None:
 
 
 @pytest.mark.parametrize("signs", [False, True])
-def test_a_server_with_a_certificate_of_its_own_is_believed_when_it_is_named(tmp_path: Path, signs: bool) -> None:
+def test_a_self_signed_certificate_is_trusted_if_it_is_specified(tmp_path: Path, signs: bool) -> None:
     certificate, key = self_made(tmp_path, signs=signs)
     with S3StandIn(certificate=certificate, key=key) as server:
         error = refused(lambda: open_store(server.location(), KEYS).put("name", b"content"))
@@ -138,7 +140,7 @@ def test_a_server_without_conditions_is_used_and_said_to_be_for_one_writer() -> 
         assert STORE_OVERWRITES.code in {finding.code for finding in probed.findings}
 
 
-def test_a_server_without_checksums_says_what_to_write() -> None:
+def test_a_server_without_checksums_leads_to_the_needed_setting() -> None:
     def no_checksums(method: str, path: str, headers: Mapping[str, str]) -> Refusal | None:
         return (501, "NotImplemented") if "x-amz-checksum-sha256" in headers else None
 
@@ -171,7 +173,7 @@ def test_a_refusal_names_the_layer_and_what_to_change(status: int, code: str, ki
     assert (error.kind, helps in error.next_step) == (kind, True), (error, error.next_step)
 
 
-def test_an_address_without_a_server_and_a_name_without_an_address_are_told_apart() -> None:
+def test_a_refused_connection_is_distinguished_from_an_unknown_host() -> None:
     (port,) = free_ports(1)
     for endpoint, says in ((f"http://127.0.0.1:{port}", "nothing listens"), ("https://no-such-name.invalid", "name")):
         error = refused(lambda endpoint=endpoint: open_store(f"s3://b?endpoint={endpoint}", KEYS).put("name", b""))
@@ -214,7 +216,7 @@ def test_the_role_of_a_pod_or_machine_opens_a_bucket_and_asks_for_its_locks(tmp_
     assert {headers["x-amz-security-token"] for _, _, headers in server.asked} == {"session"}
 
 
-def test_what_is_lent_is_good_to_its_end_where_nobody_lends_anew() -> None:
+def test_temporary_credentials_are_used_until_they_expire_if_renewal_fails() -> None:
     clock = SteppingClock()
     lent = {"AccessKeyId": "ROLE", "SecretAccessKey": "lent", "Token": "session"}
     with S3StandIn() as agent:

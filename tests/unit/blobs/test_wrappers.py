@@ -84,7 +84,7 @@ def test_a_stream_that_is_read_once_stays_one() -> None:
 
 
 @pytest.mark.parametrize("seconds", [0.0, 0.2, 3.0])
-def test_a_lock_is_probed_in_a_bucket_far_away(seconds: float) -> None:
+def test_object_lock_is_probed_in_a_remote_bucket(seconds: float) -> None:
     clock = SteppingClock()
 
     class FarAway(MemoryStore):
@@ -119,7 +119,7 @@ def test_a_lock_is_probed_in_a_bucket_far_away(seconds: float) -> None:
     assert (measured.features.locks, measured.findings) == (Answer.YES, ())
 
 
-def test_the_probe_tells_what_is_odd() -> None:
+def test_the_probe_reports_unusual_behaviour() -> None:
     class Odd(MemoryStore):
         """Its clock is wrong, its listing late, its ranges are whole; and it keeps what it has."""
 

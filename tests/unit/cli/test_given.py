@@ -31,7 +31,7 @@ def test_a_body_declares_the_objects_that_it_gets(row: CommandRow) -> None:
             assert str(declared[name].annotation).removesuffix(" | None") == annotation(make).removesuffix(" | None")
 
 
-def test_what_only_a_family_wanted_does_not_reach_the_body() -> None:
+def test_shared_options_do_not_reach_the_command_body() -> None:
     def body(*, repository: str, sources: list[str], limit: int) -> None: ...
 
     attach(body, [], Family("sources", lambda access, at: [access, at]))

@@ -30,7 +30,7 @@ def test_quoted_text_is_gos(data: bytes, text: str) -> None:
 
 
 @given(st.binary())
-def test_what_is_quoted_can_be_read_again(data: bytes) -> None:
+def test_quoted_text_round_trips(data: bytes) -> None:
     assert go.unquoted(go.quoted(data)) == data
     assert go.bytes_of(go.text_of(data)) == data
 
@@ -43,7 +43,7 @@ def test_broken_quotes_are_refused(text: str) -> None:
         go.unquoted(text)
 
 
-def test_backquotes_keep_what_stands_between_them() -> None:
+def test_backquotes_keep_their_content_literally() -> None:
     assert go.unquoted(r"`a\n`") == rb"a\n"
 
 

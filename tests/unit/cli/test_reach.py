@@ -9,7 +9,7 @@ import pytest
 from backstay import errors
 from backstay.assembly.clusters import host_root, reach
 from backstay.assembly.connection_settings import ConnectionSettings, resolve
-from tests.unit.etcd.test_discovery import HEALTHCHECK, PKI, Host
+from tests.support.discovery_host import HEALTHCHECK, PKI, Host
 
 
 @pytest.fixture
@@ -53,7 +53,7 @@ def test_members_of_the_cluster_that_is_here_get_its_certificates(host: Host) ->
     assert reach(own, root=host.root).options.credentials.cert == ""
 
 
-def test_what_is_said_of_certificates_and_times_wins_over_what_is_found(host: Host) -> None:
+def test_explicit_certificates_and_timeouts_override_discovered_ones(host: Host) -> None:
     host.kubeadm()
     said = settings(
         ETCDCTL_CERT="/own/me.crt", ETCDCTL_KEY="/own/me.key", ETCDCTL_USER="root:secret", ETCDCTL_DIAL_TIMEOUT="7s",
@@ -74,7 +74,7 @@ def test_where_nothing_is_found_etcdctls_default_is_tried(host: Host) -> None:
     assert [str(endpoint) for endpoint in secure.options.endpoints] == ["https://127.0.0.1:2379"]
 
 
-def test_where_nothing_is_found_and_nobody_listens_the_places_are_named(host: Host) -> None:
+def test_failed_discovery_names_the_searched_locations(host: Host) -> None:
     host.write({"etc/kubernetes/manifests/etcd.yaml": "kind: ["})
     with pytest.raises(errors.BackstayError) as caught:
         reach(settings(), root=host.root, listens=nobody)
@@ -110,13 +110,13 @@ def test_the_host_may_be_mounted_elsewhere() -> None:
     assert host_root({"BACKSTAY_HOST_ROOT": "/host"}) == Path("/host")
 
 
-def test_a_server_that_nobody_checks_is_told(host: Host) -> None:
+def test_an_unverified_server_gets_a_warning(host: Host) -> None:
     said = settings(ETCDCTL_ENDPOINTS="https://10.9.9.9:2379", ETCDCTL_INSECURE_SKIP_TLS_VERIFY="true")
     assert any("is not verified" in reason for reason in reach(said, root=host.root).reasons)
 
 
 @pytest.mark.parametrize("transport", ["", "true", "false"])
-def test_certificates_mean_tls_whatever_is_said_of_plain_text(host: Host, transport: str) -> None:
+def test_certificates_imply_tls_despite_the_plain_text_flag(host: Host, transport: str) -> None:
     said = settings(ETCDCTL_ENDPOINTS="10.0.0.1:2379", ETCDCTL_CACERT="ca.crt", ETCDCTL_INSECURE_TRANSPORT=transport)
     assert [each.scheme for each in reach(said, root=host.root).options.endpoints] == ["https"]
 

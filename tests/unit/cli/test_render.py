@@ -85,7 +85,7 @@ def test_a_table_fits_the_terminal_and_names_paths_as_they_are_typed_here(
         assert rows[0][1] in columns(("WHAT", "WHERE"), rows)
 
 
-def test_what_would_move_the_cursor_is_escaped() -> None:
+def test_cursor_control_characters_are_escaped() -> None:
     assert printable("a\x1b[31m\nb") == "a\\x1b[31m\\nb"
     assert pairs([("path", "x"), ("revision", 7)]) == "path:     x\nrevision: 7"
 
@@ -121,7 +121,7 @@ def test_json_and_yaml_keep_the_order() -> None:
     assert yaml_text(7) == "7"
 
 
-def test_bytes_must_be_decided_by_who_has_them() -> None:
+def test_bytes_must_be_encoded_by_the_caller() -> None:
     with pytest.raises(TypeError, match="bytes cannot be printed"):
         json_text({"value": b"x"}, pretty=False)
 

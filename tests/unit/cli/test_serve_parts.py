@@ -63,7 +63,7 @@ def test_every_flag_of_the_table_can_be_given() -> None:
 
 
 @pytest.mark.parametrize("arguments", [["--nope"], ["--name"], ["extra"], ["--auto-tls", "true"], ["--auto-tls=x"]])
-def test_what_is_no_flag_is_refused(arguments: list[str]) -> None:
+def test_an_unknown_flag_is_refused(arguments: list[str]) -> None:
     with pytest.raises(click.ClickException):
         parsed(*arguments)
 
@@ -125,7 +125,7 @@ def test_an_exception_is_logged_with_its_traceback() -> None:
 
 
 @pytest.mark.parametrize("abstract", [False, True])
-def test_systemd_hears_of_readiness(tmp_path: Path, abstract: bool) -> None:
+def test_systemd_is_notified_of_readiness(tmp_path: Path, abstract: bool) -> None:
     name = f"@backstay-test-{os.getpid()}" if abstract else str(tmp_path / "notify")
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as listener:
         listener.bind(name.replace("@", "\0", 1) if abstract else name)
@@ -140,7 +140,7 @@ def test_without_systemd_nothing_is_said(tmp_path: Path) -> None:
     assert not notify.notify({"NOTIFY_SOCKET": "relative"}, notify.READY)
 
 
-def test_the_unit_says_what_systemd_reads_back() -> None:
+def test_the_unit_round_trips_through_systemds_parser() -> None:
     said = ["serve", "--data-dir=/var/lib/a b", "--name=50%$x", '--cors="x"']
     unit = systemd_unit(["/usr/bin/backstay"], said, Path("/srv"))
     assert "Type=notify" in unit
@@ -149,7 +149,7 @@ def test_the_unit_says_what_systemd_reads_back() -> None:
     assert '"--cors=\\"x\\""' in unit
 
 
-def test_a_unit_starts_what_wrote_it_where_it_was_written(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_unit_has_absolute_paths_for_program_and_data(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """systemd has neither the working directory nor the PATH of the shell that wrote the unit."""
     (tmp_path / "backstay").touch(0o755)
     monkeypatch.chdir(tmp_path)

@@ -95,12 +95,12 @@ def test_durations(text: str, seconds: float) -> None:
     [("", "not a duration"), ("5", "no unit"), ("1m30", "no unit"), ("-5s", "negative"), ("5 s", "not a duration"),
      ("s", "not a duration"), ("5d", "not a duration")],
 )  # fmt: skip
-def test_what_is_no_duration(text: str, why: str) -> None:
+def test_an_invalid_duration_is_refused(text: str, why: str) -> None:
     with pytest.raises(ValueError, match=why):
         duration_seconds(text)
 
 
-def test_of_endpoints_and_a_domain_the_nearer_one_counts_and_the_other_is_named() -> None:
+def test_between_endpoints_and_discovery_srv_the_higher_precedence_wins_with_a_warning() -> None:
     both = {"ETCDCTL_ENDPOINTS": "a:1", "ETCDCTL_DISCOVERY_SRV": "etcd.test"}
     by_variables = resolve({}, both)
     assert (by_variables.endpoints, by_variables.discovery_srv) == (None, "etcd.test")

@@ -21,7 +21,7 @@ OBEYED = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f\u2028\u2029\u202a-\u20
 
 
 @pytest.mark.parametrize("pretty", [True, False])
-def test_json_and_yaml_say_the_same_without_what_a_terminal_obeys(pretty: bool) -> None:
+def test_json_and_yaml_escape_terminal_controls_without_changing_values(pretty: bool) -> None:
     value = {HOSTILE: [HOSTILE, "plain é"]}
     as_json, as_yaml = json_text(value, pretty=pretty), yaml_text(value)
     assert not OBEYED.search(as_json + as_yaml)

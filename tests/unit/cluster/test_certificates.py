@@ -65,7 +65,7 @@ def test_certificates_verify_against_their_authority(algorithm: Algorithm, tmp_p
     assert load(API_SERVER.certificate_in(pki)).subject.rfc4514_string() == "CN=kube-apiserver-etcd-client"
 
 
-def test_nothing_is_replaced_and_the_authority_signs_what_is_missing(tmp_path: Path) -> None:
+def test_missing_certificates_are_issued_and_existing_ones_are_kept(tmp_path: Path) -> None:
     make(tmp_path, days=30)
     for path in (SERVER.certificate_in(tmp_path), SERVER.key_in(tmp_path)):
         path.rename(path.with_suffix(".old"))
@@ -109,7 +109,7 @@ def test_a_certificate_that_is_kept_and_does_not_fit_is_named(tmp_path: Path) ->
     assert sum("is not valid for 10.9.9.9" in notice for notice in plan.notices) == 2
 
 
-def test_what_does_not_fit_together_is_refused_and_nothing_is_written(tmp_path: Path) -> None:
+def test_mismatched_files_are_refused_and_nothing_is_written(tmp_path: Path) -> None:
     pki, other = tmp_path / "pki", tmp_path / "other"
     make(pki)
     make(other)
@@ -158,7 +158,7 @@ def test_hosts_are_names_or_addresses() -> None:
             make_plan(PkiWish(Path("nowhere"), days=days), NOW)
 
 
-def test_what_has_expired_is_renewed_for_its_key_and_names(tmp_path: Path) -> None:
+def test_an_expired_certificate_is_renewed_with_its_key_and_names(tmp_path: Path) -> None:
     make(tmp_path, "cp1", "10.0.0.5", days=20)
     later, place = NOW + timedelta(days=40), SERVER.certificate_in(tmp_path)
     before, old = contents(tmp_path), load(place)

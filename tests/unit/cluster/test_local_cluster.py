@@ -57,7 +57,7 @@ def test_wishes_that_cannot_be_fulfilled_are_refused(tmp_path: Path) -> None:
     assert refusal(tmp_path, user="root") is errors.USAGE
 
 
-def test_a_description_that_is_none_is_refused_and_leads_nowhere_else(tmp_path: Path) -> None:
+def test_an_invalid_description_is_refused_and_names_no_other_directory(tmp_path: Path) -> None:
     good = json.loads(encode_cluster(planned(tmp_path, name="tried")))
     member = good["members"][0]
     bad: list[object] = [
@@ -104,7 +104,7 @@ def test_a_process_is_signalled_only_while_it_is_the_same(tmp_path: Path) -> Non
     assert send(identity, signal.SIGKILL) is False and has_ended(identity)
 
 
-def test_a_log_is_told_by_its_fatal_lines(tmp_path: Path) -> None:
+def test_a_log_is_summarized_by_its_fatal_lines(tmp_path: Path) -> None:
     log = tmp_path / "1.log"
     assert "no log" in log_tail(log)
     log.write_text("".join(f"line {number}\n" for number in range(100)))

@@ -10,7 +10,7 @@ from backstay.errors import BackstayError
 from tests.support.saving import SteppingClock
 
 
-def test_what_needs_a_majority_is_asked_again_while_there_is_no_leader() -> None:
+def test_a_call_that_needs_quorum_is_retried_while_there_is_no_leader() -> None:
     """The members need a moment to elect a leader after the old one has died."""
     clock = SteppingClock()
 

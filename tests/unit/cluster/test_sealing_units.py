@@ -71,7 +71,7 @@ def test_a_seal_counts_and_is_made_twice_as_once(service: str, expected: str, tm
     assert (tmp_path / PLACE).read_text() == f"[Service]\n{service}\n"
 
 
-def test_where_no_seal_counts_nothing_is_left_behind(tmp_path: Path) -> None:
+def test_an_ineffective_bootstrap_guard_leaves_no_files(tmp_path: Path) -> None:
     unit = tmp_path / PLACE
     unit.parent.mkdir(parents=True)
     unit.write_text("[Service]\nEnvironment='OPTIONS=--initial-cluster-state=new'\nExecStart=/usr/bin/etcd $OPTIONS\n")

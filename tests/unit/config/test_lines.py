@@ -57,7 +57,7 @@ def test_texts_comments_and_brackets_hide_no_line() -> None:
     }
 
 
-def test_a_key_without_a_line_of_its_own_has_that_of_what_holds_it() -> None:
+def test_a_key_without_a_line_gets_the_line_of_its_parent() -> None:
     lines = lines_of_keys("\n[a]\nb = { c = 1 }\n")
     assert line_of(lines, ("a", "b", "c")) == 3
     assert line_of(lines, ("a", "x")) == 2

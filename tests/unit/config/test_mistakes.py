@@ -330,13 +330,13 @@ def test_every_wrong_element_of_a_list_has_its_own_line() -> None:
     ]
 
 
-def test_of_many_names_only_some_are_listed() -> None:
+def test_a_long_list_of_names_is_shortened() -> None:
     many = "".join(f'[repositories.r{number}]\nlocation = "/srv/{number}"\n' for number in range(40))
     (mistake,) = read((GOOD.replace('["near", "plain"]', '["nowhere"]') + many).encode()).mistakes
     assert mistake.expected.endswith("r9 and 30 more")
 
 
-def test_what_depends_on_a_mistake_is_not_complained_about_again() -> None:
+def test_follow_up_errors_of_a_mistake_are_not_reported() -> None:
     text = GOOD.replace('rpo = "10m"', 'rpo = "ten"').replace("sftp://", "ftp://")
     assert [each.key for each in read(text.encode()).mistakes] == ["tiers.payments.rpo", "repositories.near.location"]
 
@@ -355,7 +355,7 @@ def test_a_secret_is_never_repeated(secret: str) -> None:
 
 
 @given(st.binary(max_size=80) | st.text("[]{}=\"'.\n#ab1 ", max_size=60).map(str.encode))
-def test_whatever_the_file_holds_it_is_read_or_refused(content: bytes) -> None:
+def test_any_file_content_is_either_read_or_refused(content: bytes) -> None:
     reading = read(content)
     assert (reading.configuration is None) == bool(reading.mistakes)
     assert all(1 <= each.line <= content.count(b"\n") + 1 and each.suggestion for each in reading.mistakes)
@@ -415,7 +415,7 @@ def test_a_character_that_no_eye_sees_is_named_with_its_line(old: str, new: str,
     assert cause in mistake.problem
 
 
-def test_a_file_that_says_nothing_is_a_mistake_for_who_checks_it(tmp_path: Path) -> None:
+def test_an_empty_file_fails_the_check(tmp_path: Path) -> None:
     for content in ("", "\n\n", "# later\n"):
         (tmp_path / "backstay.toml").write_text(content)
         assert check_file(tmp_path / "backstay.toml").mistakes

@@ -34,7 +34,7 @@ def test_a_disk_and_a_bucket_at_another_site_are_enough() -> None:
         ("az://a?account=x", "az://b?account=x"),
     ],
 )
-def test_what_fails_together_is_one_storage_system(first: str, second: str) -> None:
+def test_storages_that_fail_together_count_as_one_system(first: str, second: str) -> None:
     assert OTHER_SYSTEM in missing(first, second)
 
 
@@ -42,7 +42,7 @@ def test_two_regions_are_two_systems() -> None:
     assert missing("s3://a?region=eu-1", "s3://b?region=eu-2") == ()
 
 
-def test_a_site_that_nobody_named_is_no_other_site() -> None:
+def test_an_unnamed_site_does_not_count_as_a_second_site() -> None:
     assert missing("/a", "s3://b", site="") == (OTHER_SITE,)
     assert missing("/a", "s3://b", copy_site="") == (OTHER_SITE,)
     assert missing("/a", "s3://b", copy_site="fra") == (OTHER_SITE,)

@@ -13,20 +13,19 @@ from backstay import errors
 from backstay.assembly.repositories import Access
 from backstay.blobs.local import LocalStore
 from backstay.console.answers import Options
-from backstay.console.backup_list import Backup
 from backstay.console.pages import changes, clusters
 from backstay.console.pages.backups import contents
-from backstay.console.site import Book, Site, books_of
+from backstay.console.site import books_of
 from backstay.console.texts import ago, exact
 from backstay.console.verdict import verdict
 from backstay.jobs.automation.copy import CopyState, Verified
-from backstay.jobs.automation.status import ClusterStatus, CopyStatus, judge
+from backstay.jobs.automation.status import CopyStatus, judge
 from backstay.kube.objects.moments import Moments
 from backstay.policy.copies import CopyPlace
 from tests.support.backing_up import Cluster, Place
+from tests.support.console_pages import text_of
 from tests.support.console_server import Visitor, served, site_of
-from tests.unit.console.test_many_backups import NOW, backups
-from tests.unit.console.test_pages import text_of
+from tests.support.console_sites import NOW, backups, site_with
 
 LEASE = 0x694D81417ACD4754
 
@@ -52,18 +51,6 @@ def console(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Visitor]:
 
 def name_of(console: Visitor) -> str:
     return next(iter(console.console._site.books))
-
-
-def site_with(tmp_path: Path, found: dict[str, list[Backup]], status: ClusterStatus | None = None) -> Site:
-    """A site whose clusters have the given backups."""
-    (tmp_path / "settings.db").write_bytes(b"")
-    site = site_of(tmp_path / "settings.db", tmp_path)
-    site.books = {
-        name: Book(name, "near", is_repository=True, backups=tuple(each), read_at=float("inf"))
-        for name, each in found.items()
-    }
-    site._status = lambda _: status
-    return site
 
 
 def test_a_deleted_key_is_found_by_its_name(console: Visitor) -> None:

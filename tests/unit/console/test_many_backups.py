@@ -5,7 +5,7 @@ from __future__ import annotations
 import http.client
 import re
 from dataclasses import replace
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from pathlib import Path
 
 import pytest
@@ -22,20 +22,7 @@ from backstay.jobs.automation.status import CopyStatus, judge
 from backstay.policy.copies import CopyPlace
 from tests.support.backing_up import Cluster, Place
 from tests.support.console_server import served, site_of
-
-NOW = datetime(2026, 12, 24, 10, 10, tzinfo=UTC)
-
-
-def backups(number: int, *, level: str = "coherent", until: datetime = NOW, every: int = 6) -> list[Backup]:
-    """Backups every six hours, without some in the middle; the last one two hours before `until`."""
-    found = []
-    for each in range(number):
-        time = until - timedelta(hours=2 + every * (number - 1 - each))
-        if each // 8 != number // 16 or number < 16:
-            found.append(
-                Backup(f"a-{each}", time, f"{time:%Y-%m-%dT%H:%M:%SZ}", 10 + each, 1000 + each, 4 << 20, level)
-            )
-    return found
+from tests.support.console_sites import NOW, backups
 
 
 def test_a_thousand_backups_are_a_small_page_with_their_hole(tmp_path: Path) -> None:

@@ -16,8 +16,9 @@ import pytest
 
 from backstay.blobs.local import LocalStore
 from backstay.cli.main import build_root
-from tests.docs.test_help import backstay_lines, parse
 from tests.support.backing_up import Cluster, Place
+from tests.support.command_parser import backstay_lines, parse
+from tests.support.console_pages import text_of, values_of_secrets
 from tests.support.console_server import Visitor, served, site_of
 from tests.support.past_cluster import past_cluster
 
@@ -33,11 +34,6 @@ def console(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Visitor]:
         site_of(directory / "near", directory / "state"), {"BACKSTAY_STATE_DIR": str(directory / "state")}
     ) as found:
         yield found
-
-
-def text_of(body: str) -> str:
-    """What a reader sees."""
-    return " ".join(html.unescape(re.sub(r"<[^>]*>", " ", body)).split())
 
 
 def links_in(body: str) -> set[str]:
@@ -167,18 +163,7 @@ def test_no_word_of_an_address_becomes_an_option(console: Visitor) -> None:
         assert "Usage:" not in body
 
 
-def values_of_secrets(console: Visitor) -> list[str]:
-    """The values of the Secret `opaque`, read past the pages."""
-    site = console.console._site
-    (book,) = site.books.values()
-    with site.objects(book, "latest", 0) as objects:
-        found = objects.get(objects.find("secrets"), "opaque", "staging")
-    assert found is not None
-    assert found.json is not None
-    return [base64.b64decode(each).decode() for each in found.json["data"].values() if len(each) > 7]
-
-
-def test_what_does_not_exist_is_said_with_a_way_on(console: Visitor) -> None:
+def test_a_missing_page_offers_a_next_step(console: Visitor) -> None:
     for target, said in (
         ("/nobody", "There is no such page"),
         ("/prod/objects?kind=nonsense", "no resource type"),

@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 
 from tests.support.backing_up import Cluster
+from tests.support.console_pages import follow, text_of
 from tests.support.console_server import Visitor, served, site_of
-from tests.unit.console.test_pages import text_of
 
 
 @pytest.fixture(scope="module")
@@ -30,15 +30,6 @@ def console(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Visitor]:
     path = cluster.file(directory / "settings.db")
     with served(site_of(path, directory / "state"), {"BACKSTAY_STATE_DIR": str(directory / "state")}) as found:
         yield found
-
-
-def follow(console: Visitor, target: str) -> str:
-    """The text of the page to which `target` leads."""
-    answer = console.get(target)
-    while answer.status == 303:
-        answer = console.get(answer.headers["Location"])
-    assert answer.status == 200, target
-    return text_of(answer.body)
 
 
 def test_a_deleted_folder_is_found_with_the_command_that_restores_it(console: Visitor) -> None:

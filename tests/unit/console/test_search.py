@@ -12,9 +12,8 @@ import pytest
 
 from backstay.console.tables import cell_order
 from tests.support.backing_up import Cluster
+from tests.support.console_pages import follow, text_of
 from tests.support.console_server import Visitor, served, site_of
-from tests.unit.console.test_pages import text_of
-from tests.unit.console.test_plain_keys import follow
 
 MANY = 205
 
@@ -117,7 +116,7 @@ def test_a_click_on_a_column_sorts_by_it(console: Visitor) -> None:
 @pytest.mark.parametrize(
     "cells", [["59s", "5m3s", "2d", "1y"], ["500Mi", "2Gi"], ["9 (1m ago)", "10 (2s ago)"], ["web-2", "Web-10"]]
 )
-def test_cells_are_sorted_by_what_they_mean(cells: list[str]) -> None:
+def test_cells_are_sorted_by_value_and_not_by_text(cells: list[str]) -> None:
     assert sorted(reversed(cells), key=cell_order) == cells
 
 

@@ -23,8 +23,8 @@ from backstay.jobs.automation.journal import CopyMemory, RunJournal, RunMemory
 from backstay.kube.objects import Settings
 from backstay.policy.schedule import Run
 from tests.support.backing_up import Cluster, Place
+from tests.support.console_pages import follow
 from tests.support.console_server import served
-from tests.unit.console.test_plain_keys import follow
 
 
 @pytest.fixture

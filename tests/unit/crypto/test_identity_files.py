@@ -67,7 +67,7 @@ ELLIPTIC = ec.generate_private_key(ec.SECP256R1()).private_bytes(Encoding.PEM, P
         (ELLIPTIC.decode(), "cannot be used", "ed25519 and RSA"),
     ],
 )
-def test_what_cannot_be_used_is_called_by_its_name(text: str, what: str, next_step: str) -> None:
+def test_an_unusable_identity_file_is_identified(text: str, what: str, next_step: str) -> None:
     with pytest.raises(BackstayError) as raised:
         read_age_identities([("key.txt", text)])
     assert raised.value.kind is errors.IDENTITY_INVALID

@@ -20,16 +20,11 @@ from backstay.crypto.sealing import (
     decode_trailer,
 )
 from backstay.errors import BackstayError
+from tests.support.crypto_vectors import SEALED
 
 KEY = EpochKey(EpochId(20261124, b"12345678"), bytes(range(32)))
 REPOSITORY = "ab" * 16
 SALT = bytes(range(100, 132))
-SEALED = (
-    "4253545931020100013529043132333435363738000000006465666768696a6b6c6d6e6f707172737475767778797a7b7c7d7e7f80818283"
-    "b91fac3223de2000ca08cb0ae15829e4f6ee83134e4f5fd29a6ce66e8a8210f8e12807a357ed222600000019ee6d582a4612881098baa521"
-    "31f100e4e1d0374f39459bd2c30000001ad5593b83b943015807cfa48638aec7f0700d5825c141ad90444f000000000000007d0000001a00"
-    "00000142535459"
-)
 PLAIN = (
     "4253545931020000000000000000000000000000000000006465666768696a6b6c6d6e6f707172737475767778797a7b7c7d7e7f80818283"
     "00000000000000000000000000000000000000000000000000000000000000000000000000000000000000196f6e65206672616d65d6874a"
@@ -52,7 +47,7 @@ def test_an_object_is_these_bytes_and_opens_again(key: EpochKey | None, vector: 
     assert reader.open(1, last, is_last=True) == b"the footer"
 
 
-def test_what_is_no_sealed_object_or_of_a_newer_release_is_told_apart() -> None:
+def test_an_invalid_object_is_distinguished_from_a_newer_format() -> None:
     header = SealWriter(ObjectClass.BASE, REPOSITORY, KEY, SALT).header
     assert decode_header(header, "it").kind is ObjectClass.BASE
     newer = [header[:at] + b"\x99" + header[at + 1 :] for at in (4, 5, 6)]  # format, class, suite

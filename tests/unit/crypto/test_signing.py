@@ -7,13 +7,9 @@ import pytest
 from backstay import errors
 from backstay.crypto.signing import SigningKey, read_document, read_signing_key, sign_document
 from backstay.errors import BackstayError
+from tests.support.crypto_vectors import DOCUMENT
 
 KEY = SigningKey(bytes(range(32)))
-DOCUMENT = (
-    b'{"document":"trust","number":1}\n'
-    b'{"key":"03a107bff3ce10be1d70dd18e74bc09967e4d6309ba50d5f1ddc8664125531b8",'
-    b'"signature":"Ss64nvIIPopQanhHonXZOQObeAD04YY5yMfr3m7QH0bAXB21IZ7uX5H2Q7qBw7ZE59gqjBq5pkV3CFb/V6dEBQ=="}\n'
-)
 
 
 def test_a_document_is_these_bytes_and_reads_back() -> None:

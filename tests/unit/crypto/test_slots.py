@@ -22,10 +22,9 @@ from backstay.crypto.slots import (
 )
 from backstay.errors import BackstayError
 from tests.support import peers
+from tests.support.crypto_vectors import PUBLIC, SECRET
 
 KEY = EpochKey(EpochId(20261124, b"12345678"), bytes(range(32)))
-SECRET = "AGE-SECRET-KEY-1QQQSYQCYQ5RQWZQFPG9SCRGWPUGPZYSNZS23V9CCRYDPK8QARC0SWRYDWG"
-PUBLIC = "age13aqvttdk3ujkyjh9kg2w5an6dmy5mq5a84a4uxk3hfhnugfc9p0sy5p2wh"
 REPOSITORY = "ab" * 16
 CONTEXT = SlotContext(REPOSITORY, KEY.id)
 QUICK = PassphraseRule(bytes(range(16)), iterations=1, lanes=1, memory_kib=64)
@@ -39,7 +38,7 @@ def test_an_identity_is_spelled_as_age_spells_it() -> None:
     assert SECRET not in repr(identity)
 
 
-def test_a_slot_opens_for_its_recipient_and_for_nobody_else() -> None:
+def test_a_slot_opens_only_for_its_recipient() -> None:
     one, other = identity_of(bytes(32)), identity_of(b"\1" * 32)
     slot = wrap_epoch(KEY, AgeRecipient(one.public), REPOSITORY)
     assert open_epoch(KEY.id, [("age", slot)], [other, one], REPOSITORY) == KEY

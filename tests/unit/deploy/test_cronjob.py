@@ -91,7 +91,7 @@ def test_no_shell_is_needed() -> None:
     assert not any(word in ("sh", "-c", "bash") or ";" in word for word in command)
 
 
-def test_what_is_written_is_on_the_host_or_goes_with_the_pod() -> None:
+def test_written_files_are_on_the_host_or_deleted_with_the_pod() -> None:
     _, pod, container = parts()
     volumes = {each["name"]: each for each in pod["volumes"]}
     writable = {

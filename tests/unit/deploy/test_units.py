@@ -64,7 +64,7 @@ def test_the_agent_has_no_identity_and_the_maintainer_has() -> None:
     assert "--identity" in found["backstay-payments-fra-maintain.service"]
 
 
-def test_the_agent_cannot_read_what_the_maintainer_opens_and_signs_with() -> None:
+def test_the_agent_cannot_read_the_keys_of_the_maintainer() -> None:
     found = units(state=PurePosixPath("/var/lib/backstay"))
     agent, maintainer = (found[f"backstay-payments-fra{end}.service"] for end in ("", "-maintain"))
     hidden = [line.partition("=")[2] for line in agent.splitlines() if line.startswith("InaccessiblePaths=")]

@@ -4,376 +4,40 @@ from __future__ import annotations
 
 import importlib
 import pkgutil
-from collections.abc import Callable
 from dataclasses import replace
-from datetime import timedelta
 from pathlib import Path
-from types import SimpleNamespace
-from typing import Any, cast
 
 import pytest
 
-from backstay import errors, findings
-from backstay.cluster.host import ClockState, Connection, Listener, LockHolder, Process
+from backstay import findings
+from backstay.cluster.host import Listener
 from backstay.doctor import checks
 from backstay.doctor.check import run_checks
 from backstay.doctor.checks import releases, upgrade
 from backstay.doctor.commands import newest_whole_backup
 from backstay.doctor.facts import (
-    ApiServerFacts,
     BackupFacts,
-    EarlierHistory,
     Facts,
-    LargeKey,
-    OtherMember,
-    OtherStore,
-    PathFact,
-    StoredFacts,
 )
-from backstay.doctor.silent_mounts import Mount
-from backstay.doctor.start_facts import ClosedPath, History, LastWords, StartFacts
-from backstay.etcd.connection import Endpoint
-from backstay.etcd.discovery import Discovery, InstallationKind, KubernetesServer, StaticPod
-from backstay.etcd.discovery.search import INSTALLATION_UNREADABLE
-from backstay.etcd.health import EndpointHealth
-from backstay.etcd.messages.results import Alarm, AlarmType
-from backstay.findings import FindingKind, Severity
-from backstay.formats.membership import Member as RaftMember
-from backstay.formats.wal import Metadata
-from backstay.snapshot.contents import Contents
-from backstay.snapshot.inspect import Inspection
-from backstay.values import ClusterId, MemberId
+from backstay.doctor.start_facts import History, StartFacts
+from backstay.findings import FindingKind
+from tests.support.doctor_triggers import (
+    HOUR,
+    OTHER_URL,
+    TRIGGERS,
+    backups,
+    codes,
+)
 from tests.unit.doctor import healthy
 from tests.unit.doctor.healthy import (
     DISK,
-    INSTALLATION,
     NOW,
-    SERVER_CERTIFICATE,
     URL,
     facts,
     hashed,
     health,
     live,
-    member,
 )
-
-OTHER_URL = "https://10.0.0.2:2379"
-REMOVED: dict[str, Any] = {
-    "processes": (),
-    "listeners": (),
-    "live": None,
-    "member_id": 2,
-    "others": (OtherMember("cp2", OTHER_URL, True, True, frozenset({77, 78})),),
-}
-"""The member 2 does not run, and another one serves without it."""
-DAMAGE = findings.Finding(
-    "bbolt-page-damaged",
-    Severity.ERROR,
-    "bucket key",
-    "the header of page 7 has another page number, 9",
-    "another copy",
-)
-
-
-def flags(**changes: str) -> Facts:
-    """A healthy host whose etcd has these flags instead."""
-    return facts(installation=replace(INSTALLATION, flags=changes))
-
-
-def down(*, live: Any = None, **changes: Any) -> Facts:
-    """A host whose etcd does not run, and has these flags or facts instead."""
-    given = {name: changes.pop(name) for name in list(changes) if name in StartFacts.__dataclass_fields__}
-    installation = replace(INSTALLATION, **changes)
-    return facts(processes=(), listeners=(), live=live, installation=installation, start=StartFacts(**given))
-
-
-def says(*lines: str, **changes: Any) -> Facts:
-    """A host whose etcd wrote these lines before it ended."""
-    return down(last_words=LastWords("/var/log/pods/etcd/0.log", lines), **changes)
-
-
-def certificate(**changes: object) -> Facts:
-    """A healthy host but for its server certificate."""
-    return facts(certificates=(replace(SERVER_CERTIFICATE, **changes),))  # type: ignore[arg-type]
-
-
-def backups(*files: tuple[timedelta, int, str]) -> Facts:
-    """Backups by age, size and problem, the newest first."""
-    found = [replace(healthy.BACKUP, modified=NOW - age, size=size, problem=problem) for age, size, problem in files]
-    return facts(backups=(BackupFacts(Path("/backup"), tuple(found), DISK),))
-
-
-def no_answer(kind: errors.ErrorKind = errors.ENDPOINT_UNREACHABLE) -> EndpointHealth:
-    return EndpointHealth(Endpoint.parse(URL), problem=kind.error("no answer", why="connection refused"))
-
-
-def stored(**changes: object) -> Facts:
-    """A member that does not serve, whose files were read instead."""
-    return facts(live=None, stored=replace(StoredFacts(Path("/var/lib/etcd/member/snap/db"), None), **changes))  # type: ignore[arg-type]
-
-
-def of_server(datastore: str) -> Facts:
-    """A k3s without an etcd, which runs."""
-    server = KubernetesServer(InstallationKind.K3S, "k3s.service", Path("/var/lib/rancher/k3s/server"), datastore)
-    running = (Process(100, "k3s-server", ("/usr/local/bin/k3s", "server"), 0),)
-    return facts(discovery=Discovery((), None, (), (), server=server), installation=None, live=None, processes=running)
-
-
-def of_members(*peers: str) -> StoredFacts:
-    """The database of a member that does not run; its cluster has members with the ids 2, 3 and so on at these addresses."""
-    contents = Contents(members=[RaftMember(MemberId(number), (url,)) for number, url in enumerate(peers, 2)])
-    inspection = SimpleNamespace(
-        contents=contents, current_revision=900, reachable_pages=9, page_size=4096, data_size=1
-    )
-    return StoredFacts(Path("db"), cast(Inspection, inspection))
-
-
-OWN = frozenset({"10.0.0.1"})
-HOUR, DAY = timedelta(hours=1), timedelta(days=1)
-
-TRIGGERS: dict[str, Callable[[], Facts]] = {
-    "no-installation": lambda: facts(
-        discovery=Discovery((), None, (), ("/etc/kubernetes/manifests/etcd.yaml",)), installation=None, live=None
-    ),
-    "several-installations": lambda: facts(
-        discovery=Discovery((INSTALLATION, replace(INSTALLATION, data_dir=Path("/srv/etcd"))), INSTALLATION, (), ())
-    ),
-    "permission-missing": lambda: facts(live=None, unreadable=(Path("/var/lib/etcd"),)),
-    "no-etcd-here": lambda: of_server("SQLite"),
-    "server-not-running": lambda: replace(of_server("SQLite"), processes=()),
-    "manifest-copy": lambda: facts(
-        discovery=replace(
-            healthy.FACTS.discovery,  # type: ignore[type-var]
-            static_pods=tuple(StaticPod(Path(f"/m/{name}"), "etcd", frozenset({"etcd"})) for name in ("etcd.yaml", "old")),
-        )
-    ),
-    "manifest-missing": lambda: facts(installation=replace(INSTALLATION, kind=InstallationKind.KUBEADM_FILES)),
-    "recovery-open": lambda: facts(unfinished_recovery="--resume"),
-    "data-elsewhere": lambda: facts(other_stores=(OtherStore(Path("/var/lib/etcd-real"), 900_000),)),
-    "data-unmounted": lambda: facts(
-        installation=replace(INSTALLATION, unmounted=("data-dir",), flags={"data-dir": "/var/lib/elsewhere"})
-    ),
-    "api-server-not-ready": lambda: facts(api_server=replace(healthy.FACTS.api_server, ready=500)),  # type: ignore[type-var]
-    "disk-full": lambda: facts(data_disk=replace(DISK, available=1 << 20)),
-    "disk-low": lambda: facts(data_disk=replace(DISK, available=5 << 30)),
-    "disk-read-only": lambda: facts(data_disk=replace(DISK, is_read_only=True)),
-    "inodes-low": lambda: facts(data_disk=replace(DISK, inodes_available=40)),
-    "inodes-gone": lambda: facts(data_disk=replace(DISK, inodes_available=0)),
-    "backup-disk-low": lambda: facts(
-        backups=(BackupFacts(Path("/backup"), (healthy.BACKUP,), replace(DISK, available=100 << 20)),)
-    ),
-    "quota-exceeded": lambda: facts(live=live([health(database_size_bytes=2 << 30, database_in_use_bytes=2 << 30)])),
-    "quota-low": lambda: facts(live=live([health(database_size_bytes=1800 << 20, database_in_use_bytes=1800 << 20)])),
-    "quota-large": lambda: facts(live=live([health(quota_bytes=16 << 30)])),
-    "quota-forecast": lambda: backups((HOUR, 1900 << 20, ""), (3 * DAY, 1600 << 20, "")),
-    "fragmented": lambda: facts(live=live([health(database_size_bytes=400 << 20, database_in_use_bytes=100 << 20)])),
-    "compaction-stalled": lambda: facts(live=live([health()], compact_lag=600_000)),
-    "alarm-nospace": lambda: facts(live=live([replace(health(), alarms=(Alarm(MemberId(2), AlarmType.NOSPACE),))])),
-    "alarm-corrupt": lambda: facts(live=live([replace(health(), alarms=(Alarm(MemberId(2), AlarmType.CORRUPT),))])),
-    "alarm-unknown": lambda: facts(live=live([replace(health(), alarms=(Alarm(MemberId(2), 9),))])),  # type: ignore[arg-type]
-    "etcd-not-running": lambda: facts(processes=(), listeners=()),
-    "etcd-not-listening": lambda: facts(listeners=()),
-    "port-taken": lambda: facts(
-        processes=(Process(200, "nginx", ("nginx",), 0),), listeners=(Listener("0.0.0.0", 2379, 200),)
-    ),
-    "member-unreachable": lambda: facts(live=live([health(), no_answer()])),
-    "no-quorum": lambda: facts(
-        live=live([replace(health(), problem=errors.DEADLINE_EXCEEDED.error("no answer in time"))])
-    ),
-    "credentials-refused": lambda: facts(live=live([no_answer(errors.ENDPOINT_TLS)])),
-    "database-damaged": lambda: stored(findings=(DAMAGE,)),
-    "check-not-run": lambda: stored(problem=errors.SOURCE_UNREADABLE.error("may not be read")),
-    "certificate-expired": lambda: certificate(not_after=NOW - DAY),
-    "certificate-not-yet-valid": lambda: certificate(not_before=NOW + DAY),
-    "certificate-expires-now": lambda: certificate(not_after=NOW + 6 * DAY),
-    "certificate-expires-soon": lambda: certificate(not_after=NOW + 20 * DAY),
-    "certificate-names": lambda: certificate(names=frozenset({"10.9.9.9"})),
-    "certificate-issuer": lambda: certificate(is_issued_by_authority=False),
-    "certificate-key": lambda: certificate(key_fits=False),
-    "certificate-unreadable": lambda: certificate(problem="No such file or directory"),
-    "mode-too-open": lambda: facts(paths=(PathFact(Path("/var/lib/etcd"), "directory", 0o755, 0, 0o700),)),
-    "no-leader": lambda: facts(live=live([health(leader=MemberId(0))])),
-    "member-lags": lambda: facts(live=live([health(), health(OTHER_URL, raft_applied_index=1)])),
-    "learner": lambda: facts(live=live([health(is_learner=True)])),
-    "member-not-started": lambda: facts(live=live([health()], members=(member(2), member(3, name="")))),
-    "member-doubled": lambda: facts(
-        live=live([health()], members=(member(2), member(3, peer="https://10.0.0.2:2380")))
-    ),
-    "peer-url-default": lambda: facts(live=live([health()], members=(member(2, peer="http://localhost:2380"),))),
-    "member-list-damaged": lambda: says('{"level":"panic","msg":"failed to update; member unknown"}'),
-    "server-refuses": lambda: replace(of_server("etcd"), server_log=('level=fatal msg="duplicate node name found"',)),
-    "server-failed": lambda: replace(of_server("etcd"), server_log=('level=fatal msg="a new reason"',)),
-    "members-differ-from-manifest": lambda: facts(
-        live=live([health()], members=(member(2, peer="https://10.7.7.7:2380"),))
-    ),
-    "even-members": lambda: facts(live=live([health()], members=(member(2), member(3, name="two")))),
-    "two-clusters": lambda: facts(others=(OtherMember("cp2", OTHER_URL, True, True, frozenset({77, 78})),)),
-    "cluster-emptied": lambda: facts(earlier=EarlierHistory(10**9, Path("/backup/monday.db"), "it is of this host")),
-    "member-removed": lambda: facts(**REMOVED),
-    "manifest-unsealed": lambda: facts(
-        installation=replace(INSTALLATION, flags={"initial-cluster": "a=https://10.0.0.1:2380,b=https://10.0.0.2:2380"})
-    ),
-    "hashes-differ": lambda: facts(live=live([health()], hashes={URL: hashed(1), OTHER_URL: hashed(2)})),
-    "open-client-port": lambda: flags(name="control-plane"),
-    "no-client-certificate": lambda: replace(
-        flags(name="control-plane"), listeners=(Listener("127.0.0.1", 2379, 100),)
-    ),
-    "other-clients": lambda: facts(
-        processes=(healthy.ETCD, Process(300, "curl", ("curl",), 1000)),
-        connections=(Connection(2379, "127.0.0.1", 40000, 300),),
-    ),
-    "no-backup": lambda: facts(backups=()),
-    "backups-on-data-disk": lambda: facts(data_disk=replace(healthy.DISK, mount_point="/backup")),
-    "backups-plain": lambda: facts(
-        backups=(BackupFacts(Path("/backup"), (replace(healthy.BACKUP, path=Path("/backup/monday.db")),), DISK),)
-    ),
-    "api-server-etcd-address": lambda: facts(
-        api_server=replace(healthy.FACTS.api_server, etcd_servers=("https://127.0.0.1:2380",))  # type: ignore[type-var]
-    ),
-    "backup-ahead": lambda: facts(
-        backups=(BackupFacts(Path("/backup"), (replace(healthy.BACKUP, revision=10**9),), DISK),)
-    ),
-    "backup-old": lambda: backups((2 * DAY, 200 << 20, "")),
-    "backup-invalid": lambda: backups((HOUR, 10, "it has no SHA-256 at its end")),
-    "key-large": lambda: facts(large_keys=(LargeKey("/registry/configmaps/default/big", 900 << 10, Path("/backup/x.db")),)),
-    "clock-unsynchronized": lambda: facts(clock=ClockState(False)),
-    "sync-slow": lambda: facts(sync_seconds=(0.02,) * 100),
-    "sync-critical": lambda: facts(sync_seconds=(0.2,) * 100),
-    "release-loses-data": lambda: facts(live=live([health(version="3.5.1")])),
-    "release-defect": lambda: facts(live=live([health(version="3.5.10")])),
-    "release-mixed": lambda: facts(live=live([health(), health(OTHER_URL, version="3.5.35")])),
-    "release-unsupported": lambda: facts(live=live([health(version="3.4.45")])),
-    "address-not-here": lambda: down(
-        addresses=frozenset({"10.0.0.1"}), flags={"listen-peer-urls": "https://10.9.9.9:2380"}
-    ),
-    "closed-to-etcd": lambda: down(user="etcd", closed=(ClosedPath(Path("/d/member"), "root", Path("/d")),)),
-    "processor-unsupported": lambda: down(machine="riscv64"),
-    "other-disk": lambda: down(is_other_disk=True),
-    "program-unusable": lambda: down(program_problem="No such file or directory"),
-    "container-unusable": lambda: down(start_problem='exec: "--name": executable file not found in $PATH'),
-    "few-files": lambda: down(open_files="100"),
-    "file-system-unsuitable": lambda: says("etcdserver: create wal error: no locks available"),
-    "log-directory-mounted": lambda: says("create wal error: unlinkat /data/member/wal: device or resource busy"),
-    "space-refused": lambda: says("write /var/lib/etcd/member/wal/0.tmp: disk quota exceeded"),
-    "write-forbidden": lambda: says("mkdir /var/lib/etcd: read-only file system", forbids_writing="ProtectSystem=strict"),
-    "memory-refused": lambda: says("cannot open database at data/member/snap/db (cannot allocate memory)"),
-    "threads-refused": lambda: says("runtime: failed to create new OS thread (have 5 already; errno=11)"),
-    "program-incompatible": lambda: says("/usr/bin/etcd: /lib64/libc.so.6: version `GLIBC_2.34' not found"),
-    "dependency-failed": lambda: says("etcd.service: Job etcd.service/start failed with result 'dependency'."),
-    "unit-command-failed": lambda: says("Starting etcd...", "etcd.service: Control process exited, code=exited, status=1"),
-    "log-empty": lambda: facts(live=None, start=StartFacts(is_log_empty=True)),
-    "mount-silent": lambda: facts(silent_mounts=(Mount("nas:/b", Path("/backup"), "nfs4"),)),
-    "mount-blocks": lambda: facts(silent_mounts=(Mount("nas:/b", Path("/backup"), "nfs4"),), is_blocked=True),
-    "api-server-etcd-authority": lambda: facts(
-        installation=replace(INSTALLATION, paths={"cert-file": Path("/s.crt")}),
-        api_server=ApiServerFacts(Path("/m"), (URL,), {"etcd-cafile": Path("/ca.crt")}, trusts_etcd=False),
-    ),
-    "cgroups-unsuitable": lambda: says('level=fatal msg="failed to find memory cgroup (v2)"'),
-    "notice-ignored": lambda: says("Got notification message from PID 20, but reception only permitted for main PID 19"),
-    "unit-masked": lambda: facts(
-        installation=None, live=None, processes=(), masked_unit="etcd.service", other_stores=(OtherStore(Path("/data/etcd"), 900),)
-    ),
-    "out-of-memory": lambda: says("etcd.service: Failed with result 'oom-kill'."),
-    "process-stopped": lambda: facts(processes=(replace(healthy.ETCD, is_stopped=True),)),
-    "service-type-wrong": lambda: down(service_type="forking"),
-    "pod-not-started": lambda: replace(
-        down(has_no_container=True), processes=(Process(300, "kubelet", ("/usr/bin/kubelet",), 0),)
-    ),
-    "kubelet-fails": lambda: down(kubelet_lines=("running with swap on is not supported, please disable swap!",)),
-    "image-missing": lambda: replace(
-        down(kubelet_lines=('failed to "StartContainer" for "etcd" with ImagePullBackOff',)),
-        processes=(Process(300, "kubelet", ("/usr/bin/kubelet",), 0),),
-    ),
-    "manager-waits": lambda: facts(
-        discovery=Discovery(
-            (), None, (), (), static_pods=(StaticPod(Path("main.manifest"), "etcd-manager-main", frozenset({"etcd-manager"})),)
-        ),
-        installation=None,
-        live=None,
-        processes=(),
-    ),
-    "database-locked": lambda: facts(
-        live=None, processes=(Process(200, "bbolt", ("bbolt",), 0),), start=StartFacts(lock=LockHolder(200))
-    ),
-    "flag-unknown": lambda: down(release="3.7.3", typed=frozenset({"enable-v2"})),
-    "flag-invalid": lambda: down(flags={"quota-backend-bytes": "8G"}),
-    "flag-set-twice": lambda: down(set_twice=("name",)),
-    "settings-unreadable": lambda: down(settings_problem="line 3: a tab"),
-    "force-new-cluster": lambda: flags(**{"client-cert-auth": "true", "force-new-cluster": "true"}),
-    "own-name-missing": lambda: replace(
-        down(flags={"name": "b", "initial-cluster": "a=https://10.0.0.1:2380"}),
-        stored=StoredFacts(Path("db"), None, problem=errors.SOURCE_NOT_FOUND.error("there is none")),
-    ),
-    "v2-content": lambda: down(release="3.6.16", history=History(v2_keys=("/1",))),
-    "v2-content-ahead": lambda: facts(start=StartFacts(release="3.5.35", history=History(v2_keys=("/1",)))),
-    "data-newer": lambda: down(release="3.6.16", history=History(storage_version="3.7.0")),
-    "log-too-old": lambda: down(release="3.7.3", history=History(old_entry=12)),
-    "learners-kept": lambda: down(release="3.6.16", history=History(learners=("b", "c"))),
-    "log-elsewhere": lambda: down(other_log=Path("/log")),
-    "cluster-mismatch": lambda: replace(
-        down(own=Metadata(MemberId(2), ClusterId(1))),
-        others=(OtherMember("cp2", OTHER_URL, True, True, frozenset({2, 3}), cluster_id=9),),
-    ),
-    "member-behind": lambda: replace(
-        down(own=Metadata(MemberId(2), ClusterId(1))),
-        others=(OtherMember("cp2", OTHER_URL, True, True, frozenset({2, 3}), cluster_id=1, revision=99),),
-        stored=StoredFacts(Path("db"), None, problem=errors.SOURCE_NOT_FOUND.error("there is none")),
-    ),
-    "minor-skipped": lambda: down(release="3.5.35", upgrade_to="3.7"),
-    "member-went-back": lambda: says("panic: tocommit(95) is out of range [lastIndex(12)]. Was the raft log corrupted?"),
-    "member-differs": lambda: says("checkInitialHashKV failed: 8e9e found data inconsistency with peers"),
-    "release-apart": lambda: says("incompatible with current running cluster"),
-    "discovery-failed": lambda: says("discovery token was already used"),
-    "already-member": lambda: says("member 1f has already been bootstrapped"),
-    "nobody-to-join": lambda: replace(
-        says("cannot fetch cluster info from peer urls"),
-        stored=StoredFacts(Path("db"), None, problem=errors.SOURCE_NOT_FOUND.error("there is none")),
-    ),
-    "learner-waits": lambda: facts(
-        live=live([replace(health(is_learner=True), problem=errors.REQUEST_REFUSED.error("not supported for learner"))])
-    ),
-    "ended-from-outside": lambda: down(last_words=LastWords("/var/log/pods/etcd/0.log", (), killed=2)),
-    "last-failure-solved": lambda: says("bind: cannot assign requested address", addresses=OWN, manifest=Path("etcd.yaml")),
-    "disk-failing": lambda: down(disk_error="/var/lib/etcd/member/wal: Structure needs cleaning"),
-    "nothing-starts-etcd": lambda: facts(
-        discovery=Discovery((), None, (), ()), installation=None, data_dir=None, live=None, processes=(),
-        other_stores=(OtherStore(Path("/data/etcd"), 900),),
-    ),
-    "peer-scheme": lambda: says(
-        '{"msg":"rejected connection on peer endpoint","error":"tls: first record does not look like a TLS handshake"}'
-    ),
-    "server-address-old": lambda: facts(
-        installation=replace(INSTALLATION, kind=InstallationKind.K3S, flags={"listen-peer-urls": "https://10.0.0.7:2380"})
-    ),
-    "begun-apart": lambda: replace(
-        says('{"msg":"request cluster ID mismatch"}', own=Metadata(MemberId(2), ClusterId(1))), stored=StoredFacts(Path("db"), None)
-    ),
-    "mode-refused": lambda: replace(
-        says('directory "/d","drwxr-xr-x" exist without desired file permission "-rwx------"'), paths=()
-    ),
-    "unit-unreadable": lambda: facts(
-        discovery=Discovery(
-            (), None, (), (), (INSTALLATION_UNREADABLE.at("/etc/systemd/system/etcd.service", "/etc/etcd.env: No such file"),)
-        ),
-        installation=None,
-        live=None,
-    ),
-    "disk-unmounted": lambda: down(unmounted=Path("/var/lib/etcd")),
-    "members-moved": lambda: replace(
-        down(own=Metadata(MemberId(2), ClusterId(1)), flags={"initial-cluster": "b=https://10.0.0.8:2380"}),
-        stored=of_members("https://10.0.0.1:2380", "https://10.0.0.2:2380"),
-    ),
-    "name-unresolved": lambda: says('{"msg":"failed to resolve URL Host","error":"lookup cp2: no such host"}'),
-    "certificate-refused": lambda: says('{"caller":"rafthttp/stream.go:194","error":"remote error: tls: bad certificate"}'),
-    "proxy-between-members": lambda: says('{"msg":"failed to get cluster response","error":"proxyconnect tcp: EOF"}'),
-    "peers-blocked": lambda: facts(live=live([health(), replace(health(OTHER_URL), status=healthy.status(leader=MemberId(0)))])),
-    "peer-port-local": lambda: down(flags={"initial-cluster": "a=http://10.0.0.1:2380,b=http://10.0.0.2:2380"}),
-    "certificate-usage": lambda: replace(
-        down(paths={"peer-cert-file": SERVER_CERTIFICATE.path}), certificates=(replace(SERVER_CERTIFICATE, usages=("server",)),)
-    ),
-    "etcd-last-error": lambda: says('{"level":"fatal","msg":"a new reason","error":"nobody knows it"}'),
-}  # fmt: skip
-
 
 OF_FILES = {
     "alarm-inside",
@@ -395,16 +59,12 @@ def declared() -> set[str]:
     return {kind.code for kind in kinds if doctors_own[kind.code] is kind} - OF_FILES
 
 
-def codes(of: Facts) -> set[str]:
-    return {finding.code for finding in run_checks(checks.ALL, of)}
-
-
 def test_a_healthy_host_has_no_findings() -> None:
     assert run_checks(checks.ALL, healthy.FACTS) == ()
 
 
 @pytest.mark.parametrize("code", sorted(TRIGGERS))
-def test_every_finding_is_triggered_by_what_it_names(code: str) -> None:
+def test_every_finding_has_a_trigger(code: str) -> None:
     assert code in codes(TRIGGERS[code]())
 
 
@@ -450,7 +110,7 @@ def test_an_etcd_that_listened_a_moment_ago_is_no_other_program() -> None:
     assert "etcd-not-running" in gone
 
 
-def test_a_fresh_backup_of_another_cluster_is_no_backup_of_this_one() -> None:
+def test_a_fresh_backup_of_another_cluster_does_not_count() -> None:
     theirs, own = replace(healthy.BACKUP, cluster="c2"), replace(healthy.BACKUP, cluster="c1")
     shared = facts(cluster_id=0xC1, backups=(BackupFacts(Path("/backup"), (theirs,), DISK),))
     assert "no-backup" in codes(shared)

@@ -18,22 +18,15 @@ from backstay.doctor.facts import Facts, OtherMember, StoredFacts
 from backstay.doctor.last_words import of_lines
 from backstay.doctor.start_facts import StartFacts
 from backstay.etcd.connection import Endpoint
-from backstay.etcd.discovery import Discovery, InstallationKind, KubernetesServer
+from backstay.etcd.discovery import InstallationKind
 from backstay.etcd.health import EndpointHealth
 from backstay.formats.wal import Metadata
 from backstay.values import ClusterId, MemberId
+from tests.support.doctor_k3s import server
+from tests.support.doctor_triggers import DAMAGE, of_members
 from tests.unit.doctor.healthy import INSTALLATION, NOW, facts, health, live, member
-from tests.unit.doctor.test_checks import DAMAGE, of_members
 
 OTHERS = (OtherMember("cp2", "https://10.0.0.2:2379", True, True, frozenset({3}), 1, 900),)
-SERVER = KubernetesServer(
-    InstallationKind.K3S,
-    "k3s.service",
-    Path("/var/lib/rancher/k3s/server"),
-    "etcd",
-    configuration=Path("/etc/rancher/k3s/config.yaml"),
-    joins="https://10.0.0.2:6443",
-)
 UNEQUAL = (
     '{{"level":"fatal","msg":"discovery failed","error":"error validating peerURLs {{ClusterID:8b3e Members:['
     "\\u0026{{ID:5c12 RaftAttributes:{{PeerURLs:[https://10.0.0.2:2380] IsLearner:false}} Attributes:{{Name:control-plane "
@@ -68,12 +61,12 @@ def test_a_host_that_was_added_gets_the_list_of_the_cluster_and_names_that_diffe
     assert "control-plane-1=https://10.0.0.2:2380,control-plane=https://10.0.0.1:2380#" in answer.next_command
 
 
-def test_a_host_that_has_lost_its_data_joins_anew_instead_of_starting_under_its_old_id(tmp_path: Path) -> None:
+def test_a_host_that_lost_its_data_joins_again_and_does_not_start_under_its_old_id(tmp_path: Path) -> None:
     answer = found(empty(UNEQUAL.format(name="cp1"), tmp_path / "etcd.yaml", others=OTHERS))
     assert answer.next_command.startswith("sudo backstay recover --join https://10.0.0.2:2379 ")
 
 
-def test_a_new_cluster_that_waits_for_itself_is_told_of_the_setting(tmp_path: Path) -> None:
+def test_a_new_cluster_that_waits_for_itself_leads_to_the_setting(tmp_path: Path) -> None:
     line = '{"error":"cannot fetch cluster info from peer urls: could not retrieve cluster information from the given URLs"}'
     silent = (replace(OTHERS[0], is_running=False, serves=False),)
     new = empty(line, tmp_path / "etcd.conf", others=silent, backups=())
@@ -114,13 +107,13 @@ def test_the_first_member_names_the_new_one_that_took_its_quorum() -> None:
         ("panic: 91bc3c398fb3c146 state.commit 1065 is out of range [352, 354]", "member-went-back"),
     ],
 )  # fmt: skip
-def test_what_etcd_says_of_its_members_and_their_data_has_a_cause(line: str, code: str) -> None:
+def test_etcds_messages_about_members_and_data_have_a_cause(line: str, code: str) -> None:
     kind = reason_in(line, facts(live=None, others=OTHERS))
     assert kind is not None
     assert kind.code == code
 
 
-def test_a_list_of_members_is_written_anew_from_the_same_data_and_not_from_an_older_backup() -> None:
+def test_a_member_list_is_rebuilt_from_the_same_data_and_not_from_an_older_backup() -> None:
     panics = StartFacts(last_words=of_lines("etcd.log", ['{"level":"panic","msg":"failed to update; member unknown"}']))
     answer = found(facts(processes=(), listeners=(), live=None, start=panics))
     assert answer.next_command == "sudo backstay recover --from /var/lib/etcd"
@@ -180,15 +173,6 @@ def test_a_backup_that_was_restored_on_one_host_only_is_not_given_up_without_a_w
     assert answer.next_command.endswith("for the whole cluster: sudo backstay recover --from /var/lib/etcd")
 
 
-def server(*lines: str, **changes: object) -> Facts:
-    """A k3s server without an etcd that serves, whose journal has these lines."""
-    found = Discovery((), None, (), (), server=SERVER)
-    given = facts(
-        discovery=found, installation=None, live=None, processes=(), listeners=(), server_log=lines, api_server=None
-    )
-    return replace(given, **changes)  # type: ignore[arg-type]
-
-
 FATAL = 'time="2026-11-20T18:29:30Z" level=fatal msg="{}"'
 
 
@@ -211,7 +195,7 @@ FATAL = 'time="2026-11-20T18:29:30Z" level=fatal msg="{}"'
         ("a new reason", "does not know the reason", "sudo journalctl --no-pager -n 50 -u k3s"),
     ],
 )  # fmt: skip
-def test_what_a_server_says_before_it_ends_leads_to_its_cause(message: str, because: str, command: str) -> None:
+def test_the_last_log_lines_of_a_server_lead_to_the_cause(message: str, because: str, command: str) -> None:
     answer = found(server(FATAL.format(message), 'time="2026-11-20T18:29:35Z" level=info msg="Starting k3s v1.34.3"'))
     assert answer.cause == "server-not-running"
     assert because in answer.sentence

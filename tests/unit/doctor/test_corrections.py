@@ -10,37 +10,14 @@ from unittest.mock import Mock
 
 import pytest
 
-from backstay import errors
 from backstay.cluster.host import Listener, LocalHost, Process
-from backstay.doctor import checks, start
-from backstay.doctor.check import run_checks
-from backstay.doctor.diagnosis import Diagnosis, diagnose
-from backstay.doctor.facts import Facts, OtherMember, StoredFacts
+from backstay.doctor import start
+from backstay.doctor.facts import OtherMember
 from backstay.doctor.second_etcd import strangers
 from backstay.doctor.start_facts import ClosedPath, LastWords, StartFacts
 from backstay.doctor.surroundings import with_process
 from backstay.etcd.discovery import discover
-from tests.unit.doctor.healthy import facts
-
-UNIT = "etc/systemd/system/etcd.service"
-EMPTY = StoredFacts(Path("db"), None, problem=errors.SOURCE_NOT_FOUND.error("there is none"))
-
-
-def host(root: Path, **files: str) -> Facts:
-    """A host with these files, whose etcd does not run and has no data."""
-    for name, text in files.items():
-        place = root / {"unit": UNIT, "container": "var/lib/docker/containers/1/config.v2.json"}[name]
-        place.parent.mkdir(parents=True, exist_ok=True)
-        place.write_text(text)
-    found = discover(root)
-    return facts(
-        root=root, discovery=found, installation=found.chosen, processes=(), listeners=(), live=None, stored=EMPTY, certificates=(),
-        api_server=None, backups=(),
-    )  # fmt: skip
-
-
-def said(of: Facts) -> Diagnosis:
-    return diagnose(run_checks(checks.ALL, of), of)
+from tests.support.doctor_units import UNIT, host, said
 
 
 @pytest.mark.parametrize(
@@ -56,7 +33,7 @@ def said(of: Facts) -> Diagnosis:
     ],
     ids=["a line too many", "a redirection", "two backslashes", "a space after the backslash"],
 )
-def test_a_word_that_is_no_flag_goes_from_the_unit(wrong: str, right: str, tmp_path: Path) -> None:
+def test_a_stray_word_is_removed_from_the_unit(wrong: str, right: str, tmp_path: Path) -> None:
     found = said(host(tmp_path, unit=f"[Service]\nExecStart=/usr/bin/{wrong}"))
     assert found.cause == "settings-wrong"
     command, _, start = found.next_command.partition(" && ")
@@ -93,7 +70,7 @@ def test_a_word_that_is_no_flag_goes_from_the_unit(wrong: str, right: str, tmp_p
         ),
     ],
 )
-def test_the_right_value_is_written_in_place_of_the_wrong_one(wrong: str, right: str, tmp_path: Path) -> None:
+def test_the_repair_replaces_the_wrong_value(wrong: str, right: str, tmp_path: Path) -> None:
     found = host(tmp_path, unit=f"[Service]\nExecStart=/usr/bin/etcd {wrong}\n")
     said_of = said(replace(found, start=StartFacts(release="3.7.3", addresses=frozenset({"10.0.0.1", "127.0.0.1"}))))
     assert said_of.cause == "settings-wrong"
@@ -151,7 +128,7 @@ def test_a_peer_address_that_a_compose_file_lacks_goes_below_the_name_of_its_mem
     )
 
 
-def test_a_discovery_without_an_answer_is_told_what_to_write_instead(tmp_path: Path) -> None:
+def test_a_failed_discovery_gets_replacement_settings(tmp_path: Path) -> None:
     found = host(tmp_path, unit="[Service]\nExecStart=/usr/bin/etcd --name=a --discovery=http://d/1\n")
     assert "--initial-cluster=a=http://localhost:2380,... with all members" in said(found).sentence
 
@@ -195,7 +172,7 @@ def test_a_second_etcd_on_the_port_is_stopped_for_good(tmp_path: Path) -> None:
     )
 
 
-def test_an_etcd_that_somebody_has_started_without_settings_is_a_second_one(tmp_path: Path) -> None:
+def test_an_etcd_started_by_hand_without_settings_counts_as_a_second_etcd(tmp_path: Path) -> None:
     """Its data is below the directory where it was started: https://github.com/etcd-io/etcd/issues/5688."""
     of = host(tmp_path, unit="[Service]\nExecStart=/usr/bin/etcd --data-dir=/var/lib/etcd\n")
     second = Process(7, "etcd", ("etcd",), 0, variables={"PWD": "/root"})

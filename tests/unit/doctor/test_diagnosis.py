@@ -15,15 +15,14 @@ from backstay.cluster.host import UnitState
 from backstay.doctor import checks
 from backstay.doctor.check import run_checks
 from backstay.doctor.diagnosis import diagnose
-from backstay.doctor.facts import BackupFacts, Facts, OtherMember, StoredFacts
+from backstay.doctor.facts import BackupFacts, Facts, OtherMember
 from backstay.etcd.discovery import InstallationKind
 from backstay.jobs.recover.founding.survivors import parse
+from tests.support.doctor_failures import DAMAGED, DEAD
+from tests.support.doctor_triggers import TRIGGERS, no_answer
 from tests.unit.doctor.healthy import BACKUP, DISK, ETCD, FACTS, INSTALLATION, NOW, facts, live
-from tests.unit.doctor.test_checks import DAMAGE, TRIGGERS, no_answer
 
 FULL = replace(DISK, available=1 << 20)
-DEAD = {"processes": (), "listeners": (), "live": live([no_answer()])}
-DAMAGED = StoredFacts(Path("/var/lib/etcd/member/snap/db"), None, (DAMAGE,))
 API_SERVER_DOWN = replace(FACTS.api_server, ready=None)  # type: ignore[type-var]
 
 
@@ -79,9 +78,7 @@ def test_each_trouble_alone_is_its_own_cause(code: str, expected: str) -> None:
         ("certificate-not-yet-valid", "certificate-not-yet-valid", "date -u "),
     ],
 )
-def test_the_next_command_is_about_what_is_wrong_and_not_about_its_neighbour(
-    code: str, expected: str, command: str
-) -> None:
+def test_the_next_command_addresses_the_cause_and_not_a_side_effect(code: str, expected: str, command: str) -> None:
     """A disk with free inodes left, or a read-only one, is not full; and a certificate from tomorrow needs no renewal."""
     found = diagnose(run_checks(checks.ALL, TRIGGERS[code]()), TRIGGERS[code]())
     assert (found.cause, found.next_command.startswith(command)) == (expected, True)
@@ -97,7 +94,7 @@ def test_the_next_command_restores_the_newest_backup_that_is_whole() -> None:
     ("revision", "expected"),
     [(10**10, "sudo backstay recover --join https://cp2:2379 --cluster-name "), (1, "ssh cp2 ")],
 )
-def test_of_two_clusters_that_with_more_history_stays(revision: int, expected: str) -> None:
+def test_the_cluster_with_more_history_is_kept(revision: int, expected: str) -> None:
     """An emptied first host founds one with the old id of its member, so the lists of members have one in common."""
     known = facts().own_member
     other = OtherMember("cp2", "https://cp2:2379", True, True, known.lists | {77}, known.cluster_id + 1, revision)
@@ -132,7 +129,7 @@ def test_a_damaged_member_joins_also_while_the_others_elect_a_leader() -> None:
     assert command.startswith("sudo backstay recover --join https://cp2:2379 ")
 
 
-def test_the_last_of_two_members_founds_the_cluster_again() -> None:
+def test_the_last_of_two_members_bootstraps_the_cluster_again() -> None:
     """One of two is no majority, so a host without data would wait for ever."""
     damaged = facts(**DEAD, stored=DAMAGED, others=(OtherMember("cp2", "https://cp2:2379", True, False, frozenset()),))
     here, there = diagnose(run_checks(checks.ALL, damaged), damaged).next_command.split(" && ssh cp2 ")
@@ -140,7 +137,7 @@ def test_the_last_of_two_members_founds_the_cluster_again() -> None:
     assert shlex.split(there, comments=True)[0].startswith(f"{here} && sudo backstay recover --from /")
 
 
-def test_what_another_host_shall_do_survives_the_shell_there() -> None:
+def test_a_command_for_another_host_is_quoted_for_its_shell() -> None:
     """`ssh` hands its words to a second shell, which split the line behind --seen."""
     line = "{} member={} cluster=1 last=3,{} revision=9 hash=1 compacted=-1 data=whole state=standing-by"
     own, best = (parse(line.format(*each)) for each in (("control-plane", 1, 5), ("cp2", 2, 7)))
@@ -151,7 +148,7 @@ def test_what_another_host_shall_do_survives_the_shell_there() -> None:
     assert shlex.split(command)[-2:] == ["--seen", str(own)]
 
 
-def test_a_manifest_that_comes_back_to_an_empty_disk_founds_no_cluster(tmp_path: Path) -> None:
+def test_a_manifest_restored_on_an_empty_disk_bootstraps_no_cluster(tmp_path: Path) -> None:
     """The kubelet starts etcd as soon as the file is there."""
     lost = facts(**DEAD, installation=replace(INSTALLATION, kind=InstallationKind.KUBEADM_FILES))
     found = diagnose(run_checks(checks.ALL, lost), lost)
@@ -172,7 +169,7 @@ def test_an_etcd_of_a_user_in_a_pod_does_not_stand_for_that_of_the_host() -> Non
 
 
 @pytest.mark.parametrize("age", [None, timedelta(days=400)], ids=["no file", "an old file"])
-def test_the_backup_of_a_repository_goes_before_no_file_and_before_an_old_one(age: timedelta | None) -> None:
+def test_a_repository_backup_is_preferred_to_a_missing_or_older_file(age: timedelta | None) -> None:
     old = () if age is None else (BackupFacts(Path("/backup"), (replace(BACKUP, modified=NOW - age),), DISK),)
     lost = facts(**DEAD, stored=DAMAGED, backups=old, repositories=("near",))
     found = run_checks(checks.ALL, lost)

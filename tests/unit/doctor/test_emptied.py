@@ -71,7 +71,7 @@ def test_an_honest_cluster_is_left_in_peace(answers: Callable[[], LiveFacts], ba
     assert found(backup, answers()) is None
 
 
-def test_a_cluster_that_was_installed_anew_is_left_in_peace(backup: Path) -> None:
+def test_a_reinstalled_cluster_is_not_reported_as_emptied(backup: Path) -> None:
     assert found(backup, serving(), trustme.CA().cert_pem.bytes()) is None
 
 
@@ -94,7 +94,7 @@ def test_a_packed_backup_is_known_by_its_record(
 
 
 @pytest.mark.parametrize(("made", "is_own"), [(timedelta(days=2), True), (-timedelta(days=2), False)])
-def test_a_point_that_this_host_made_counts_unless_the_cluster_is_a_later_one(
+def test_a_backup_from_this_host_counts_unless_the_cluster_is_newer(
     made: timedelta, is_own: bool, backup: Path
 ) -> None:
     earlier = found(backup, serving(), remembered=RememberedPoint(10**6, INSTALLED + made))

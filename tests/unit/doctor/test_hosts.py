@@ -17,9 +17,9 @@ from backstay.doctor.facts import Facts
 from backstay.doctor.kubelet_log import command_for, missing_image, reason_in
 from backstay.doctor.start_facts import ClosedPath, LastWords, StartFacts
 from backstay.etcd.discovery import InstallationKind
+from tests.support.doctor_k3s import server
+from tests.support.doctor_units import UNIT, host, said
 from tests.unit.doctor.healthy import DISK, FACTS, INSTALLATION, facts
-from tests.unit.doctor.test_cluster_life import server
-from tests.unit.doctor.test_corrections import UNIT, host, said
 
 PLAIN = "[Service]\nExecStart=/usr/bin/etcd --data-dir=/data\n"
 

@@ -23,10 +23,10 @@ from backstay.errors import DEADLINE_EXCEEDED
 from backstay.etcd.discovery import Discovery
 from backstay.formats.wal import Metadata
 from backstay.values import ClusterId, MemberId
+from tests.support.doctor_k3s import SERVER as K3S
+from tests.support.doctor_triggers import codes, of_members
+from tests.support.doctor_units import UNIT, host, said
 from tests.unit.doctor.healthy import ETCD, FACTS, facts, health, live, status
-from tests.unit.doctor.test_checks import codes, of_members
-from tests.unit.doctor.test_cluster_life import SERVER as K3S
-from tests.unit.doctor.test_corrections import UNIT, host, said
 
 HERE = frozenset({"127.0.0.1", "10.0.0.2"})
 PROBER = '{{"caller":"rafthttp/probing_status.go:68","msg":"prober detected unhealthy status","error":"{}"}}'
@@ -123,7 +123,7 @@ def test_a_member_that_cannot_join_names_the_reason_and_not_the_result(code: str
     assert "nobody-to-join" not in codes(of)
 
 
-def test_a_name_that_etcd_has_found_since_is_no_reason(tmp_path: Path) -> None:
+def test_a_name_that_resolves_again_is_not_a_cause(tmp_path: Path) -> None:
     failed = '{"msg":"failed to resolve URL Host","host":"cp1:2380","error":"lookup cp1: no such host"}'
     found = '{"msg":"resolved URL Host","host":"cp1:2380","resolved-addr":"10.0.0.1:2380"}'
     assert "name-unresolved" in codes(unit(tmp_path, "--name=b", failed))

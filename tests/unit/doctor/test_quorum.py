@@ -32,5 +32,5 @@ WORDS = LastWords("log", (ELECTION.format("01"), ELECTED, ELECTION.format("04"),
     ],
     ids=["alone", "two are silent", "all run"],
 )
-def test_the_sentence_names_who_answers_and_who_does_not(others: tuple[OtherMember, ...], expected: str) -> None:
+def test_the_summary_names_reachable_and_unreachable_members(others: tuple[OtherMember, ...], expected: str) -> None:
     assert describe_lost_quorum(facts(others=others, start=StartFacts(last_words=WORDS))) == expected

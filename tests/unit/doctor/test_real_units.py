@@ -21,8 +21,8 @@ from backstay.doctor.diagnosis import diagnose
 from backstay.doctor.facts import Facts, OtherMember, StoredFacts, WayBack
 from backstay.doctor.start_facts import LastWords, StartFacts
 from backstay.etcd.discovery import InstallationKind, discover
+from tests.support.doctor_units import host, said
 from tests.unit.doctor.healthy import ETCD, FACTS, LIVE, SERVER_CERTIFICATE
-from tests.unit.doctor.test_corrections import host, said
 
 UNIT = "[Service]\nType=notify\nExecStart=/usr/bin/etcd --name=a --data-dir=/var/lib/etcd"
 SERVED = '{"level":"info","msg":"ready to serve client requests"}'
@@ -180,7 +180,7 @@ def test_a_host_that_stands_by_prefers_its_own_data_to_a_backup(tmp_path: Path) 
     assert "--from /d --gone b --gone c" in said(of).next_command
 
 
-def test_members_that_all_look_for_a_cluster_are_not_told_to_join_each_other(tmp_path: Path) -> None:
+def test_members_that_all_look_for_a_cluster_are_not_advised_to_join_each_other(tmp_path: Path) -> None:
     """An etcd that looks for its cluster listens on its peer port, but has no data to offer."""
     of = logged(tmp_path, SERVED, "cannot fetch cluster info from peer urls: could not retrieve cluster information")
     found = said(replace(of, others=tuple(replace(each, is_running=True) for each in SILENT)))

@@ -14,8 +14,8 @@ from backstay.cluster.host import LocalHost
 from backstay.doctor import backup_files, silent_mounts, surroundings
 from backstay.doctor.facts import Facts
 from backstay.doctor.silent_mounts import Mount
+from tests.support.doctor_units import said
 from tests.unit.doctor.healthy import NOW
-from tests.unit.doctor.test_corrections import said
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="only Linux lists its mounts in /proc")
 

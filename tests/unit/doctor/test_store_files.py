@@ -31,14 +31,12 @@ def errors_of(data: Path, log: Path | None = None) -> list[str]:
 
 
 @pytest.mark.parametrize("name", [*golden.KILLED, *golden.COMPACTING])
-def test_what_a_killed_etcd_leaves_is_sound(name: str, tmp_path: Path) -> None:
+def test_the_files_of_a_killed_etcd_are_valid(name: str, tmp_path: Path) -> None:
     assert errors_of(golden.unpack(name, tmp_path / "data")) == []
 
 
 @pytest.mark.parametrize("name", [each for each in golden.DAMAGED_DIRS if each != REFUSED_FOR_ITS_AGE])
-def test_where_every_release_starts_there_is_no_error_and_where_none_does_there_is_one(
-    name: str, tmp_path: Path
-) -> None:
+def test_an_error_is_reported_if_no_release_starts_and_none_if_all_do(name: str, tmp_path: Path) -> None:
     answers = [each["starts"] for each in golden.expectation(name)["servers"].values()]
     found = errors_of(golden.unpack(name, tmp_path / "data"))
     if all(answers):
@@ -47,7 +45,7 @@ def test_where_every_release_starts_there_is_no_error_and_where_none_does_there_
         assert found
 
 
-def test_a_database_older_than_the_newest_raft_snapshot_is_told_and_nothing_of_it_is_lost(tmp_path: Path) -> None:
+def test_a_database_older_than_the_newest_raft_snapshot_is_reported_and_loses_nothing(tmp_path: Path) -> None:
     data = golden.unpack("3.5.1/killed", tmp_path / "data")
     revision = golden.expectation("3.5.1/killed")["revision"]
     put_back_older_database(data, 60, tmp_path / "scratch")
@@ -117,7 +115,7 @@ def test_the_log_of_a_restored_directory_does_not_make_up_for_its_database(tmp_p
     assert ways_back.of_member(data, None, SilentProgress()) is None
 
 
-def test_without_anything_that_restores_there_is_no_way_back(tmp_path: Path) -> None:
+def test_without_a_restorable_source_no_recovery_is_offered(tmp_path: Path) -> None:
     data = golden.unpack("3.5.35/killed", tmp_path / "data")
     (data / "member/snap/db").write_bytes(b"\xff" * 65536)
     (segment,) = (data / "member/wal").glob("*.wal")
@@ -126,7 +124,7 @@ def test_without_anything_that_restores_there_is_no_way_back(tmp_path: Path) -> 
 
 
 @pytest.mark.parametrize("rests", [True, False], ids=["at last", "never"])
-def test_what_a_living_etcd_writes_meanwhile_is_no_damage(
+def test_concurrent_writes_of_a_running_etcd_are_not_damage(
     rests: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """It may live and not be asked: our certificate is of another authority, or the host is busy."""

@@ -36,7 +36,7 @@ def test_an_endpoint_is_read_as_etcdctl_reads_it(text: str, shown: str, target: 
         "a b", "http://", "unix:", "http://[::1",
     ],
 )  # fmt: skip
-def test_what_is_no_endpoint_is_refused_with_one_that_is(text: str) -> None:
+def test_an_invalid_endpoint_is_refused_with_a_valid_example(text: str) -> None:
     with pytest.raises(BackstayError) as caught:
         Endpoint.parse(text)
     assert caught.value.kind is errors.USAGE

@@ -60,7 +60,9 @@ def server(place: Path, names: list[str]) -> Iterator[int]:
 @pytest.mark.parametrize(
     ("names", "words"), [([], "contains no names and no addresses"), (["other.example"], "is for another name")]
 )
-def test_a_certificate_without_names_is_told_from_one_with_others(names: list[str], words: str, tmp_path: Path) -> None:
+def test_a_certificate_without_names_is_distinguished_from_one_with_wrong_names(
+    names: list[str], words: str, tmp_path: Path
+) -> None:
     """OpenSSL gives the same reason for both."""
     with server(tmp_path, names) as port:
         options = ConnectionOptions.of([f"https://127.0.0.1:{port}"], Credentials(cacert=str(tmp_path / "server.pem")))

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from backstay.etcd.discovery import InstallationKind
-from tests.unit.etcd.test_discovery import MANIFEST, MANIFEST_PATH, UNIT, Host
+from tests.support.discovery_host import MANIFEST, MANIFEST_PATH, UNIT, Host
 
 K3S = "var/lib/rancher/k3s/server"
 OPENSHIFT_POD = """\
@@ -101,7 +101,7 @@ def test_relative_directories_are_below_the_working_directory(
     assert host.chosen().data_dir == host.root / data_dir
 
 
-def test_a_unit_of_another_name_is_found_and_one_that_only_speaks_of_etcd_is_none(host: Host) -> None:
+def test_a_unit_is_recognized_by_its_program_and_not_by_its_text(host: Host) -> None:
     host.write(
         {
             "etc/systemd/system/etcd-backup.service": "[Service]\nExecStart=/usr/bin/etcdctl snapshot save --name etcd\n",
@@ -146,7 +146,7 @@ def test_a_container_without_a_volume_keeps_its_data_to_itself(host: Host) -> No
     assert chosen.paths["cert-file"] == host.root / "var/lib/docker/volumes/certs/_data/a"
 
 
-def test_what_k0s_and_the_snap_tell_their_etcd_is_known(host: Host) -> None:
+def test_the_etcd_settings_of_k0s_and_the_snap_are_known(host: Host) -> None:
     k0s = "[Service]\nExecStart=/usr/local/bin/k0s controller --data-dir=/srv/k0s\n"
     host.write({"etc/systemd/system/k0scontroller.service": k0s})
     assert host.find().chosen is None, "it may keep its objects in SQLite"

@@ -94,7 +94,7 @@ def test_only_a_shell_redirects(start: str, strays: tuple[str, ...], output: str
     assert (chosen.strays, chosen.output) == (strays, tmp_path / output if output else None)
 
 
-def test_of_a_unit_that_does_not_start_at_boot_and_a_container_the_container_counts(tmp_path: Path) -> None:
+def test_a_container_is_preferred_to_a_disabled_unit(tmp_path: Path) -> None:
     """A package has left its unit, and nobody has used it since."""
     settings = (
         '{"Name": "/etcd", "Path": "etcd", "Config": {"Image": "etcd"}, "MountPoints": {"/d": {"Source": "/srv/etcd"}}}'

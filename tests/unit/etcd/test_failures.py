@@ -41,7 +41,7 @@ def test_texts_and_codes_become_declared_errors(code: StatusCode, text: str, kin
     assert error.next_step
 
 
-def test_a_certificate_whose_name_is_no_user_leads_to_the_flags_for_one() -> None:
+def test_a_certificate_without_a_matching_user_leads_to_the_user_flags() -> None:
     error = translate_text(
         CODE.FAILED_PRECONDITION, "etcdserver: user name not found", SECURE, doing="Maintenance/Snapshot"
     )

@@ -154,7 +154,7 @@ def test_a_server_that_leaves_says_which_calls_it_has_not_seen() -> None:
         ([*FIRST, ("grpc-status", "99")], StatusCode.UNKNOWN, ""),
     ],
 )
-def test_a_refusal_has_the_words_of_who_refused(fields: list[tuple[str, str]], code: StatusCode, text: str) -> None:
+def test_a_refusal_includes_the_peers_message(fields: list[tuple[str, str]], code: StatusCode, text: str) -> None:
     session = connected()
     call = begun(session)
     session.receive(headers(Encoder(), fields, 1, ends=True))
@@ -182,7 +182,7 @@ def test_a_cancelled_call_is_reset_and_its_late_answer_is_ignored() -> None:
     ],
     ids=["http1", "ssh", "zeros", "tls"],
 )
-def test_what_is_not_http2_is_noticed_at_once(data: bytes) -> None:
+def test_a_peer_without_http2_is_detected_at_once(data: bytes) -> None:
     with pytest.raises(ProtocolError):
         Session().receive(data)
 
@@ -198,11 +198,11 @@ def test_any_bytes_are_understood_or_refused(data: bytes) -> None:
 
 
 @pytest.mark.parametrize("block", USUAL, ids=lambda block: str(len(block)))
-def test_what_etcd_sends_first_is_known_as_a_decoder_reads_it(block: bytes) -> None:
+def test_the_fast_path_for_etcds_first_headers_agrees_with_the_decoder(block: bytes) -> None:
     assert USUAL[block].items() <= dict(Decoder().decode(block, raw=True)).items()
 
 
-def test_a_call_after_the_usual_ones_is_read_with_what_they_added_to_the_table() -> None:
+def test_a_later_call_is_decoded_with_the_updated_hpack_table() -> None:
     session = connected()
     first, last = list(USUAL)[:2]
     begun(session)

@@ -55,7 +55,7 @@ def test_the_leader_is_better_than_a_follower_that_lags() -> None:
     assert "no healthy follower is up to date" in why
 
 
-def test_who_is_asked_alone_is_taken() -> None:
+def test_a_single_endpoint_is_always_chosen() -> None:
     assert "the only endpoint that was given" in chosen(member(1))[1]
 
 

@@ -51,7 +51,7 @@ def test_the_worked_example_is_rebuilt_with_the_same_content() -> None:
 
 @settings(max_examples=60)
 @given(BUCKETS, st.sampled_from([1024, 4096, 65536]))
-def test_what_is_built_reads_back_sound(content: Content, page_size: int) -> None:
+def test_a_built_database_reads_back_valid(content: Content, page_size: int) -> None:
     data = databases.build_bytes(ordered(content), page_size=page_size)
     database = open_database(data)
     assert check_structure(database) == []
@@ -61,7 +61,7 @@ def test_what_is_built_reads_back_sound(content: Content, page_size: int) -> Non
 
 @settings(max_examples=30)
 @given(BUCKETS)
-def test_building_again_from_what_was_built_gives_the_same_bytes(content: Content) -> None:
+def test_rebuilding_a_built_database_gives_the_same_bytes(content: Content) -> None:
     data = databases.build_bytes(ordered(content))
     assert databases.build_bytes(databases.all_items(open_database(data)).items()) == data
 
@@ -151,7 +151,7 @@ def test_no_buckets_at_all_is_a_database_too() -> None:
         [(b"%03d" % n, bytes(100)) for n in range(50)] + [(b"000", b"")],
     ],
 )
-def test_what_bbolt_cannot_hold_is_refused(items: list[tuple[bytes, bytes]]) -> None:
+def test_data_beyond_bbolts_limits_is_refused(items: list[tuple[bytes, bytes]]) -> None:
     with pytest.raises(FormatError):
         databases.build_bytes([(b"key", items)])
 

@@ -82,6 +82,6 @@ def test_the_higher_transaction_counts_whichever_page_holds_it() -> None:
 
 
 @pytest.mark.parametrize("data", [b"", b"x", bytes(4096), bytes(1 << 16), b"\xff" * 70000])
-def test_what_is_no_database_is_refused(data: bytes) -> None:
+def test_a_file_that_is_not_a_database_is_refused(data: bytes) -> None:
     with pytest.raises(FormatError):
         open_database(data)

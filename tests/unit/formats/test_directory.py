@@ -151,7 +151,7 @@ def test_unknown_modes_are_not_judged() -> None:
         (Folder.WAL, "db", NameKind.UNKNOWN),
     ],
 )
-def test_what_a_name_says(place: Folder, name: str, kind: NameKind) -> None:
+def test_file_names_are_parsed(place: Folder, name: str, kind: NameKind) -> None:
     assert classify(place, name) is kind
 
 
@@ -173,7 +173,7 @@ def test_odd_names_are_collected_and_a_received_database_is_a_warning() -> None:
     assert worst(contents.findings) is Severity.WARNING
 
 
-def test_segments_and_snapshots_come_in_order_whatever_the_listing_says() -> None:
+def test_segments_and_snapshots_are_sorted_regardless_of_the_listing_order() -> None:
     names = ["0000000000000002-0000000000000064.wal", SEGMENT, "0000000000000001-0000000000000032.wal"]
     snaps = ["0000000000000003-0000000000000040.snap", "0000000000000002-0000000000000020.snap", "db"]
     contents = check_directory(

@@ -14,6 +14,7 @@ from backstay.formats.crc32c import crc32c, extend
 from backstay.formats.hashkv import CURRENT_RULE, HashRule, check_revision, hash_kv, rule_of
 from backstay.values import NO_COMPACTION, Revision
 from tests.support import golden
+from tests.support.mvcc_histories import histories, newest_at, survive
 from tests.unit.formats import databases
 from tests.unit.formats.worked_example import WORKED_EXAMPLE
 
@@ -125,7 +126,7 @@ def test_equals_the_rule_written_down_plainly(data: st.DataObject) -> None:
     assert hash_kv(pages_of(records), at, compact, rule).hash == plain_hash(records, at, compact, rule)
 
 
-def test_what_a_revision_means() -> None:
+def test_the_revision_argument_selects_the_hashed_range() -> None:
     current, compact = Revision(9), Revision(5)
     assert check_revision(0, current, compact) == 9
     assert check_revision(5, current, compact) == 5
@@ -207,23 +208,6 @@ def delete_of(key: bytes, main: int) -> mvcc.Record:
     return mvcc.Record(mvcc.RevisionKey(main, 0, tombstone=True), mvcc.KeyValue(key))
 
 
-def newest_at(records: list[mvcc.Record], at: int) -> dict[bytes, mvcc.Record]:
-    return {record.item.key: record for record in records if record.revision.main <= at}
-
-
-def survive(records: list[mvcc.Record], compact: int, *, keeps_tombstone: bool = True) -> list[mvcc.Record]:
-    newest = newest_at(records, compact)
-    return [
-        record
-        for record in records
-        if record.revision.main > compact
-        or (
-            newest[record.item.key] is record
-            and (not record.revision.tombstone or (keeps_tombstone and record.revision.main == compact))
-        )
-    ]
-
-
 def plain_hash(records: list[mvcc.Record], at: int, compact: int, rule: HashRule) -> int:
     records = survive(records, compact, keeps_tombstone=rule.skips_tombstone_at_compaction)
     keep = {id(record) for record in newest_at(records, at).values() if not record.revision.tombstone}
@@ -236,29 +220,3 @@ def plain_hash(records: list[mvcc.Record], at: int, compact: int, rule: HashRule
             continue
         fed.append(record)
     return feed(fed)
-
-
-@st.composite
-def histories(draw: st.DrawFn) -> list[mvcc.Record]:
-    """Transactions of puts and deletions over a few keys, in order, as a server would write them."""
-    live: dict[bytes, tuple[int, int]] = {}
-    records = []
-    main = 1
-    # etcd refuses a transaction that changes a key twice.
-    changes = st.dictionaries(st.sampled_from(b"abcd"), st.booleans(), max_size=3)
-    for changed in draw(st.lists(changes, max_size=12)):
-        sub = 0
-        for letter, is_put in changed.items():
-            key = bytes([letter])
-            if is_put:
-                create, version = live.get(key, (main + 1, 0))
-                live[key] = (create, version + 1)
-                item = mvcc.KeyValue(key, create, main + 1, version + 1, b"v%d" % main)
-            elif live.pop(key, None):
-                item = mvcc.KeyValue(key)
-            else:
-                continue
-            records.append(mvcc.Record(mvcc.RevisionKey(main + 1, sub, not is_put), item))
-            sub += 1
-        main += sub > 0
-    return records

@@ -26,7 +26,7 @@ def test_every_spelling_means_the_same_length(canonical: str, spellings: tuple[s
 @pytest.mark.parametrize(
     "text", ["", "m", "0m", "-1d", "1x", "7 Tage", "P", "PT", "P1Y2M", "999999h", "1h 30", "1.5mo"]
 )
-def test_what_is_not_a_length_is_refused_with_the_way_to_write_it(text: str) -> None:
+def test_an_invalid_duration_is_refused_with_the_right_spelling(text: str) -> None:
     with pytest.raises(ValueError, match="write it as 15m"):
         read_length(text)
 

@@ -14,14 +14,7 @@ from backstay.formats.bbolt import open_database
 from backstay.formats.membership import ConfState, Member
 from backstay.values import MemberId
 from tests.support import golden
-
-TEXT = st.text(st.characters(exclude_categories=["Cs"]), max_size=20)
-IDS = st.integers(0, (1 << 64) - 1).map(MemberId)
-ID_LISTS = st.lists(IDS, max_size=4).map(tuple)
-MEMBERS = st.builds(
-    Member, IDS, st.lists(TEXT, max_size=3).map(tuple), TEXT, st.lists(TEXT, max_size=3).map(tuple), st.booleans()
-)
-CONF_STATES = st.builds(ConfState, ID_LISTS, ID_LISTS, ID_LISTS, ID_LISTS, st.booleans())
+from tests.support.membership_strategies import CONF_STATES, MEMBERS
 
 
 @pytest.mark.parametrize(
@@ -137,13 +130,13 @@ def test_unknown_fields_nulls_and_absent_fields_are_tolerated() -> None:
         b'{"id":1,"x":' + b"[" * 100_000,
     ],
 )
-def test_what_is_no_member_is_a_format_error(value: bytes) -> None:
+def test_an_invalid_member_is_a_format_error(value: bytes) -> None:
     with pytest.raises(FormatError):
         membership.decode_member(value)
 
 
 @pytest.mark.parametrize("key", [b"", b"0x1", b"01", b"G", b"1" * 17, b"AB", "\u0661".encode()])
-def test_what_is_no_member_key_is_a_format_error(key: bytes) -> None:
+def test_an_invalid_member_key_is_a_format_error(key: bytes) -> None:
     with pytest.raises(FormatError):
         membership.decode_member_key(key)
 

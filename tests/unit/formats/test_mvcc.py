@@ -74,13 +74,13 @@ def test_unknown_fields_are_ignored() -> None:
         bytes(8) + b"_" + b"\xff" * 8,  # negative sub
     ],
 )
-def test_what_is_no_revision_is_refused(key: bytes) -> None:
+def test_an_invalid_revision_is_refused(key: bytes) -> None:
     with pytest.raises(FormatError):
         mvcc.decode_revision(key)
 
 
 @pytest.mark.parametrize("value", ["0801", "1201 61", "2801", "3201 61", "1100000000 00000000", "0a05 61"])
-def test_what_is_no_key_value_is_refused(value: str) -> None:
+def test_an_invalid_key_value_is_refused(value: str) -> None:
     with pytest.raises(FormatError):
         mvcc.decode_key_value(bytes.fromhex(value))
 

@@ -71,7 +71,7 @@ def test_only_the_given_part_is_read() -> None:
         ("8080808010 00", 0),  # field number beyond 2^29 - 1
     ],
 )
-def test_what_is_no_message_is_refused_with_its_offset(encoded: str, offset: int) -> None:
+def test_an_invalid_message_is_refused_with_its_offset(encoded: str, offset: int) -> None:
     with pytest.raises(FormatError) as caught:
         list(protowire.read_fields(bytes.fromhex(encoded)))
     assert caught.value.offset == offset

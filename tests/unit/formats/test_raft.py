@@ -22,7 +22,7 @@ from backstay.formats.raft import (
     LogEntry,
 )
 from backstay.values import MemberId
-from tests.unit.formats.test_membership import CONF_STATES, IDS, MEMBERS
+from tests.support.membership_strategies import CONF_STATES, IDS, MEMBERS
 
 U64 = st.integers(0, (1 << 64) - 1)
 ENTRIES = st.builds(LogEntry, U64, U64, st.sampled_from(EntryType), st.binary(max_size=40))
@@ -57,7 +57,7 @@ def test_zeros_are_written_and_an_empty_entry_has_no_data() -> None:
     assert raft.encode_entry(LogEntry(2, 3, EntryType.NORMAL, b"")) == bytes.fromhex("0800 1002 1803")
 
 
-def test_what_37_leaves_out_is_zero() -> None:
+def test_fields_that_etcd_37_omits_are_zero() -> None:
     assert raft.decode_entry(bytes.fromhex("1002 1803 220161")) == LogEntry(2, 3, EntryType.NORMAL, b"a")
     assert raft.decode_conf_change(bytes.fromhex("1000 1805")) == ConfChange(ConfChangeType.ADD_NODE, MemberId(5))
     assert raft.decode_conf_state(bytes.fromhex("0803")) == ConfState(voters=(MemberId(3),))
@@ -118,7 +118,7 @@ def test_configurations_come_back_as_they_were(state: ConfState) -> None:
         (raft.decode_conf_state, "0a0180"),  # a packed varint that does not end
     ],
 )
-def test_what_etcd_would_refuse_is_a_format_error(decode: Callable[[bytes], object], data: str) -> None:
+def test_records_that_etcd_would_refuse_are_a_format_error(decode: Callable[[bytes], object], data: str) -> None:
     with pytest.raises(FormatError):
         decode(bytes.fromhex(data))
 
@@ -140,7 +140,7 @@ FIELDS = st.one_of(
 
 
 @given(st.lists(FIELDS, max_size=6), st.integers(0, 30))
-def test_the_quick_way_to_read_fields_says_what_the_general_one_says(
+def test_the_fast_field_reader_agrees_with_the_general_reader(
     chosen: list[tuple[int, int, bytes]], missing: int
 ) -> None:
     data = b"".join(protowire.varint(number << 3 | kind) + value for number, kind, value in chosen)

@@ -18,8 +18,8 @@ from backstay.formats.raft_snapshot import RaftSnapshot, RaftSnapshotName, V2Sto
 from backstay.formats.wal import SnapshotRecord, read_log
 from backstay.values import MemberId
 from tests.support import golden
+from tests.support.membership_strategies import CONF_STATES, MEMBERS, TEXT
 from tests.unit.formats import logs
-from tests.unit.formats.test_membership import CONF_STATES, MEMBERS, TEXT
 
 U64 = st.integers(0, (1 << 64) - 1)
 STORES = st.builds(

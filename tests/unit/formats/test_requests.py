@@ -21,7 +21,7 @@ from tools import request_classes
 EXAMPLE = bytes.fromhex("22060a0161120131a2060308d209")
 
 
-def test_the_example_of_the_module_is_what_it_says() -> None:
+def test_the_example_in_the_module_docstring_is_correct() -> None:
     request = decode_request(EXAMPLE)
     assert request == requests.Request(requests.Put(b"a", b"1"), id=1234)
     assert encode_request(request) == EXAMPLE
@@ -73,7 +73,7 @@ def test_a_member_of_a_oneof_is_written_even_when_it_is_zero() -> None:
     assert bytes.fromhex("32 07 0a05 1a016b 2800".replace(" ", "")) in encode_request(requests.Request(body))
 
 
-def test_a_bare_v2_request_is_told_apart_by_its_wire_types() -> None:
+def test_a_bare_v2_request_is_recognized_by_its_wire_types() -> None:
     bare = b"".join(
         (
             protowire.int_field(1, 7),
@@ -93,7 +93,7 @@ def test_a_request_of_a_later_release_has_no_body() -> None:
         encode_request(requests.Request(None))
 
 
-def test_passwords_are_not_part_of_what_is_printed() -> None:
+def test_passwords_are_not_printed() -> None:
     secret = requests.UserAdd("u", "hunter2", hashed_password="aHVudGVyMg==")
     assert "hunter2" not in repr(secret) and "aHVu" not in repr(secret)
 

@@ -38,7 +38,7 @@ def test_the_longest_pause_is_that_of_cron(schedule: str, pause: timedelta) -> N
         ("0 0 4 * * *", "write `0 4 * * *`"),
     ],
 )
-def test_what_kubernetes_refuses_is_refused_with_a_reason(schedule: str, said: str) -> None:
+def test_schedules_that_kubernetes_refuses_are_refused_with_a_reason(schedule: str, said: str) -> None:
     with pytest.raises(ValueError, match=r".") as refused:
         read_schedule(schedule)
     assert said in str(refused.value)

@@ -97,7 +97,7 @@ def test_random_bytes_decode_or_raise_a_format_error(decode, data: bytes) -> Non
 
 
 @pytest.mark.parametrize("release", golden.VERSIONS)
-def test_a_snapshot_of_every_release_says_what_its_server_said(release: str) -> None:
+def test_a_snapshot_of_every_release_matches_the_status_of_its_server(release: str) -> None:
     buckets = databases.all_items(open_database(golden.snapshot(release)))
     expected = golden.expectation(f"{release}/snapshot")
     assert tuple(buckets) == schema.BUCKETS

@@ -37,6 +37,6 @@ def test_a_size_is_read_and_written_as_kubernetes_does(text: str, size: int, qua
         ("1iB", "not a size"),
     ],
 )
-def test_what_is_not_a_size_is_refused(text: str, why: str) -> None:
+def test_an_invalid_size_is_refused(text: str, why: str) -> None:
     with pytest.raises(ValueError, match=why):
         read_size(text)

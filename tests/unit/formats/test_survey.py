@@ -15,8 +15,8 @@ from backstay.formats.hashkv import feed_hash, hash_kv
 from backstay.formats.survey import MAX_FINDINGS, KeyspaceSurvey, compact_revision_from
 from backstay.values import NO_COMPACTION, Revision
 from tests.support import golden
+from tests.support.mvcc_histories import histories, survive
 from tests.unit.formats import databases
-from tests.unit.formats.test_hashkv import histories, survive
 
 Item = tuple[bytes, bytes]
 

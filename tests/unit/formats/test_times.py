@@ -47,7 +47,7 @@ def test_a_day_and_an_hour_are_all_of_it() -> None:
 
 
 @pytest.mark.parametrize("text", ["", "latest", "120431", "5d1c9f3a-12", "20261001-12", "17:00", "may-1-2026", "mon"])
-def test_what_is_no_time_is_none(text: str) -> None:
+def test_an_invalid_time_gives_none(text: str) -> None:
     assert read_time(text) is None
 
 
@@ -61,7 +61,7 @@ def test_a_time_that_no_calendar_has_is_said(text: str) -> None:
     ("text", "spelling"),
     [("01/10/2026", "2026-01-10 or 2026-10-01"), ("2026-10-01 17:00 CEST", "2026-10-01 17:00\\+01:00")],
 )
-def test_what_can_be_two_times_is_refused_with_the_right_spelling(text: str, spelling: str) -> None:
+def test_an_ambiguous_time_is_refused_with_the_right_spelling(text: str, spelling: str) -> None:
     with pytest.raises(ValueError, match=spelling):
         read_time(text)
     assert read_time("10/31/2026") == (MOMENT.replace(day=31, hour=0), timedelta(days=1))

@@ -29,9 +29,9 @@ from backstay.formats.wal import (
 from backstay.formats.wal import layout as wal_layout
 from backstay.values import ClusterId, MemberId
 from tests.support import golden
+from tests.support.membership_strategies import CONF_STATES
 from tests.unit.formats import logs
 from tests.unit.formats.logs import START, codes, frames, indexes, normal, read, segment
-from tests.unit.formats.test_membership import CONF_STATES
 
 STATE = HardState(1, 7, 1)
 
@@ -109,7 +109,7 @@ def test_a_new_log_reads_as_it_was_written() -> None:
     st.lists(st.integers(0, 20), max_size=2),
     st.integers(0, 2000),
 )
-def test_what_is_written_is_read_over_any_number_of_segments(
+def test_records_round_trip_over_any_number_of_segments(
     contents: list[bytes | HardState | SnapshotRecord], cuts: list[int], tail: int
 ) -> None:
     records: list[LogEntry | HardState | SnapshotRecord] = []
@@ -159,7 +159,7 @@ def test_a_replacement_below_the_wanted_index_leaves_nothing_above_it() -> None:
     assert indexes(read(segment(records), from_index=2)) == []
 
 
-def test_a_gap_is_an_error_and_what_lies_before_it_is_returned() -> None:
+def test_a_gap_is_an_error_and_earlier_records_are_returned() -> None:
     log = read(segment([normal(1), normal(2), normal(4), STATE]))
     assert codes(log) == ["log-gap"]
     assert log.findings[0].severity is Severity.ERROR
@@ -284,7 +284,7 @@ def test_a_record_of_unknown_type_and_an_entry_that_does_not_decode_are_damage()
         [normal(1), LogEntry(1, 2, raft.EntryType.CONF_CHANGE, b"")],
     ],
 )
-def test_what_raft_rules_out_is_damage_because_no_checksum_covers_the_type_of_a_record(
+def test_a_record_sequence_that_raft_rules_out_is_damage(
     records: list[LogEntry | HardState | SnapshotRecord],
 ) -> None:
     log = read(segment([START, *records]))
@@ -407,7 +407,7 @@ def test_the_log_of_a_killed_server_reads_as_etcd_says(name: str, tmp_path: Path
 
 
 @pytest.mark.parametrize("name", [*golden.KILLED, *golden.COMPACTING])
-def test_what_etcd_up_to_36_wrote_is_what_we_write(name: str, tmp_path: Path) -> None:
+def test_our_wal_bytes_equal_those_of_etcd_up_to_36(name: str, tmp_path: Path) -> None:
     """3.7 leaves zeros out of entries, so its logs come back equal in content and not in bytes."""
     content = bytes(logs.segments_of(golden.unpack(name, tmp_path / "data"))[0].data)
     if not name.startswith("3.7"):

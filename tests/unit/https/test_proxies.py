@@ -27,7 +27,7 @@ PROXY = {"HTTPS_PROXY": "http://user:p%40ss@proxy.test:3128"}
         ("http://proxied.test", ""),
     ],
 )
-def test_what_is_near_or_excepted_is_reached_directly(address: str, no_proxy: str) -> None:
+def test_local_and_excepted_hosts_bypass_the_proxy(address: str, no_proxy: str) -> None:
     assert proxy_for(address, {**PROXY, "no_proxy": no_proxy}) is None
 
 

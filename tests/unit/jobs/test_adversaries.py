@@ -64,7 +64,7 @@ class Forgetful(MemoryStore):
         return size
 
 
-def test_a_storage_that_loses_what_it_took_is_told_before_there_is_a_point() -> None:
+def test_a_storage_that_drops_writes_is_detected_before_the_commit() -> None:
     place = Place(Forgetful())
     with pytest.raises(BackstayError) as raised:
         place.back_up(small_history())
@@ -72,7 +72,7 @@ def test_a_storage_that_loses_what_it_took_is_told_before_there_is_a_point() -> 
     assert place.catalogue().points == ()
 
 
-def test_points_that_a_thief_lets_go_are_told_by_status_metrics_and_runs(tmp_path: Path) -> None:
+def test_backups_marked_by_a_thief_are_reported_by_status_metrics_and_runs(tmp_path: Path) -> None:
     place = Maintained(spill=tmp_path)
     backed_up(place)
     repository = place.opened()

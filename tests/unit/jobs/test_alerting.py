@@ -36,12 +36,12 @@ MESSAGE = Message("shop", "failing", "Backups of shop fail", "far: it is down\n"
         ("/usr/bin/page 'on call'", Receiver(command=("/usr/bin/page", "on call"))),
     ],
 )
-def test_the_setting_says_who_is_told(text: str, meant: Receiver) -> None:
+def test_the_setting_selects_the_alert_receiver(text: str, meant: Receiver) -> None:
     assert read_receiver(text) == meant
 
 
 @pytest.mark.parametrize("text", ["ops", "page-somebody", "https://", "https://u:p@h/", "a@b?x=1", "/bin/x 'a"])
-def test_what_nobody_can_be_told_by_is_refused(text: str) -> None:
+def test_an_invalid_alert_receiver_is_refused(text: str) -> None:
     with pytest.raises(ValueError, match=r"web hook|neither|smtp|quotation"):
         read_receiver(text)
 
@@ -74,7 +74,7 @@ def test_an_address_that_expects_good_news_is_refused(text: str) -> None:
         ("Ops <ops@example.org>", '"ops@example.org"'),
     ],
 )
-def test_a_refused_receiver_has_a_hint_for_what_was_meant(text: str, hint: str) -> None:
+def test_a_refused_receiver_gets_a_suggestion(text: str, hint: str) -> None:
     with pytest.raises(ValueError, match=r"neither|smtp"):
         read_receiver(text)
     assert hint in meant_receiver(text)
@@ -199,7 +199,7 @@ def test_without_a_server_sendmail_of_this_host_takes_the_mail(tmp_path: Path) -
     assert "To: ops@example.org" in (tmp_path / "mail").read_text()
 
 
-def test_a_program_gets_the_text_and_its_failure_is_told(tmp_path: Path) -> None:
+def test_a_program_gets_the_text_and_its_failure_is_reported(tmp_path: Path) -> None:
     page = program(
         tmp_path / "page",
         f'echo "$1 $BACKSTAY_CLUSTER $BACKSTAY_ALERT_STATE" >"{tmp_path}/got"; cat >>"{tmp_path}/got"',
@@ -211,7 +211,7 @@ def test_a_program_gets_the_text_and_its_failure_is_told(tmp_path: Path) -> None
             send(read_receiver(text), MESSAGE, {})
 
 
-def test_what_was_told_is_remembered_and_what_was_not_is_tried_again(tmp_path: Path) -> None:
+def test_sent_alerts_are_remembered_and_failed_alerts_are_retried(tmp_path: Path) -> None:
     page = program(tmp_path / "page", f'cat >>"{tmp_path}/got"; test ! -e "{tmp_path}/down"')
     alarm = Alarm(read_receiver(str(page)), tmp_path / "state" / "alert", "shop", LocalDisk())
     (tmp_path / "down").touch()

@@ -110,7 +110,7 @@ def test_the_exit_status_is_the_worst_and_one_dead_copy_is_a_warning(
     assert [len(copy.stored) for copy in copies] == [int(copy.name not in problems) for copy in copies]
 
 
-def test_nobody_leaves_it_to_others_for_more_than_a_day() -> None:
+def test_a_host_relies_on_backups_of_other_hosts_for_at_most_a_day() -> None:
     """Otherwise the stolen key of one host could keep all other hosts from backing up."""
     own: list[datetime] = []
     clock, memory = SteppingClock(NOW), RunMemory()
@@ -123,7 +123,7 @@ def test_nobody_leaves_it_to_others_for_more_than_a_day() -> None:
     assert all(after - before <= timedelta(hours=25) for before, after in itertools.pairwise((NOW, *own)))
 
 
-def test_who_never_made_a_backup_makes_one_at_the_first_turn_whoever_else_has() -> None:
+def test_a_new_host_makes_a_backup_at_once_even_if_other_hosts_have() -> None:
     own: list[datetime] = []
     clock, memory = SteppingClock(NOW), RunMemory()
     shelf = Shelf("near", storing=lambda: own.append(clock.now()))
@@ -181,7 +181,7 @@ def test_a_defect_while_the_cluster_is_read_is_remembered_as_a_failure() -> None
     assert report.memory.source_problem == report.memory.of("near").problem == "unexpected"
 
 
-def test_a_place_that_does_not_answer_is_no_reason_to_read_the_cluster() -> None:
+def test_an_unreachable_copy_does_not_cause_a_snapshot() -> None:
     reads: list[int] = []
 
     @contextmanager
@@ -284,7 +284,7 @@ def test_runs_of_a_clock_that_was_ahead_are_forgotten_when_it_is_right_again() -
     assert plans_of(PROMISE, {"near": right}, later)["near"].due(later)
 
 
-def test_what_is_remembered_comes_back_and_damage_counts_as_nothing(tmp_path: Path) -> None:
+def test_the_journal_round_trips_and_a_damaged_one_counts_as_empty(tmp_path: Path) -> None:
     journal = RunJournal(tmp_path, "prod", LocalDisk())
     assert journal.load() == RunMemory()
     care = Care(1, 0, (), {"intact": NOW}, NOW, 1.5)
@@ -350,7 +350,7 @@ def test_two_runs_at_once_are_refused(tmp_path: Path) -> None:
     assert caught.value.kind is errors.RUN_AT_WORK
 
 
-def test_hours_of_maintenance_cost_no_backup_and_neither_run_forgets_what_the_other_has_learned(tmp_path: Path) -> None:
+def test_long_maintenance_delays_no_backup_and_both_runs_keep_each_others_state(tmp_path: Path) -> None:
     """`deploy systemd --identity` has both on one host."""
     journal = RunJournal(tmp_path, "prod", LocalDisk())
     with journal.alone(is_maintainer=True):

@@ -59,7 +59,7 @@ def gateway() -> Iterator[Gateway]:
         thread.join()
 
 
-def test_what_is_not_known_has_no_sample_and_a_failure_moves_no_success() -> None:
+def test_an_unknown_value_has_no_sample_and_a_failure_changes_no_success_metric() -> None:
     def values(memory: RunMemory) -> dict[str, float]:
         return {each.metric.name: each.value for each in samples(PROMISE, PLACES, memory, NOW, "agent")}
 
@@ -72,7 +72,7 @@ def test_what_is_not_known_has_no_sample_and_a_failure_moves_no_success() -> Non
     assert (before[COPY_UP.name], after[COPY_UP.name]) == (1, 0)
 
 
-def test_the_text_is_what_prometheus_reads() -> None:
+def test_the_text_is_in_prometheus_format() -> None:
     text = exposition([Sample(COPY_UP, ('pro"d\n', "a\\b"), 1.0), Sample(COPY_UP, ("x", "y"), 0.0)])
     assert text.splitlines() == [
         f"# HELP {COPY_UP.name} {COPY_UP.help}",

@@ -107,7 +107,7 @@ def test_two_copies_that_are_up_to_date_are_healthy_and_the_rest_is_advice() -> 
     assert judge("prod", PROMISE, old, NOW).exit_status is ExitStatus.WARNINGS
 
 
-def test_nothing_saved_and_nobody_there() -> None:
+def test_status_without_backups_and_without_an_agent() -> None:
     nothing = CopyState("", None, None, None)
     empty = status_of(near=nothing, far=nothing, files=nothing)
     assert "nothing-saved" in codes(empty)
@@ -116,6 +116,6 @@ def test_nothing_saved_and_nobody_there() -> None:
     assert status_of(near=DOWN, far=FORGED, files=DOWN).exit_status is ExitStatus.TAMPERED
 
 
-def test_without_a_promise_only_what_is_there_is_judged() -> None:
+def test_without_a_tier_only_existing_backups_are_judged() -> None:
     copy = CopyStatus("near", "repository", "/srv", PLACES["near"], replace(GOOD, newest=NOW - timedelta(days=9)))
     assert judge("prod", None, [copy], NOW).exit_status is ExitStatus.OK

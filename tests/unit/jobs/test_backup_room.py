@@ -47,7 +47,7 @@ def test_the_place_that_is_too_small_is_named(tmp_path: Path, free: dict[Path, i
     assert "--scratch" in found.next_step
 
 
-def test_what_packs_well_needs_little(tmp_path: Path, free: dict[Path, int]) -> None:
+def test_compressible_data_needs_less_space(tmp_path: Path, free: dict[Path, int]) -> None:
     free[tmp_path] = 60 * MIB
     require_room_for_base(b"/registry/pods/" * 300_000, 1000 * MIB, tmp_path, "s3://bucket/etcd")
     free[tmp_path] = 0

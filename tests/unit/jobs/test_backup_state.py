@@ -20,14 +20,14 @@ from backstay.snapshot.opened import open_file
 from backstay.telemetry import SilentProgress
 from tests.support.backing_up import BEGIN, CANARY, Place, entropy_of, small_history
 from tests.support.memory_store import MemoryStore
-from tests.unit.repository.test_trust import resigned, with_trust
+from tests.support.signed_documents import resigned, with_trust
 
 
 def state_in(directory: Path, place: Place) -> WriterState:
     return WriterState(directory, place.repository().id, LocalDisk())
 
 
-def test_a_point_that_another_agent_of_this_host_forgets_meanwhile_is_none(tmp_path: Path) -> None:
+def test_state_that_another_agent_removes_meanwhile_counts_as_missing(tmp_path: Path) -> None:
     state = state_in(tmp_path, Place())
     state.directory.mkdir(parents=True)
     # It is listed, and not there when it is looked at.
@@ -54,7 +54,7 @@ def test_a_plaintext_repository_has_no_epoch(tmp_path: Path) -> None:
     assert state_in(tmp_path, place).epoch(place.repository(), BEGIN, entropy_of(1)) is None
 
 
-def test_a_sealed_writer_cannot_read_what_it_wrote_yesterday(tmp_path: Path) -> None:
+def test_a_writer_without_an_identity_cannot_read_yesterdays_backups(tmp_path: Path) -> None:
     place, cluster = Place(), small_history()
     state = state_in(tmp_path, place)
     for _ in range(2):

@@ -29,7 +29,7 @@ def compacting(path: Path) -> Path:
 
 
 @pytest.mark.parametrize("is_compacting", [False, True])
-def test_what_was_learned_beside_the_proof_is_what_a_reading_of_its_own_gives(
+def test_facts_gathered_during_verification_equal_those_of_a_separate_pass(
     is_compacting: bool, snapshot: Path, tmp_path: Path
 ) -> None:
     path = compacting(tmp_path / "compacting.db") if is_compacting else snapshot
@@ -43,7 +43,7 @@ def test_what_was_learned_beside_the_proof_is_what_a_reading_of_its_own_gives(
         assert bool(found.classification.normalised) is is_compacting
 
 
-def test_what_cannot_be_read_beside_is_read_here(snapshot: Path, tmp_path: Path) -> None:
+def test_a_failed_background_read_is_repeated_in_the_foreground(snapshot: Path, tmp_path: Path) -> None:
     with Computing() as begun, open_file(snapshot) as store:
         (tmp_path / "none.db").write_bytes(b"none")
         begun.begin(tmp_path / "none.db")

@@ -48,7 +48,7 @@ def copied(place: Place, target: MemoryStore) -> int:
     return copy_repository(place.repository(readable=False), target, progress=SilentProgress()).copied_objects
 
 
-def test_a_copy_is_the_same_and_is_brought_up_to_date_with_what_is_missing(place: Place) -> None:
+def test_a_copy_is_identical_and_is_updated_incrementally(place: Place) -> None:
     target = MemoryStore()
     assert copied(place, target) == len(contents(place.store))  # type: ignore[arg-type]
     assert contents(target) == contents(place.store)  # type: ignore[arg-type]
@@ -100,7 +100,7 @@ def test_a_copy_that_is_interrupted_anywhere_lists_whole_points_and_goes_on(plac
         assert contents(target) == wanted
 
 
-def test_an_object_that_is_not_what_its_name_promises_never_arrives(place: Place) -> None:
+def test_an_object_that_does_not_match_its_hash_is_not_copied(place: Place) -> None:
     class Flipping(MemoryStore):
         flipped = ""
 
@@ -122,7 +122,7 @@ def test_an_object_that_is_not_what_its_name_promises_never_arrives(place: Place
         assert blob.name not in contents(target)
 
 
-def test_what_is_not_a_copy_is_refused_and_left_alone(place: Place) -> None:
+def test_a_destination_that_is_not_a_copy_is_refused_and_unchanged(place: Place) -> None:
     other, strangers = Place(seed=2), MemoryStore()
     strangers.put("notes.txt", b"mine")
     for target, kind in ((other.store, errors.COPY_DIVERGED), (strangers, errors.REPOSITORY_EXISTS)):
@@ -212,7 +212,7 @@ def test_a_copy_follows_what_maintenance_did_at_the_source(tmp_path: Path) -> No
     assert sum(blob.size for blob in early.list("runs/")) <= sum(blob.size for blob in source.store.list("runs/"))
 
 
-def test_what_another_copy_has_brought_meanwhile_is_no_other_history(place: Place) -> None:
+def test_backups_from_a_concurrent_copy_are_not_a_different_history(place: Place) -> None:
     target, repository = MemoryStore(), place.repository(readable=False)
     copied(place, target)
     read_before = read_catalogue(repository)

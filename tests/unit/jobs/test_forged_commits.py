@@ -109,7 +109,7 @@ def test_no_forged_commit_lets_a_maintainer_delete_what_is_needed(place: Maintai
     assert place.assert_all_restore() == POINTS
 
 
-def test_points_are_read_in_spite_of_a_forged_merge_and_it_is_told(place: Maintained) -> None:
+def test_a_forged_merge_is_reported_and_backups_stay_readable(place: Maintained) -> None:
     Forger(place, place.writer).merge(place.catalogue().points)
     assert place.assert_all_restore() == POINTS
     place.pass_time(days=2)
@@ -198,7 +198,7 @@ def test_a_false_merge_of_a_false_merge_costs_nothing_and_holds_up_no_other_merg
     assert place.assert_all_restore() == POINTS - 3
 
 
-def test_points_outlive_the_revocation_of_who_merged_their_runs(place: Maintained) -> None:
+def test_backups_survive_the_revocation_of_the_writer_that_merged_them(place: Maintained) -> None:
     """What a thief has merged rightly was proven, and the originals are gone when his key is revoked."""
     points = place.catalogue().points
     last = points[-1].sequence
@@ -254,7 +254,7 @@ def test_a_release_of_a_hold_counts_after_the_grace(place: Maintained) -> None:
     assert swept(place, None).points == (points[0].id,)
 
 
-def test_points_that_are_said_to_be_gone_are_told_and_brought_back_without_the_root_key(place: Maintained) -> None:
+def test_backups_falsely_declared_deleted_are_reported_and_recovered_without_the_root_key(place: Maintained) -> None:
     points = place.catalogue().points
     repository = place.opened()
     assert notice(repository, read_catalogue(repository)) == ""

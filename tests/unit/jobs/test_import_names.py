@@ -98,7 +98,7 @@ def test_a_folder_says_the_time_where_the_file_does_not(path: str, time: datetim
     assert dated_path(PurePath("/backup") / path, CHANGED) == (time, TimeSource.FOLDER)
 
 
-def test_a_file_that_says_its_time_is_believed_before_its_folder() -> None:
+def test_the_time_in_a_file_name_wins_over_that_of_its_folder() -> None:
     assert dated_path(PurePath("copied-2025-01-02/etcd-20241210-143022.db"), CHANGED) == (MOMENT, TimeSource.NAME)
     day = datetime(2024, 12, 9, tzinfo=UTC)
     assert dated_path(PurePath("copied-20250102-120000/etcd-20241209.db"), CHANGED) == (day, TimeSource.DATE)

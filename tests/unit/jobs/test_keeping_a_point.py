@@ -13,8 +13,8 @@ from backstay.repository.retention.pins import RENEWED_AFTER, pinned_points
 from backstay.snapshot.verify import Level
 from backstay.telemetry import SilentProgress
 from backstay.testing.clock import SteppingClock
-from tests.crash.test_maintenance_killed import StoreWithEvents, nothing, ready
 from tests.support.backing_up import Place, small_history
+from tests.support.maintenance_events import StoreWithEvents, nothing, ready
 from tests.support.retaining import Maintained, copied
 
 
@@ -64,7 +64,7 @@ def test_a_point_that_was_swept_since_it_was_chosen_is_left_out_of_a_verificatio
     assert not place.store.list("pins/")
 
 
-def test_what_a_sweep_takes_away_while_points_are_verified_is_no_damage(tmp_path: Path) -> None:
+def test_a_concurrent_sweep_is_not_reported_as_damage_by_verify(tmp_path: Path) -> None:
     place, _ = ready("sweep")
     original = place.store
 

@@ -57,7 +57,7 @@ GIVEN_UP = [
 
 
 @pytest.mark.parametrize(("changed", "kind"), GIVEN_UP, ids=["running", "disagreeing", "healthy"])
-def test_what_is_given_up_needs_the_name_of_the_cluster(changed: dict[str, Any], kind: errors.ErrorKind) -> None:
+def test_giving_up_data_requires_the_name_of_the_cluster(changed: dict[str, Any], kind: errors.ErrorKind) -> None:
     assert not wants_name(facts())
     refuse_unasked(facts(), "", ALL_GONE)
     found = facts(**changed)
@@ -97,7 +97,7 @@ def test_a_founder_does_not_answer_for_the_old_cluster() -> None:
     assert "cp2 already belongs to a newer cluster" in refused(facts(votes=votes)).why
 
 
-def test_two_fresh_lines_for_nobody_in_particular_are_not_called_old() -> None:
+def test_two_fresh_lines_without_a_target_host_are_not_called_old() -> None:
     votes = tuple(Vote(name, "", NOW - 60) for name in ALL_GONE)
     problem = refused(facts(votes=votes))
     assert problem.kind is errors.MEMBERS_UNACCOUNTED
@@ -111,7 +111,7 @@ def test_a_majority_is_offered_only_where_more_than_one_vote_is_missing() -> Non
     assert enough not in refused(facts(), gone=("cp3",)).next_step
 
 
-def test_every_host_has_to_agree_only_where_this_one_has_stood_by_for_nobody_in_particular() -> None:
+def test_all_hosts_must_agree_only_after_a_standby_without_a_target_host() -> None:
     others = tuple(Member(MemberId(number), (f"http://cp{number}:2380",), f"cp{number}") for number in range(2, 6))
     voted = facts(old=SimpleNamespace(others=others), votes=(Vote("cp2", "cp1", NOW - 60),))
     everybody = "needs a --seen option from every other host"
@@ -131,7 +131,7 @@ def test_members_that_serve_are_to_be_joined_unless_their_disks_were_emptied(
     assert ("--join" in problem.next_step) is not is_emptied
 
 
-def test_a_host_that_has_voted_for_another_one_founds_nothing() -> None:
+def test_a_host_that_voted_for_another_host_does_not_bootstrap() -> None:
     """That one may have founded the cluster with the vote."""
     found = facts(voter=Voter("cp1", NOW - 60, "cp2"), votes=(Vote("cp3", "cp1", NOW - 30),))
     assert refused(found).kind is errors.HOST_BOUND
@@ -179,7 +179,7 @@ def survivor(member: int, index: int, revision: int = 10, founder: str = "") -> 
         (survivor(3, 9), ("cp2",), False),
     ],
 )
-def test_of_members_with_the_same_data_the_one_with_the_lowest_id_founds_the_cluster(
+def test_among_members_with_equal_data_the_lowest_id_bootstraps(
     other: Survivor, gone: tuple[str, ...], founds: bool
 ) -> None:
     members = (SimpleNamespace(id=3), SimpleNamespace(id=5), SimpleNamespace(id=7))
@@ -217,5 +217,5 @@ def test_a_directory_is_refused_while_a_host_has_a_longer_log_of_the_same_cluste
         refuse_unasked(found, "", ALL_GONE)
 
 
-def test_more_than_half_of_the_members_are_not_enough_once_this_host_has_stood_by_for_nobody_in_particular() -> None:
+def test_a_majority_is_not_enough_after_a_standby_without_a_target_host() -> None:
     assert "more than half of the members" not in refused(facts(voter=Voter("cp1", is_open=True))).next_step

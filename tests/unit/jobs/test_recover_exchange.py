@@ -84,7 +84,7 @@ def test_an_etcd_that_a_boot_started_between_two_moves_is_not_taken_for_the_old_
     assert (content(exchange.live), content(exchange.rejected)) == ("old", "restored")
 
 
-def test_what_a_boot_started_again_is_stopped_before_the_exchange(
+def test_services_restarted_by_a_boot_are_stopped_before_the_exchange(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """`--resume` left it running, for its journal said that everything was stopped."""

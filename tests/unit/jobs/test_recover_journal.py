@@ -49,7 +49,7 @@ def test_a_plan_comes_back_from_the_journal_as_it_was(plan: RecoverPlan) -> None
     assert plan_from_json(plan_to_json(plan)) == plan
 
 
-def test_what_was_written_is_read_by_another_process(plan: RecoverPlan, written: RecoveryJournal) -> None:
+def test_another_process_can_read_the_journal(plan: RecoverPlan, written: RecoveryJournal) -> None:
     written.add("began", step="stop")
     written.add("done", step="stop", seconds=1.5, result={"kept": []})
     written.add("began", step="restore")
@@ -75,7 +75,7 @@ def test_a_line_that_was_being_written_never_happened(plan: RecoverPlan, written
 
 
 @pytest.mark.parametrize("letter", ["\u2028", "\x85", "\x1e", "\udcff"], ids=ascii)
-def test_odd_letters_in_what_is_told_leave_the_journal_readable(
+def test_odd_characters_in_messages_leave_the_journal_readable(
     letter: str, plan: RecoverPlan, written: RecoveryJournal
 ) -> None:
     """They come from paths, from keys that were lost, and from what programs say; some end a line for Python."""
@@ -84,7 +84,7 @@ def test_odd_letters_in_what_is_told_leave_the_journal_readable(
     assert again(plan).has_begun("check")
 
 
-def test_a_journal_that_is_none_is_named(plan: RecoverPlan, written: RecoveryJournal) -> None:
+def test_an_invalid_journal_is_named(plan: RecoverPlan, written: RecoveryJournal) -> None:
     written.path.write_text('{"kind": "plan", "at": "now"}\n')
     with pytest.raises(BackstayError) as refused:
         again(plan)
@@ -145,7 +145,7 @@ def test_a_host_that_stood_by_twice_and_started_again_stands_by_no_more(plan: Re
     assert recovery_on(host).stopped() is None
 
 
-def test_a_recovered_host_that_stands_by_goes_back_only_to_where_it_was_told(plan: RecoverPlan) -> None:
+def test_a_recovered_host_on_standby_rolls_back_only_to_the_specified_state(plan: RecoverPlan) -> None:
     """`--rollback` right after `--stand-by` sounds like taking that back; the data from before the recovery may be months old."""
     host = LocalHost(plan.host_root)
     fields = {name: getattr(plan, name) for name in HostPlan.__dataclass_fields__}

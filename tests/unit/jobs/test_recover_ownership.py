@@ -31,7 +31,7 @@ def test_links_are_not_followed_when_a_tree_is_given_away(tmp_path: Path) -> Non
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root gives labels")
-def test_what_takes_the_place_of_a_directory_has_its_selinux_label(tmp_path: Path) -> None:
+def test_a_replacement_directory_keeps_the_selinux_label(tmp_path: Path) -> None:
     """On a host that enforces it, etcd's container may not read a directory that was made in /var/lib and renamed."""
     old, new, label = tmp_path / "old", tmp_path / "new", "system_u:object_r:container_file_t:s0"
     old.mkdir()

@@ -10,7 +10,7 @@ import pytest
 
 from backstay.jobs.recover.host import control
 from backstay.telemetry import SilentProgress
-from tests.unit.jobs.test_recover_stop import RunningClock
+from tests.support.running_clock import RunningClock
 
 
 def start(monkeypatch: pytest.MonkeyPatch, answers: Iterable[int | None]) -> tuple[Any, float]:

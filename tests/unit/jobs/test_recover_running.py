@@ -71,7 +71,7 @@ def held(tmp_path: Path) -> Iterator[BinaryIO]:
 
 
 @pytest.mark.usefixtures("held")
-def test_of_an_etcd_that_runs_without_a_word_the_database_tells_who_its_members_are(tmp_path: Path) -> None:
+def test_the_members_of_an_unresponsive_etcd_are_read_from_its_database(tmp_path: Path) -> None:
     """One that waits for a majority; a backup from before the others joined does not know them, nor does a sealed manifest."""
     silent = replace(INSTALLATION, client_urls=(NOBODY_LISTENS,))
     assert [each.name for each in present_store(silent, tmp_path / "data", SteppingClock()).members] == ["gold"]

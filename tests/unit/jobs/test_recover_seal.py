@@ -61,7 +61,7 @@ def test_a_manifest_is_sealed_line_by_line_and_comes_back(work: Any) -> None:
     assert waiting.read_text() == KUBEADM
 
 
-def test_a_host_that_goes_back_to_an_empty_disk_founds_nothing_there(work: Any, tmp_path: Path) -> None:
+def test_a_host_that_rolls_back_to_an_empty_disk_bootstraps_no_cluster(work: Any, tmp_path: Path) -> None:
     """kubeadm's original manifest would bootstrap an empty cluster on the empty disk."""
     waiting = work.plan.aside / "etcd.yaml"
     seal_or_unseal(work, URLS)
@@ -72,14 +72,14 @@ def test_a_host_that_goes_back_to_an_empty_disk_founds_nothing_there(work: Any, 
     assert waiting.read_text() == KUBEADM
 
 
-def test_what_cannot_be_changed_line_by_line_is_left_alone() -> None:
+def test_a_file_that_cannot_be_edited_by_line_is_left_unchanged() -> None:
     manifest = "kind: Pod\nspec:\n  containers:\n  - {name: etcd, command: [etcd, --name=cp1, --initial-cluster=a=b]}\n"
     with pytest.raises(ValueError, match="by hand"):
         sealed(manifest, "cp1", URLS)
 
 
 @pytest.mark.parametrize("has_drop_in", [False, True])
-def test_a_unit_gets_back_what_it_had(has_drop_in: bool, tmp_path: Path) -> None:
+def test_a_unit_gets_its_original_settings_back(has_drop_in: bool, tmp_path: Path) -> None:
     """Also the seal of an earlier recovery."""
     unit = tmp_path / "etc/systemd/system/etcd.service"
     drop_in = unit.with_name("etcd.service.d") / DROP_IN

@@ -114,7 +114,7 @@ def test_a_recovery_that_fails_in_any_step_is_taken_back(
 
 
 @pytest.mark.usefixtures("answering")
-def test_a_rollback_needs_nobody_to_end_what_was_never_exchanged(node: ControlPlane, tmp_path: Path) -> None:
+def test_a_rollback_before_the_exchange_stops_no_process(node: ControlPlane, tmp_path: Path) -> None:
     """A component that does not stop stopped the rollback too."""
 
     class Stubborn(LocalHost):
@@ -228,7 +228,7 @@ def mounted_inside(node: ControlPlane) -> LocalHost:
         (unmounted, errors.INSTALLATION_UNCLEAR, "exists only inside the container"),
     ],
 )
-def test_what_could_not_start_again_is_not_stopped(
+def test_a_control_plane_that_could_not_restart_is_not_stopped(
     prepare: Callable[[ControlPlane], LocalHost],
     kind: errors.ErrorKind,
     word: str,

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import fcntl
-from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
@@ -18,22 +17,7 @@ from tests.support import golden
 from tests.support.kubelet import ControlPlane
 from tests.support.peers import Peer
 from tests.support.recovering import plan_on, recovery_on
-
-
-class RunningClock:
-    """Time that passes only while somebody waits."""
-
-    def __init__(self) -> None:
-        self.seconds = 0.0
-
-    def now(self) -> datetime:
-        return datetime.fromtimestamp(1_700_000_000 + self.seconds, UTC)
-
-    def monotonic(self) -> float:
-        return self.seconds
-
-    def sleep(self, seconds: float) -> None:
-        self.seconds += max(seconds, 1.0)  # every look reads the processes of the whole machine
+from tests.support.running_clock import RunningClock
 
 
 class Containers:
@@ -131,7 +115,7 @@ def test_an_etcd_that_crashes_again_and_again_is_gone_only_when_it_stays_away(
     assert found.seconds()["stop"] >= 5
 
 
-def test_an_api_server_that_answers_nobody_is_not_waited_for(node: ControlPlane, tmp_path: Path) -> None:
+def test_an_unresponsive_api_server_is_not_waited_for(node: ControlPlane, tmp_path: Path) -> None:
     """Without etcd it takes its whole grace period to end."""
     containers, clock = Containers("kube-apiserver"), RunningClock()
     host = LocalHost(node.root, containers=containers)

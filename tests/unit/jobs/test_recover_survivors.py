@@ -23,7 +23,7 @@ def test_the_last_entry_of_a_member_that_has_joined_counts(tmp_path: Path) -> No
     assert end_of_log(tmp_path).last == (3, 331)
 
 
-def test_who_has_only_what_the_leader_sent_has_seen_that(tmp_path: Path) -> None:
+def test_a_member_with_only_the_leaders_snapshot_has_that_index(tmp_path: Path) -> None:
     only = segment(COPIED)
     (tmp_path / only.name).write_bytes(only.data)
     assert end_of_log(tmp_path).last == (2, 329)

@@ -112,7 +112,7 @@ assert monthrange(2024, 2)[1] == 29
     hours=st.integers(0, 80), least=st.integers(1, 3), after=st.integers(-30, 60),
 )  # fmt: skip
 @example(begin=LEAP_DAY, steps=[24.0] * 6, rules=[("1mo", "2y")], zone="UTC", hours=0, least=1, after=0)
-def test_what_an_applied_plan_leaves_is_what_the_reference_keeps(
+def test_an_applied_plan_keeps_the_same_backups_as_the_reference(
     begin: datetime, steps: list[float], rules: list[tuple[str, str]], zone: str, hours: int, least: int, after: int,
     tmp_path_factory: pytest.TempPathFactory,
 ) -> None:  # fmt: skip

@@ -53,7 +53,7 @@ def test_a_date_that_cannot_be_read_locks_for_ever(tmp_path: Path) -> None:
     assert raised.value.kind is errors.BLOB_LOCKED
 
 
-def test_a_sweep_leaves_what_is_locked_counts_it_and_takes_it_later(tmp_path: Path) -> None:
+def test_a_sweep_skips_and_counts_locked_objects_and_deletes_them_later(tmp_path: Path) -> None:
     place, cluster = Maintained(spill=tmp_path), small_history()
     first = place.back_up(cluster)
     lock_point(place.repository(), first.manifest, POLICY)

@@ -84,7 +84,7 @@ def copied(place: Place) -> MemoryStore:
 @pytest.mark.parametrize(
     "policy", [DAILY, replace(DAILY, rules=(Rule.parse("1h:1h"),)), Policy((Rule.parse("1w:1y"),), timedelta(0), 1)]
 )
-def test_every_kept_point_is_rebuilt_whatever_part_of_the_freed_objects_is_gone(days: Days, policy: Policy) -> None:
+def test_every_kept_backup_is_restored_after_any_subset_of_freed_objects_is_deleted(days: Days, policy: Policy) -> None:
     plan = days.plan(policy)
     assert plan.frees
     kept, fading = {each.id for each in plan.decision.keep}, {each.id for each in plan.fading}
@@ -176,7 +176,7 @@ def test_the_guards_see_a_head_that_lost_its_keys_or_was_never_verified(days: Da
     assert Guard.HEAD_SHRANK in emptied.plan().guards
 
 
-def test_who_does_not_see_everything_plans_nothing() -> None:
+def test_an_incomplete_listing_gives_no_plan() -> None:
     days = Days()
     days.store.delete(days.catalogue().points[5].where)
     with pytest.raises(BackstayError) as raised:

@@ -139,7 +139,7 @@ class _CleanedMeanwhile(MemoryStore):
         return listed
 
 
-def test_a_fresh_backup_of_another_cluster_is_none_of_this_one() -> None:
+def test_a_fresh_backup_of_another_cluster_is_ignored() -> None:
     """`run` would leave it to others for ever, and `status` would call a dead schedule well."""
     store = MemoryStore()
     own = _add(store, 9, cluster="c1", cluster_name="prod")

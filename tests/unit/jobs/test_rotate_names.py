@@ -13,7 +13,7 @@ SAVED = datetime(2026, 11, 27, 18, 30, tzinfo=UTC)
 
 @pytest.mark.parametrize("compressed", [False, True])
 @pytest.mark.parametrize("encryption", ["", AGE, GPG])
-def test_a_name_says_what_it_was_made_of(compressed: bool, encryption: str) -> None:
+def test_a_name_round_trips_to_its_parts(compressed: bool, encryption: str) -> None:
     name = make_name(SAVED, compressed=compressed, encryption=encryption)
     for text in (name, record_name(name)):
         parsed = parse_name(text)

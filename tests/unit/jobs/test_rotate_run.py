@@ -107,7 +107,7 @@ class _DeadStore(MemoryStore):
         raise errors.STORAGE_UNREACHABLE.error("no connection", where=self.location)
 
 
-def test_a_dead_copy_does_not_keep_the_backup_from_the_living_place(tmp_path: Path) -> None:
+def test_a_failed_destination_does_not_block_the_working_one(tmp_path: Path) -> None:
     dead, living = Place(_DeadStore()), Place(MemoryStore())
     rotation = _run(tmp_path, dead, living)
     first, second = rotation.arrivals
@@ -117,7 +117,7 @@ def test_a_dead_copy_does_not_keep_the_backup_from_the_living_place(tmp_path: Pa
     assert [held.record for held in examine(living).backups] == [rotation.record]
 
 
-def test_without_any_living_place_nothing_is_saved(tmp_path: Path) -> None:
+def test_without_a_working_destination_nothing_is_saved(tmp_path: Path) -> None:
     with pytest.raises(errors.BackstayError) as refused:
         _run(tmp_path, Place(_DeadStore()))
     assert refused.value.kind is errors.STORAGE_UNREACHABLE
@@ -192,7 +192,7 @@ class _Killed(MemoryStore):
         super().delete(name)
 
 
-def test_what_a_killed_run_leaves_goes_with_the_old_ones(tmp_path: Path) -> None:
+def test_leftovers_of_a_killed_run_are_deleted_with_old_backups(tmp_path: Path) -> None:
     store = _Killed()
     for day, puts in enumerate((1, 2)):
         store.puts = puts
@@ -240,7 +240,7 @@ def test_a_full_place_is_cleaned_once_and_tried_again(tmp_path: Path) -> None:
     assert old[0] not in kept, "the older one made room"
 
 
-def test_a_full_place_where_nothing_may_go_keeps_what_it_has(tmp_path: Path) -> None:
+def test_a_full_storage_without_expired_backups_keeps_them_all(tmp_path: Path) -> None:
     store = _FullUntilCleaned()
     place = Place(store)
     only = _run(tmp_path, place).record.file

@@ -30,7 +30,7 @@ else:
 
 @pytest.mark.parametrize("compress", [False, True])
 @pytest.mark.parametrize("encrypt", [False, True])
-def test_what_was_sealed_comes_back(tmp_path: Path, compress: bool, encrypt: bool) -> None:
+def test_an_encrypted_backup_round_trips(tmp_path: Path, compress: bool, encrypt: bool) -> None:
     content = random.Random(1).randbytes(100_000) + bytes(3_000_000)
     source, target = tmp_path / "plain", tmp_path / "sealed"
     source.write_bytes(content)

@@ -73,7 +73,7 @@ def days_apart(directory: Path) -> tuple[Maintained, OvertakingStore]:
     return place, store
 
 
-def test_what_a_restore_has_just_begun_to_read_keeps_its_keys(tmp_path: Path) -> None:
+def test_a_backup_that_a_restore_just_began_to_read_keeps_its_keys(tmp_path: Path) -> None:
     """Two points go, and somebody pins one of them between the plan and the commit."""
     place, store = days_apart(tmp_path)
     first = place.catalogue().expired[0]
@@ -85,7 +85,7 @@ def test_what_a_restore_has_just_begun_to_read_keeps_its_keys(tmp_path: Path) ->
 
 
 @pytest.mark.parametrize("kind", [errors.BLOB_LOCKED, errors.STORAGE_DENIED, errors.STORAGE_FAILED])
-def test_a_locked_object_is_told_and_any_other_refusal_ends_the_sweep(
+def test_a_locked_object_is_reported_and_any_other_refusal_ends_the_sweep(
     kind: errors.ErrorKind, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     place, store = days_apart(tmp_path)
@@ -123,7 +123,7 @@ def test_runs_of_a_backup_that_was_never_committed_go_after_a_long_time(tmp_path
     assert place.assert_all_restore() == 2, "what is as old and has a manifest stays"
 
 
-def test_the_keys_of_points_that_are_gone_go_too(tmp_path: Path) -> None:
+def test_the_keys_of_deleted_backups_are_deleted_too(tmp_path: Path) -> None:
     place, store = days_apart(tmp_path)
     (last,) = place.catalogue().points
     place.sweep()
@@ -292,7 +292,7 @@ def test_a_sweep_removes_old_pins_and_keeps_room_for_the_next_one(tmp_path: Path
     assert not store.list("pins/") and len(store.list("gc/room-")) == PIECES
 
 
-def test_a_copy_loses_only_what_a_sweep_of_its_source_has_named(tmp_path: Path) -> None:
+def test_a_copy_deletes_only_objects_that_a_sweep_of_its_source_declared(tmp_path: Path) -> None:
     place, _, store = ready(tmp_path)
     copy = copied(store, place.clock)
     place.pass_time(days=40)

@@ -3,13 +3,9 @@
 from __future__ import annotations
 
 import base64
-import http.server
 import json
 import ssl
 import sys
-import threading
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -18,47 +14,7 @@ import trustme
 
 from backstay.errors import BackstayError
 from backstay.kube.api_server import ApiServer, Served, read_access
-
-Reply = tuple[int, dict[str, str], Any]
-Answer = Callable[[str, str, dict[str, str]], Reply]
-
-
-@contextmanager
-def serving(answer: Answer, context: ssl.SSLContext | None = None) -> Iterator[int]:
-    """An HTTP server on loopback that answers with `answer(method, path, headers)`; gives its port."""
-
-    class Handler(http.server.BaseHTTPRequestHandler):
-        protocol_version = "HTTP/1.1"
-
-        def do_GET(self) -> None:
-            self.rfile.read(int(self.headers.get("Content-Length") or 0))
-            status, headers, body = answer(self.command, self.path, dict(self.headers))
-            if not status:
-                self.close_connection = True  # the connection breaks before the answer
-                return
-            text = json.dumps(body).encode()
-            self.send_response(status)
-            for name, value in ({"Content-Length": str(len(text))} | headers).items():
-                self.send_header(name, value)
-            self.end_headers()
-            self.wfile.write(text)
-
-        do_POST = do_GET
-
-        def log_message(self, format: str, *arguments: Any) -> None:
-            pass
-
-    server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
-    if context is not None:
-        server.socket = context.wrap_socket(server.socket, server_side=True)
-    thread = threading.Thread(target=server.serve_forever, daemon=True)
-    thread.start()
-    try:
-        yield server.server_port
-    finally:
-        server.shutdown()
-        server.server_close()
-        thread.join()
+from tests.support.api_server_client import Reply, serving
 
 
 def kubeconfig(path: Path, port: int, cluster: dict[str, Any] | None = None, **user: Any) -> Path:

@@ -99,7 +99,7 @@ def test_a_secret_that_is_stored_as_it_is() -> None:
     assert "2 of 2 in plain text: shop/a, shop/b" in finding.evidence
 
 
-def test_what_the_configuration_has_encrypted_and_the_store_has_not() -> None:
+def test_resources_that_are_configured_for_encryption_but_stored_in_plain_text_are_found() -> None:
     decryption = configuration(aesgcm("k1"), {"identity": {}}, resources=("configmaps",))
     config = item("configmaps/shop/a", {"kind": "ConfigMap", "apiVersion": "v1"})
     assert codes(config, decryption=decryption) == ["kube-not-encrypted"]
@@ -342,7 +342,7 @@ def test_narrow_entries_come_before_wide_ones() -> None:
     read_configuration(remedy.configuration, "remedy")  # raises where an entry masks another
 
 
-def test_a_provider_that_is_none_is_refused() -> None:
+def test_an_invalid_provider_is_refused() -> None:
     with pytest.raises(BackstayError, match="is not an encryption provider"):
         encryption_remedy(["secrets"], "rot13", NOW, lambda size: bytes(size))
 

@@ -65,7 +65,7 @@ def test_quantities_are_equal_by_value(one: Any, other: Any) -> None:
     assert paths({"data": {"x": one}}, {"data": {"x": other}}) == ["data.x"]
 
 
-def test_what_somebody_named_after_a_quantity_is_text() -> None:
+def test_a_user_key_named_like_a_quantity_is_compared_as_text() -> None:
     """In a ConfigMap, `1024` and `1Ki` are different values, also under the key `memory`."""
     assert paths({"data": {"memory": "1024"}}, {"data": {"memory": "1Ki"}}) == ["data.memory"]
     assert paths({"metadata": {"labels": {"storage": "010"}}}, {"metadata": {"labels": {"storage": "10"}}})
@@ -74,7 +74,7 @@ def test_what_somebody_named_after_a_quantity_is_text() -> None:
 
 
 @pytest.mark.parametrize("text", ["1e999999999", "9" * 5000, "", ".", "1KiB", "e5", "١"])
-def test_what_is_no_quantity_is_text(text: str) -> None:
+def test_a_value_that_is_not_a_quantity_is_compared_as_text(text: str) -> None:
     assert quantity(text) is None
 
 

@@ -111,7 +111,7 @@ def test_a_custom_object_gets_the_version_and_the_defaults_of_its_definition() -
     assert found["spec"] == {"size": 3, "parts": [{"colour": "red"}, {"colour": "blue"}], "note": None}
 
 
-def test_what_cannot_be_converted_is_shown_as_stored_and_named_with_the_reason(
+def test_an_unconvertible_object_is_shown_as_stored_with_the_reason(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     order = {

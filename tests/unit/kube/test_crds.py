@@ -29,7 +29,7 @@ STORED: dict[str, Any] = {
 }  # fmt: skip
 
 
-def test_what_is_the_same_in_all_versions_is_printed_in_each() -> None:
+def test_an_object_without_conversion_is_printed_in_each_version() -> None:
     assert is_v1beta1(STORED)
     served = as_v1(STORED)
     assert served["apiVersion"] == "apiextensions.k8s.io/v1" and not is_v1beta1(served)
@@ -75,7 +75,7 @@ def test_a_crd_that_lies_raises_nothing(spec: Any) -> None:
     assert len(list(resources_of([stored]))) <= 1
 
 
-def test_a_crd_cannot_take_the_place_of_what_is_built_in() -> None:
+def test_a_crd_cannot_shadow_a_built_in_resource() -> None:
     spec = {"group": "services", "names": {"plural": "specs", "kind": "Spec", "shortNames": ["po"]}}
     assert not list(resources_of([{**STORED, "spec": spec}]))
     (custom,) = resources_of([{**STORED, "spec": {**spec, "group": "x.example.com"}}])

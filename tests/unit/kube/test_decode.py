@@ -82,7 +82,7 @@ def test_numbers_or_strings_quantities_and_raw_json() -> None:
         whole(special.raw, bytes_field(1, b"{"))
 
 
-def test_what_is_not_stored_prints_as_the_release_has_it() -> None:
+def test_absent_fields_print_with_the_defaults_of_the_release() -> None:
     empty = envelope("v1", "Pod", b"")
     assert decoder().decode(empty).json == {
         "kind": "Pod", "apiVersion": "v1", "metadata": {}, "spec": {"containers": None}, "status": {},
@@ -158,7 +158,7 @@ def test_generic_fields_are_bounded_and_guessed() -> None:
     assert many["truncated"] == "more than 50000 fields" and len(many["1"]) == 50_000
 
 
-def test_encodings_are_told_by_their_first_bytes() -> None:
+def test_encodings_are_detected_by_their_first_bytes() -> None:
     kinds = {
         b' \n{"apiVersion": "v1", "kind": "Pod"}\n': (Encoding.JSON, None),
         b"\xd9\xd9\xf7\xa2\x44kind\x43Pod\x4aapiVersion\x42v1": (Encoding.CBOR, None),
@@ -285,7 +285,7 @@ def test_a_crd_that_is_stored_as_protobuf_prints_its_schema_as_json_schema() -> 
 
 
 @pytest.mark.parametrize("number", [0.1, -3.7e100, 5e-324, 1 / 3, 100, 0.5])
-def test_a_double_is_eight_bytes_whatever_they_are(number: float) -> None:
+def test_a_double_is_always_read_as_eight_bytes(number: float) -> None:
     """The first bytes of a double such as 0.1 look like a long varint."""
     body = bytes([9 << 3 | protowire.FIXED64]) + struct.pack("<d", number) + bytes_field(5, b"number")
     found = decoder().decode(envelope("apiextensions.k8s.io/v1", "JSONSchemaProps", body))

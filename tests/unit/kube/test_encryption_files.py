@@ -43,7 +43,7 @@ READ = {
 
 
 @pytest.mark.parametrize("name", READ)
-def test_what_the_api_server_reads_is_read(name: str, tmp_path: Path) -> None:
+def test_files_that_the_api_server_accepts_are_read(name: str, tmp_path: Path) -> None:
     (tmp_path / "encryption.yaml").write_bytes(READ[name])
     found = decryption_of(tmp_path / "encryption.yaml")
     assert found is not None
@@ -87,7 +87,7 @@ REFUSED: dict[str, tuple[str, str, int, str]] = {
 
 
 @pytest.mark.parametrize("name", REFUSED)
-def test_what_the_api_server_refuses_is_refused_with_line_and_cause(name: str, tmp_path: Path) -> None:
+def test_files_that_the_api_server_refuses_are_refused_with_line_and_cause(name: str, tmp_path: Path) -> None:
     old, new, line, cause = REFUSED[name]
     path = tmp_path / "encryption.yaml"
     path.write_text(PLAIN.replace(old, new, 1), encoding="utf-8")

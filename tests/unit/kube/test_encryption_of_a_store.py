@@ -49,7 +49,7 @@ def test_only_the_listed_resources_are_sealed_and_an_api_server_opens_them() -> 
     assert store.seal(POD, PLAIN) == store.seal(b"mine", PLAIN) == PLAIN
 
 
-def test_everything_never_includes_what_an_api_server_needs_plain() -> None:
+def test_the_wildcard_excludes_resources_that_an_api_server_never_encrypts() -> None:
     store = keys_from(configuration(AESGCM, resources="'*.*'"), "keys")
     for key in (SECRET, POD, b"mine", b"/registry/example.com/widgets/default/a"):
         assert store.seal(key, PLAIN) != PLAIN

@@ -70,7 +70,7 @@ def test_a_budget_for_no_pod_does_not_become_one_for_all() -> None:
         ("example.com/v1beta1", "Widget", "1.37", {}, "v1beta1"),
     ],
 )  # fmt: skip
-def test_a_version_gives_way_only_to_one_that_says_the_same(
+def test_a_version_is_replaced_only_by_an_equivalent_version(
     stored: str, kind: str, release: str, spec: dict[str, Any], served: str
 ) -> None:
     found = exported(stored, kind, Release.parse(release), spec=spec)

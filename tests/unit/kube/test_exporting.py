@@ -86,9 +86,7 @@ def test_a_node_port_that_somebody_asked_for_stays() -> None:
     [({}, True), ({APPLIED: '{"spec":{"ports":[{"nodePort":30000}]}}'}, True), ({APPLIED: '{"spec":{}}'}, False)],
     ids=["nothing is known", "it was applied", "it was not applied"],
 )
-def test_a_node_port_stays_unless_it_is_known_that_nobody_asked_for_it(
-    annotations: dict[str, str], stays: bool
-) -> None:
+def test_a_node_port_is_kept_unless_it_is_known_to_be_auto_assigned(annotations: dict[str, str], stays: bool) -> None:
     """Some tools and old servers keep no managedFields. A port that is taken is refused aloud; another one breaks in silence."""
     json = {
         "metadata": {"name": "web", "annotations": annotations},
@@ -116,7 +114,7 @@ def test_a_volume_is_bound_to_the_restored_claim_and_to_no_other() -> None:
     }
 
 
-def test_a_pod_is_scheduled_anew_without_its_legacy_token() -> None:
+def test_a_pod_is_rescheduled_without_its_legacy_token() -> None:
     spec = {
         "nodeName": "a", "priority": 0, "ephemeralContainers": [], "serviceAccount": "own",
         "volumes": [{"name": "own-token-x7k2p", "secret": {"secretName": "own-token-x7k2p"}}, {"name": "data"}],
@@ -153,9 +151,7 @@ def test_a_secret_whose_name_only_resembles_a_token_stays() -> None:
         ("rbac.authorization.k8s.io", "clusterroles", "rbac.authorization.kubernetes.io/autoupdate"),
     ],
 )
-def test_an_object_that_the_server_was_told_to_leave_alone_is_somebodys_own(
-    group: str, resource: str, annotation: str
-) -> None:
+def test_an_object_with_autoupdate_turned_off_is_exported(group: str, resource: str, annotation: str) -> None:
     def left(value: str) -> Left | None:
         labels = {"kubernetes.io/bootstrapping": "rbac-defaults"}
         return why(resource, {"metadata": {"labels": labels, "annotations": {annotation: value}}}, group=group)
@@ -213,7 +209,9 @@ def test_status_is_data_where_a_custom_resource_has_no_status_of_its_own() -> No
         ("configmaps", {"$fields": {}}, Left.NOT_READ),
     ],
 )
-def test_what_comes_back_by_itself_is_left_out(resource: str, json: dict[str, Any], expected: Left | None) -> None:
+def test_objects_that_controllers_recreate_are_omitted(
+    resource: str, json: dict[str, Any], expected: Left | None
+) -> None:
     assert why(resource, json) is expected
 
 
@@ -227,7 +225,7 @@ def test_a_child_is_left_to_its_owner_and_an_orphan_is_not() -> None:
     assert why("persistentvolumeclaims", claim, Surroundings(exists=lambda *_: True)) is None
 
 
-def test_a_secret_of_an_operator_is_data_that_it_would_make_anew() -> None:
+def test_an_operators_secret_is_exported_because_it_would_be_regenerated() -> None:
     everything = Surroundings(exists=lambda *_: True)
     owner = {"uid": "u", "kind": "Database", "name": "db", "apiVersion": "example.com/v1", "controller": True}
     json = {"metadata": {"ownerReferences": [owner]}}

@@ -60,7 +60,7 @@ def arranged(answers: Iterable[tuple[int, list[str]]]) -> Iterator[list[str]]:
 
 @pytest.mark.parametrize("text", READ_AS_THEY_COME)
 @pytest.mark.parametrize("count", [0, 1, len(PODS)])
-def test_what_is_printed_one_by_one_is_what_the_whole_list_prints(text: str, count: int) -> None:
+def test_streamed_output_equals_the_output_for_the_whole_list(text: str, count: int) -> None:
     template, pods = read_template(text), PODS[:count]
     for as_json, whole in ((False, template.print), (True, template.print_json)):
         parts = print_listed(template, iter(pods), arranged, as_json=as_json)
@@ -69,7 +69,7 @@ def test_what_is_printed_one_by_one_is_what_the_whole_list_prints(text: str, cou
 
 
 @pytest.mark.parametrize("text", AT_ONCE)
-def test_what_looks_at_the_list_as_a_whole_reads_nothing_one_by_one(text: str) -> None:
+def test_a_template_for_the_whole_list_is_not_streamed(text: str) -> None:
     items = iter(PODS)
     assert print_listed(read_template(text), items, arranged, as_json=False) is None
     assert next(items) is PODS[0]

@@ -36,7 +36,7 @@ LAYOUT = Layout(("/registry",))
         ("/registry/routes/ns/r", ("", "routes", "", "ns", "r")),
     ],
 )
-def test_a_key_says_what_its_object_is_called(key: str, name: tuple[str, str, str, str, str]) -> None:
+def test_a_key_gives_the_name_of_its_object(key: str, name: tuple[str, str, str, str, str]) -> None:
     found = LAYOUT.identify(key.encode())
     assert found is not None
     assert (found.group, found.resource, found.kind, found.namespace, found.name) == name
@@ -47,7 +47,7 @@ def test_a_key_says_what_its_object_is_called(key: str, name: tuple[str, str, st
     b"compact_rev_key", b"", b"/registry", b"/registry/", b"/registry/pods/", b"/registry/pods/a/b/c", b"/registryx/pods/a/b",
     b"/other/pods/a/b", b"/registry//", b"\xff\x00", b"/registry/a.b/", b"/registry/x/y/z/w/v",
 ])  # fmt: skip
-def test_what_names_no_object_has_no_identity(key: bytes) -> None:
+def test_a_key_of_no_object_has_no_identity(key: bytes) -> None:
     found = LAYOUT.identify(key)
     assert found is None or (found.resource and found.name), found
 

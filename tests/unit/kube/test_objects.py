@@ -65,7 +65,7 @@ def names(found: Iterator[object]) -> list[str]:
     return [str(each.identity) for each in found]  # type: ignore[attr-defined]
 
 
-def test_a_choice_gives_what_it_names_and_nothing_else(objects: Objects) -> None:
+def test_a_selection_returns_exactly_the_named_objects(objects: Objects) -> None:
     pods = objects.find("po")
     for choice, wanted in {
         Choice(pods): ["pods default/web", "pods other/web"],
@@ -114,7 +114,7 @@ def test_one_object_is_got_read_and_looked_up(objects: Objects) -> None:
     assert "/registry/services/specs/default/nothing" in caught.value.why
 
 
-def test_an_unknown_resource_is_told_with_what_was_meant(objects: Objects) -> None:
+def test_an_unknown_resource_gets_a_suggestion(objects: Objects) -> None:
     with pytest.raises(errors.BackstayError) as caught:
         objects.find("deploymnets")
     assert caught.value.kind is errors.RESOURCE_UNKNOWN and "deployments" in caught.value.next_step
@@ -179,9 +179,7 @@ def test_an_empty_store_has_no_objects_and_the_newest_release(tmp_path: Path) ->
 
 
 @pytest.mark.parametrize("others", [0, 2000], ids=["small", "large"])
-def test_two_forks_of_one_restore_are_told_apart_though_their_revisions_and_sizes_are_equal(
-    tmp_path: Path, others: int
-) -> None:
+def test_two_forks_with_equal_revisions_and_sizes_are_distinguished(tmp_path: Path, others: int) -> None:
     def fork(name: str, number: int) -> Path:
         changed = json.dumps({**WIDGET, "spec": {"n": number}}).encode()
         same = [(f"/registry/pods/default/pod-{each:04}".encode(), pod(f"pod-{each:04}")) for each in range(others)]
@@ -198,7 +196,7 @@ def test_two_forks_of_one_restore_are_told_apart_though_their_revisions_and_size
         assert [(each.path, each.before, each.after) for each in change.fields] == [("spec.n", 2, 3)]
 
 
-def test_records_that_no_etcd_writes_are_told_apart_too(tmp_path: Path) -> None:
+def test_records_that_etcd_never_writes_are_also_distinguished(tmp_path: Path) -> None:
     def store(name: str, value: bytes) -> Path:
         # The value stands before the key, so it cannot be compared where it lies.
         record = (
@@ -233,7 +231,7 @@ def test_a_revision_that_is_compacted_is_not_proposed(tmp_path: Path) -> None:
     assert "--revision" not in hints[1]
 
 
-def test_what_an_export_cannot_name_is_said_and_not_dropped_in_silence(tmp_path: Path) -> None:
+def test_an_export_reports_unknown_fields_that_it_drops(tmp_path: Path) -> None:
     writes = [(b"/registry/pods/default/%d" % number, pod(str(number), spec=spec)) for number, spec in enumerate(SPECS)]
     with open_objects(open_direct(str(write_store(tmp_path / "a.db", writes)))) as objects:
         export = Export(objects)

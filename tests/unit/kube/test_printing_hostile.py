@@ -28,7 +28,7 @@ from backstay.kube.printing.yaml_text import yaml_of
 from backstay.kube.resources import BUILT_IN
 from backstay.kube.searching import for_field, for_jsonpath, for_label, for_text
 from backstay.kube.tracing.biography import authors
-from tests.parity.test_kubectl_output import cluster
+from tests.support.kubectl_output import cluster
 
 NOW = datetime(2026, 11, 25, tzinfo=UTC)
 WRONG: tuple[Any, ...] = (
@@ -123,7 +123,7 @@ def test_a_definition_that_lies_costs_its_columns_only() -> None:
     assert drawn.splitlines()[0].split() == ["NAME", "A", "A", "A", "A"]
 
 
-def test_what_can_be_read_as_json_can_be_printed() -> None:
+def test_any_valid_json_can_be_printed() -> None:
     depth = 600
     deep = json.loads('{"a":' * depth + "1" + "}" * depth)
     assert json.loads(json_of(deep)) == deep
@@ -135,12 +135,12 @@ def test_what_can_be_read_as_json_can_be_printed() -> None:
     "template",
     ["{" * 1000, "{.a" + "[?(@.b" * 200, "{" + "." * 5000 + "}", "{.a[" + "1," * 3000 + "1]}", "x" * 200_000],
 )
-def test_a_template_that_is_none_is_refused_in_time(template: str) -> None:
+def test_an_invalid_template_is_refused_early(template: str) -> None:
     with pytest.raises(FormatError):
         read_template(template).print({"a": []})
 
 
-def test_selectors_that_are_none_are_refused() -> None:
+def test_invalid_selectors_are_refused() -> None:
     for wrong in ("a b", "=x", "a in", "a in (", "((((", "a=b=c", "-a=b", "a=" + "x" * 64, "é=1"):
         with pytest.raises(FormatError):
             read_label_selector(wrong)
@@ -168,7 +168,7 @@ def test_ages_are_kubectls() -> None:
 
 
 @pytest.mark.parametrize("character", ["\u202e", "\u2066", "\u2069", "\u2028", "\u2029", "\u0085", "\x1b", "\0"])
-def test_nothing_in_a_cell_moves_the_cursor_or_turns_what_stands_behind_it(character: str) -> None:
+def test_no_cell_can_move_the_cursor_or_reverse_the_text_direction(character: str) -> None:
     assert character not in one_line(f"web{character}gpj.exe")
     assert character not in draw_custom_columns(
         read_custom_columns("NAME:.metadata.name"), [{"metadata": {"name": f"web{character}gpj.exe"}}], headers=True

@@ -44,7 +44,7 @@ def test_columns_of_custom_resources_show_odd_values_as_the_server_does() -> Non
     assert (custom_row("string", None), custom_row("integer", None)) == ("<no value>", "")
 
 
-def test_columns_of_ones_own_tell_an_empty_text_from_none() -> None:
+def test_custom_columns_distinguish_empty_from_missing() -> None:
     columns = read_custom_columns("A:.a,B:.b,C:.c,D:.d")
     table = "".join(draw_custom_columns(columns, [{"a": "", "c": 10**20, "d": 1}], headers=False))
     assert table == "      <none>   1e+20   1\n"
@@ -73,7 +73,7 @@ def test_sizes_are_sorted_however_they_are_written() -> None:
         ("source=kubelet", {"kind": "Event", "source": {}, "reportingComponent": "kubelet"}),
     ],
 )
-def test_fields_are_chosen_by_what_the_server_makes_of_them(selector: str, item: dict[str, Any]) -> None:
+def test_field_selectors_use_the_values_that_the_server_computes(selector: str, item: dict[str, Any]) -> None:
     """The API server computes fields such as `spec.unschedulable=false`; the stored objects do not have them."""
     assert read_field_selector(selector).fits(item)
     assert not read_field_selector(selector.replace("=", "=x", 1).replace("!=x", "=x")).fits(item)

@@ -62,7 +62,7 @@ def test_no_value_of_a_secret_is_shown(key: bytes, value: bytes) -> None:
         assert found.json["data"]["password"] == TEXT, "the object itself stays as it is"
 
 
-def test_what_is_no_secret_stays_as_it_is() -> None:
+def test_objects_other_than_secrets_are_unchanged() -> None:
     config_map = envelope("v1", "ConfigMap", metadata("c"))
     found = ObjectDecoder(Layout(), Release(1, 37)).decode(KeyValue(b"/registry/configmaps/a/c", 1, 1, 1, config_map))
     assert redact(found) is found
@@ -127,7 +127,7 @@ WRAPPINGS = (str, json.dumps, as_yaml, as_base64, in_lines, packed, as_hex, as_b
         "p4s",
     ],
 )
-def test_an_annotation_is_hidden_in_whatever_spelling_it_holds_a_value(value: str) -> None:
+def test_an_annotation_with_a_secret_value_is_hidden_in_any_encoding(value: str) -> None:
     plain = "managed by the platform team, 2026-12-01"
     for first, second in itertools.product(WRAPPINGS, repeat=2):
         text = second(first(value))
@@ -145,7 +145,7 @@ def test_an_annotation_is_hidden_in_whatever_spelling_it_holds_a_value(value: st
         '[{"op": "replace", "path": "/data/password", "value": "b2xk"}]',
     ],
 )
-def test_a_copy_of_what_a_secret_was_before_is_hidden_too(copy: str) -> None:
+def test_a_copy_of_a_secrets_earlier_value_is_hidden_too(copy: str) -> None:
     item = {"data": {"password": "bmV3"}, "metadata": {"annotations": {"copy": copy}}}
     assert redacted(item)["metadata"]["annotations"] == {"copy": REDACTED}
 

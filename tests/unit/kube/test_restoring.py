@@ -26,7 +26,7 @@ def named(resource: str, kind: str = "X", name: str = "web") -> Identity:
     return Identity(group, "v1", plural, kind, "shop", name)
 
 
-def test_everything_comes_after_what_it_needs() -> None:
+def test_objects_are_ordered_after_their_dependencies() -> None:
     order = [
         "namespaces", "customresourcedefinitions.apiextensions.k8s.io", "storageclasses.storage.k8s.io", "persistentvolumes",
         "persistentvolumeclaims", "serviceaccounts", "services", "secrets", "configmaps", "orders.shop.example.com", "pods",
@@ -36,7 +36,7 @@ def test_everything_comes_after_what_it_needs() -> None:
     assert sorted(order, key=lambda each: rank(named(each))) == order
 
 
-def test_a_workload_names_what_it_needs_and_uses() -> None:
+def test_a_workload_lists_its_dependencies() -> None:
     pod = {
         "priorityClassName": "high", "runtimeClassName": "gvisor", "serviceAccountName": "app",
         "imagePullSecrets": [{"name": "registry"}],
@@ -93,7 +93,7 @@ def found(resource: str, stored: Json, living: Json | None, *, uid: str = "new")
         ("configmaps", {}, {"metadata": {"managedFields": [{"manager": "backstay-unfinished"}]}}, Action.FINISH),
     ],
 )  # fmt: skip
-def test_only_what_a_person_has_written_counts(
+def test_only_fields_that_a_person_wrote_count(
     resource: str, stored: Json, living: Json | None, action: Action
 ) -> None:
     assert found(resource, stored, living)[0] is action
@@ -114,7 +114,7 @@ def test_former_managers_get_their_fields_back_with_the_new_uids_of_owners() -> 
     assert "backstay-unfinished" not in json.dumps(managers({}, living, {}))
 
 
-def test_a_replacement_fails_on_a_newer_version_and_keeps_what_nobody_can_change() -> None:
+def test_a_replacement_fails_on_a_newer_version_and_keeps_immutable_fields() -> None:
     living = {
         "metadata": {"uid": "u", "resourceVersion": "7", "labels": {"new": "1"}},
         "spec": {"clusterIP": "10.0.0.9"},
@@ -175,7 +175,7 @@ class Server:
         ({"a": "never"}, (), "bc", 10, True),
     ],
 )
-def test_what_cannot_be_written_yet_is_tried_again_until_nothing_moves(
+def test_rejected_objects_are_retried_until_there_is_no_progress(
     needs: dict[str, str], refused: tuple[str, ...], written: str, seconds: float, may_work_later: bool
 ) -> None:
     server = Server(needs, refused)

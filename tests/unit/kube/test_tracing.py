@@ -64,7 +64,7 @@ def test_events_about_an_object_belong_to_its_story() -> None:
     assert step.time == "2026-11-25T00:00:00Z"
 
 
-def test_values_of_a_secret_are_not_told() -> None:
+def test_values_of_a_secret_are_not_shown() -> None:
     story = Story(Identity("", "", "secrets", "Secret", "shop", "web"))
     for version, value in ((1, "aHVudGVyMg=="), (2, "aHVudGVyMw==")):
         body = {"kind": "Secret", "apiVersion": "v1", "data": {"p": value}}

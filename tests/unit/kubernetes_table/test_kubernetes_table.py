@@ -87,7 +87,7 @@ def test_releases_are_read_and_merged(tmp_path: Path) -> None:
     assert disagreements(table, "1.33", read_release(found["1.34"]))
 
 
-def test_a_place_without_modules_is_told(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_directory_without_modules_is_reported(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["--modules", str(tmp_path), "--check"]) == 1
     assert "no k8s.io/api@v0.*" in capsys.readouterr().out
 

@@ -37,7 +37,7 @@ def test_where_a_server_would_listen_and_look(typed: str) -> None:
     assert [f"{each.host}:{each.port}" for each in of_server(typed.split(), {})] == SERVED[typed]
 
 
-def test_what_stands_in_the_environment_and_in_a_file_counts_too(tmp_path: Path) -> None:
+def test_addresses_in_the_environment_and_in_a_file_count_too(tmp_path: Path) -> None:
     assert [each.host for each in of_client(["get", "a"], {"ETCDCTL_ENDPOINTS": "a:1", "ETCD_NAME": "b:1"})] == ["a"]
     configuration = tmp_path / "etcd.yaml"
     configuration.write_text("name: one\ninitial-cluster: 'one=http://10.0.0.1:2380'\n")

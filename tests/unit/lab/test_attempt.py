@@ -40,7 +40,7 @@ def test_a_lab_does_not_end_because_its_machine_slept(place: LabPlace, monkeypat
     assert (beat.slept, beat.until) == (8998.0, 9098.0)
 
 
-def test_what_another_release_has_left_is_offered_to_be_begun_anew(place: LabPlace) -> None:
+def test_an_attempt_from_another_release_can_be_restarted(place: LabPlace) -> None:
     write_attempt(place, Attempt("exam", began=100.0))
     file = place.behind / "attempt.json"
     file.write_text(file.read_text().replace('"version": 1', '"version": 99'))
@@ -49,7 +49,7 @@ def test_what_another_release_has_left_is_offered_to_be_begun_anew(place: LabPla
     assert "backstay lab reset exam" in refused.value.next_step
 
 
-def test_what_was_slept_is_passed_over_once() -> None:
+def test_time_asleep_is_skipped_once() -> None:
     attempt = Attempt("exam", began=100.0)
     assert attempt.skip_sleep(8998.0) and not attempt.skip_sleep(8998.0)
     assert attempt.seconds(9200.0) == 102.0

@@ -97,7 +97,7 @@ def test_a_process_of_the_lab_cannot_connect_elsewhere(place: LabPlace) -> None:
         assert "does not belong to this lab" in done.stderr
 
 
-def test_a_path_of_a_real_server_is_answered_with_what_to_write(place: LabPlace) -> None:
+def test_a_path_of_a_real_server_is_answered_with_the_labs_path(place: LabPlace) -> None:
     done = typed(place, "etcdutl", "snapshot", "restore", "x.db", "--data-dir=/var/lib/etcd-restore")
     assert "write var/lib/etcd-restore, without the first slash" in done.stderr
 
@@ -122,7 +122,7 @@ def test_a_control_plane_is_refused_and_so_is_root(tmp_path: Path, monkeypatch: 
         refuse_machine((tmp_path / "absent",))
 
 
-def test_only_what_carries_the_mark_is_ended() -> None:
+def test_only_marked_processes_are_killed() -> None:
     idle = [sys.executable, "-I", "-S", "-c", "import signal; signal.pause()"]
     with (
         subprocess.Popen(idle, env={marks.PROCESS: "one"}) as own,

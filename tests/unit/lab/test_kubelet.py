@@ -77,7 +77,7 @@ def test_a_copy_waits_and_takes_the_place_of_the_edited_manifest(host: Host) -> 
     host.wait_for(lambda: "--name=new" in host.command())
 
 
-def test_what_ends_starts_again_and_what_leaves_is_stopped(host: Host) -> None:
+def test_the_kubelet_restarts_exited_pods_and_stops_removed_pods(host: Host) -> None:
     """The restart delay doubles, and must not overflow after a thousand restarts."""
     host.write("etcd.yaml", "--name=one")
     host.wait_for(lambda: host.kubelet.process("etcd") is not None)

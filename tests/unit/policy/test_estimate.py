@@ -18,7 +18,7 @@ BUSY = Interval(
 QUARTER, DAY = timedelta(minutes=15), timedelta(days=1)
 
 
-def test_ninety_days_of_quarters_of_an_hour_are_what_the_measurement_makes_of_them() -> None:
+def test_the_estimate_for_ninety_days_matches_the_measurement() -> None:
     found = estimate(BUSY, QUARTER, 90 * DAY)
     assert found.points == 8640
     assert 200 <= found.bases <= 215
@@ -55,7 +55,7 @@ def test_a_quiet_cluster_makes_a_base_a_day_and_a_busy_one_when_its_runs_are_eig
     assert estimate(Interval(1000, 0, 0, 10, 10, 0, 0, 0), QUARTER, DAY).bases == 1
 
 
-def test_a_longer_interval_has_more_history_and_not_more_of_what_changes_again() -> None:
+def test_a_longer_interval_has_more_history_but_no_more_repeated_changes() -> None:
     hour = BUSY.stretched(4)
     assert BUSY.state < hour.state < 4 * BUSY.state
     assert hour.state + hour.history == pytest.approx(4 * (BUSY.state + BUSY.history), rel=0.01)

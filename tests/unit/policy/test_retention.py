@@ -76,9 +76,7 @@ def is_wanted_by_rule(point: Point, past: list[Point], times: dict[str, datetime
 
 
 @given(AGES, POLICIES)
-def test_what_goes_is_wanted_by_no_rule_and_what_stays_has_a_reason_that_holds(
-    ages: list[float], policy: Policy
-) -> None:
+def test_deleted_backups_match_no_rule_and_kept_backups_have_a_valid_reason(ages: list[float], policy: Policy) -> None:
     decision = decide(history(ages), NOW, policy)
     past = [each for each in decision.points if decision.times[each.id] <= NOW]
     for point in past:
@@ -137,7 +135,7 @@ def test_a_second_time_nothing_more_goes(points: list[Point], policy: Policy) ->
 
 
 @given(POINTS, POLICIES)
-def test_no_cluster_changes_what_another_keeps(points: list[Point], policy: Policy) -> None:
+def test_retention_is_independent_for_each_cluster(points: list[Point], policy: Policy) -> None:
     alone = decide([each for each in points if each.cluster == "two"], NOW, policy)
     together = decide(points, NOW, policy)
     assert ids(alone.drop) == {each.id for each in together.drop if each.cluster == "two"}
@@ -150,7 +148,7 @@ def test_a_point_from_the_future_is_kept_and_makes_nothing_old() -> None:
     assert reasons.FUTURE in decide([*sane, future], NOW, SHORT).reasons["a-4"]
 
 
-def test_a_clock_is_believed_only_between_the_point_before_and_the_storages_time() -> None:
+def test_a_timestamp_is_trusted_only_between_the_previous_backup_and_the_storage_time() -> None:
     times = corrected_times(
         [
             Point("a", 1, "one", NOW, NOW),
@@ -176,7 +174,7 @@ def test_the_oldest_stays_until_the_longest_window_is_full() -> None:
     assert not full.reasons["a-1"]
 
 
-def test_both_branches_of_a_fork_are_kept_by_the_rules_with_what_they_share() -> None:
+def test_both_branches_of_a_fork_are_kept_with_their_shared_backups() -> None:
     points = [*history([100, 80, 60], "a"), *history([50, 30], "b", parent="a"), *history([40], "c", parent="a")]
     assert families(points) == [{"a", "b"}, {"a", "c"}]
     assert not decide(points, NOW, SHORT).drop[1:]
@@ -269,7 +267,7 @@ def test_a_fifth_of_the_points_may_go_at_once_and_no_more() -> None:
     assert (guarded(fifth), guarded(quarter)) == ((), (Guard.MANY_POINTS,))
 
 
-def test_a_storage_whose_clock_is_far_behind_does_not_make_todays_points_old_unnoticed() -> None:
+def test_a_storage_clock_far_behind_does_not_silently_expire_todays_backups() -> None:
     points = [replace(each, verified=3, stored=NOW - 900 * DAY) for each in history([1, 5, 9, *range(24, 400, 24)])]
     points.append(Point("a", 100, "one", NOW, verified=3))
     decision = decide(points, NOW, SHORT)
@@ -279,7 +277,7 @@ def test_a_storage_whose_clock_is_far_behind_does_not_make_todays_points_old_unn
     assert Guard.YOUNG_POINTS in guarded(decision)
 
 
-def test_what_drops_nothing_is_never_refused() -> None:
+def test_a_plan_that_drops_nothing_is_never_refused() -> None:
     assert guarded(decide(history([1]), NOW, SHORT), Reach(900 * DAY, 900 * DAY)) == ()
 
 
@@ -310,7 +308,7 @@ def test_a_lock_lasts_as_long_as_a_rule_can_need_the_object() -> None:
     assert lock_until("base", NOW, DEFAULT) == NOW + 366 * DAY
 
 
-def test_points_that_nobody_has_verified_are_not_kept_as_the_best_verified() -> None:
+def test_unverified_backups_are_not_kept_as_the_best_verified() -> None:
     decision = decide(history([1.0, 30.0, 60.0]), NOW, SHORT)
     assert not [found for found in decision.reasons.values() if reasons.VERIFIED in found]
 

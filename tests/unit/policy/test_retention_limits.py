@@ -40,7 +40,7 @@ def test_a_reason_holds_for_a_point_younger_than_its_limit_as_old_or_older(
     assert tuple(reason in each for each in found) == holds
 
 
-def test_of_all_points_before_a_limit_the_newest_is_kept() -> None:
+def test_the_newest_backup_before_a_limit_is_kept() -> None:
     decision = decide(points(30 * DAY, 20 * DAY, 10 * DAY, 2 * DAY, timedelta(0)), NOW, POLICY)
     assert [each.sequence for each in decision.drop] == [1, 2]
     assert set(decision.reasons["a-3"]) == {reasons.BEFORE_WINDOW, reasons.MINIMUM_SPAN}

@@ -55,7 +55,7 @@ def test_the_rpo_holds_at_every_moment_outside_outages(tier: Tier, fractions: li
 
 
 @given(TIERS, st.integers(1, 40), st.integers(1, 60))
-def test_what_failed_is_tried_again_long_before_the_schedule_and_never_without_a_pause(
+def test_a_failed_run_is_retried_after_a_pause_and_before_the_next_scheduled_run(
     tier: Tier, failures: int, seconds: int
 ) -> None:
     runs = [run(0.0, takes=timedelta(0))]

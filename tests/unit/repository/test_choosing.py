@@ -67,7 +67,7 @@ def test_a_point_is_found_by_its_id_or_the_beginning_of_it(place: Place) -> None
         ("deadbeefdeadbeef-1", ("00:30:00",)),
     ],
 )
-def test_what_is_not_held_exactly_names_the_nearest(place: Place, wanted: str, near: tuple[str, ...]) -> None:
+def test_an_inexact_match_names_the_nearest_backups(place: Place, wanted: str, near: tuple[str, ...]) -> None:
     with pytest.raises(BackstayError) as raised:
         chosen(place, wanted)
     assert raised.value.kind is errors.POINT_NOT_FOUND
@@ -97,13 +97,13 @@ def test_a_moment_before_the_first_point_names_it(place: Place, wanted: str) -> 
 
 
 @pytest.mark.parametrize("wanted", ["tomorrow", "yesterday 25:00", "2026-13-01", "", "-1", "2026-11-25T99:00"])
-def test_what_means_nothing_is_refused(place: Place, wanted: str) -> None:
+def test_an_invalid_selector_is_refused(place: Place, wanted: str) -> None:
     with pytest.raises(BackstayError) as raised:
         chosen(place, wanted)
     assert raised.value.kind is errors.USAGE
 
 
-def test_a_revision_between_points_is_found_in_the_history_of_the_next_one(place: Place) -> None:
+def test_a_revision_between_backups_is_found_in_the_history_of_the_next_backup(place: Place) -> None:
     repository, points = place.repository(), place.catalogue().points
     assert choose(repository, points, "3") == (points[1], 3)
     assert choose(repository, points, "4") == (points[1], None)
@@ -146,7 +146,7 @@ def test_a_revision_that_two_histories_only_passed_through_is_refused_too() -> N
     assert "is ambiguous" in str(raised.value)
 
 
-def test_two_histories_that_a_forgetful_writer_put_into_one_lineage_are_told_apart() -> None:
+def test_two_histories_in_one_lineage_are_distinguished() -> None:
     place, cluster = Place(), Cluster()
     cluster.put(b"a", b"1")
     other = cluster.copy()
@@ -171,7 +171,7 @@ def test_two_histories_that_a_forgetful_writer_put_into_one_lineage_are_told_apa
 
 
 @pytest.mark.parametrize("wanted", ["latest", "2026-11-25", "2", "before-delete:a", "before-upgrade"])
-def test_of_several_clusters_one_must_be_named(wanted: str) -> None:
+def test_one_of_several_clusters_must_be_specified(wanted: str) -> None:
     """Otherwise `latest` would be the backup of whichever cluster was saved last."""
     place, cluster = Place(), Cluster()
     cluster.put(b"a", b"1")
@@ -250,7 +250,7 @@ def test_the_revision_before_a_deletion_is_found_where_history_holds_it() -> Non
     assert raised.value.kind is errors.POINT_NOT_FOUND
 
 
-def test_of_one_moment_the_last_is_meant_and_a_clock_that_went_back_hides_nothing() -> None:
+def test_the_last_backup_of_a_moment_is_chosen_and_a_clock_step_hides_nothing() -> None:
     place, cluster = Place(), Cluster()
     for minutes in (0, 0, -60, 30):
         cluster.put(b"a", b"1")

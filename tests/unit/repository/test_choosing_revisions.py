@@ -38,7 +38,7 @@ def test_a_backup_holds_every_revision_since_the_last_compaction(compacted: int 
     refused(place, str(first - 1))
 
 
-def test_of_backups_of_the_same_revision_the_newest_is_chosen() -> None:
+def test_the_newest_backup_of_a_revision_is_chosen() -> None:
     place, cluster = Place(), Cluster()
     cluster.put(b"a", b"1")
     points = [place.back_up(cluster).manifest for _ in range(3)]

@@ -115,7 +115,7 @@ def test_a_read_that_fails_once_does_not_make_a_repository_rolled_back(
     assert raised.value.kind is errors.STORAGE_FAILED
 
 
-def test_the_manifests_after_a_number_are_read_and_a_missing_one_is_told(place: Place) -> None:
+def test_manifests_after_a_number_are_read_and_a_gap_is_reported(place: Place) -> None:
     first, second, third = place.catalogue().points
     repository = place.repository()
     assert [each.sequence for each in read_following(repository, first.lineage, first.sequence)] == [2, 3]

@@ -134,7 +134,7 @@ def test_history_comes_back_until_a_sweep_has_let_it_go(place: Maintained) -> No
     assert raised.value.kind is errors.POINT_NOT_EXPIRED
 
 
-def test_merging_before_history_is_gone_keeps_what_can_be_taken_back(place: Maintained) -> None:
+def test_an_early_merge_keeps_history_that_can_still_be_recovered(place: Maintained) -> None:
     points = place.catalogue().points
     place.fade(points)
     place.expire(points[1:3])
@@ -176,7 +176,7 @@ def test_a_stolen_agents_key_cannot_let_the_history_go_that_the_policy_keeps(pla
     assert histories(place) == wanted
 
 
-def test_a_sweep_that_only_says_so_lets_nothing_go_that_the_policy_keeps(place: Maintained) -> None:
+def test_a_sweep_commit_alone_deletes_nothing_that_the_policy_keeps(place: Maintained) -> None:
     points = place.catalogue().points
     every = histories(place)
     _declare(place, Sweep((), tuple(sorted(every)), None))

@@ -176,7 +176,7 @@ def test_a_merged_run_stands_only_for_the_row_that_it_replaces(place: Maintained
     assert replaced_by(forged, point, stored, ()) == ()
 
 
-def test_a_point_whose_history_is_lost_does_not_pass_for_one_without_history(place: Maintained) -> None:
+def test_lost_history_is_distinguished_from_dropped_history(place: Maintained) -> None:
     point = place.catalogue().points[0]
     stored = stored_runs(place.repository())
     without = {name: size for name, size in stored.items() if "/history/" not in name}

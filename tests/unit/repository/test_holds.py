@@ -61,7 +61,7 @@ def test_a_key_that_is_not_trusted_holds_and_releases_nothing(place: Place) -> N
     assert found.release is None
 
 
-def test_a_release_that_cannot_be_believed_releases_nothing_and_is_not_in_the_way(place: Place) -> None:
+def test_an_untrusted_release_of_a_hold_is_ignored(place: Place) -> None:
     hold, other = held(place), held(place)
     released(place, other, place.writer)
     (copied,) = (blob.name for blob in place.store.list(f"{PREFIX}{other.id}-"))

@@ -41,7 +41,7 @@ def test_a_merged_run_replaces_a_whole_row_and_no_part_of_one(chain: str, result
     assert resolved(chain, row("m", "b", "c")) == result
 
 
-def test_of_rows_that_overlap_the_first_commit_counts() -> None:
+def test_the_first_commit_wins_among_overlapping_rows() -> None:
     """A later one must not need runs that a sweep has deleted because of the first."""
     later, earlier = row("m", "a", "b"), row("n", "b", "c")
     assert resolved("a b c", earlier, later) == "a n"

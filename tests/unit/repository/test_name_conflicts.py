@@ -28,15 +28,15 @@ def told(clusters: str, *, pause: timedelta = timedelta(0), readable: bool = Tru
 
 
 @pytest.mark.parametrize("clusters", ["", "a", "aaa", "aabb", "a-a", "ab-b", "abc"])
-def test_a_restored_cluster_and_several_hosts_of_one_are_no_namesakes(clusters: str) -> None:
+def test_a_restored_cluster_and_several_hosts_of_one_cluster_are_not_a_name_conflict(clusters: str) -> None:
     assert told(clusters) == ""
 
 
-def test_two_living_clusters_of_one_name_are_told_to_whoever_can_open_points() -> None:
+def test_two_running_clusters_with_one_name_are_reported_to_readers_with_a_key() -> None:
     assert told("aaba") == "a at http://a:2379 and b at http://b:2379"
     assert told("aaba", readable=False) == ""
 
 
-def test_what_is_long_over_is_no_warning_any_more() -> None:
+def test_an_old_name_conflict_gives_no_warning() -> None:
     assert told("aba|" + "a" * 10, pause=timedelta(days=4)) == ""
     assert told("aba|a", pause=timedelta(days=4)), "where backups are rare the last ten count"

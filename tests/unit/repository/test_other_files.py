@@ -66,7 +66,7 @@ def test_an_object_of_any_size_hides_no_backup_and_keeps_none_from_being_made(tm
     assert place.elements(made[-1]) == list(cluster.elements())
 
 
-def test_what_earlier_releases_wrote_and_could_not_read_is_read() -> None:
+def test_unreadable_documents_of_earlier_releases_are_read() -> None:
     """They took every name for a cluster, every label, and called files of others runs that a sweep deletes."""
     place, cluster = Place(), small_history()
     first = place.back_up(cluster).manifest

@@ -50,7 +50,7 @@ def test_a_running_restore_finishes_although_everything_expires(tmp_path: Path) 
 
 def test_a_pin_that_comes_between_a_sweep_and_its_deletions_is_respected_or_refused(tmp_path: Path) -> None:
     """Whoever pins looks for sweeps, whoever sweeps looks for pins: at every call of the sweep one of the two gives way."""
-    from tests.crash.test_maintenance_killed import StoreWithEvents, nothing
+    from tests.support.maintenance_events import StoreWithEvents, nothing
     from tests.support.retaining import copied
 
     place, cluster = Maintained(spill=tmp_path), small_history()
@@ -116,7 +116,7 @@ def test_a_pin_ends_by_itself_and_is_swept_away(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("failure", [errors.STORAGE_READ_ONLY, errors.STORAGE_FAILED, errors.BLOB_EXISTS])
-def test_what_can_only_be_read_is_restored_without_a_pin(failure: errors.ErrorKind, tmp_path: Path) -> None:
+def test_a_read_only_repository_is_restored_without_a_pin(failure: errors.ErrorKind, tmp_path: Path) -> None:
     """A disk that fails is closed to writers, and SFTP has no word for that."""
 
     class Closed(ReadOnlyStore):

@@ -80,7 +80,7 @@ def test_maintenance_signed_with_an_agents_key_counts_for_nothing(place: Maintai
     assert place.assert_all_restore() == POINTS + 1
 
 
-def test_an_agent_is_refused_and_told_who_maintains(place: Maintained) -> None:
+def test_an_agent_is_refused_with_the_names_of_the_maintainers(place: Maintained) -> None:
     hold = put_hold(
         place.opened(), place.catalogue().points, "why", None, place.writer, now=place.now, entropy=place.entropy
     )
@@ -128,7 +128,7 @@ def test_with_roles_the_maintainer_marks_and_an_agent_only_verifies(place: Maint
     assert {each.writer for each in place.catalogue().lineages[0].manifests[-1:]} == {MAINTAINER.public}
 
 
-def test_who_only_backs_up_since_the_repository_was_empty_never_maintained() -> None:
+def test_a_backup_only_role_from_the_start_never_counts_as_maintainer() -> None:
     place = Maintained()
     agent, maintainer = place.repository().trust.writers[0], TrustedWriter(MAINTAINER.public, "maintainer")
     at_first = with_maintainers(place.catalogue(), (agent, maintainer), {maintainer.key})

@@ -56,7 +56,7 @@ def test_digests_are_these() -> None:
 
 
 @given(some.lists(some.one_of(anything, ordinary), max_size=8))
-def test_whatever_goes_in_comes_out(records: list[StoredRecord]) -> None:
+def test_rows_round_trip(records: list[StoredRecord]) -> None:
     assert list(decode_rows(encode_rows(records), "it")) == records
 
 

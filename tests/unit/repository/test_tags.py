@@ -33,7 +33,7 @@ def test_a_tag_names_the_newest_point_that_has_it(place: Place) -> None:
     assert choose(repository, points, "all").point == points[-1]
 
 
-def test_who_is_not_trusted_gives_no_tags(place: Place) -> None:
+def test_tags_of_an_untrusted_writer_are_ignored(place: Place) -> None:
     repository, points = place.repository(), place.catalogue().points
     stranger = SigningKey(place.entropy(32))
     with pytest.raises(BackstayError) as raised:
@@ -50,7 +50,7 @@ def test_who_is_not_trusted_gives_no_tags(place: Place) -> None:
 @pytest.mark.parametrize(
     "text", ["", "latest", "120431", "2026-11-25", "deadbeef", "deadbeef-12", "a b", "a:b", "-a", "x" * 64]
 )
-def test_what_would_be_taken_for_something_else_cannot_be_a_tag(text: str) -> None:
+def test_an_ambiguous_tag_is_refused(text: str) -> None:
     with pytest.raises(BackstayError) as raised:
         require_tag(text)
     assert raised.value.kind is errors.USAGE

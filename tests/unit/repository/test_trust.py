@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from backstay import errors
-from backstay.crypto.signing import SigningKey, parse_object, sign_document
+from backstay.crypto.signing import SigningKey
 from backstay.crypto.slots import PassphraseRule, identity_of
 from backstay.errors import BackstayError
 from backstay.jobs.automation.heads import read_heads
@@ -19,23 +19,11 @@ from backstay.repository import names
 from backstay.repository.description import Encryption
 from backstay.repository.lineage.catalogue import facts_of, read_catalogue
 from backstay.repository.repository import Founding, create, open_repository
-from backstay.repository.trust.documents import Trust, TrustedRecipient, TrustedWriter, encode_trust
+from backstay.repository.trust.documents import TrustedRecipient, TrustedWriter
 from backstay.repository.trust.rewrapping import plan_rewrap
 from tests.support.backing_up import BEGIN, Place, entropy_of, small_history
 from tests.support.memory_store import MemoryStore
-
-
-def resigned(place: Place, name: str, key: SigningKey, change: Callable[[dict[str, Any]], None]) -> MemoryStore:
-    """The repository with one document changed and signed again."""
-    store = MemoryStore()
-    for blob in place.store.list():
-        data = b"".join(place.store.get(blob.name))
-        if blob.name == name:
-            fields = parse_object(data.split(b"\n")[0], name)
-            change(fields)
-            data = sign_document(fields, key)
-        store.put(blob.name, data)
-    return store
+from tests.support.signed_documents import resigned, with_trust
 
 
 def kind_of(call: Callable[[], object]) -> errors.ErrorKind:
@@ -44,14 +32,7 @@ def kind_of(call: Callable[[], object]) -> errors.ErrorKind:
     return raised.value.kind
 
 
-def with_trust(place: Place, change: Callable[[Trust], Trust]) -> None:
-    """Put the next trust document."""
-    before = place.repository().trust
-    after = change(replace(before, number=before.number + 1))
-    place.store.put(names.trust(after.number), encode_trust(after, place.repository().id, before.sha256, place.root))
-
-
-def test_a_manifest_of_a_stranger_is_not_believed() -> None:
+def test_a_manifest_of_an_unknown_writer_is_not_trusted() -> None:
     place = Place()
     point = place.back_up(small_history()).manifest
     store = resigned(place, point.where, SigningKey(bytes(32)), lambda fields: None)
@@ -67,7 +48,7 @@ def test_an_object_under_number_zero_hides_no_point() -> None:
     assert place.back_up(cluster).manifest.sequence == 2
 
 
-def test_a_revoked_writer_is_believed_up_to_its_revocation() -> None:
+def test_a_revoked_writer_is_trusted_up_to_its_revocation() -> None:
     place, cluster = Place(), small_history()
     first = place.back_up(cluster).manifest
     place.back_up(cluster)
@@ -123,7 +104,7 @@ def test_a_manifest_with_a_field_of_another_kind_is_damage(name: str) -> None:
         assert facts is errors.OBJECT_DAMAGED
 
 
-def test_every_recipient_opens_every_point_and_nobody_else() -> None:
+def test_only_recipients_can_open_backups() -> None:
     rule = PassphraseRule(bytes(16), 1, 1, 64)
     place, cluster = Place(), small_history()
     with_trust(
@@ -144,7 +125,7 @@ def test_every_recipient_opens_every_point_and_nobody_else() -> None:
         assert kind_of(lambda: facts_of(repository, point)) is errors.KEY_UNAVAILABLE  # noqa: B023
 
 
-def test_a_removed_recipient_reads_what_was_and_not_what_comes() -> None:
+def test_a_removed_recipient_reads_old_backups_but_not_new_ones() -> None:
     place, cluster = Place(), small_history()
     old = place.back_up(cluster).manifest
     with_trust(place, lambda trust: replace(trust, recipients=trust.recipients[1:]))
@@ -217,7 +198,7 @@ def without(place: Place, name: str) -> MemoryStore:
     return store
 
 
-def test_a_trust_document_that_vanished_is_a_rollback_for_who_has_never_seen_it() -> None:
+def test_a_missing_trust_document_is_a_rollback_also_for_a_new_host() -> None:
     place, cluster = Place(), small_history()
     other = SigningKey(b"\7" * 32)
     with_trust(place, lambda trust: replace(trust, writers=(*trust.writers, TrustedWriter(other.public, "thief"))))

@@ -45,7 +45,7 @@ def reached(place: Place, repository: Repository, level: Level) -> set[Level]:
     return {each.reached for each in verified.points}
 
 
-def test_an_added_recipient_reads_what_was_after_a_rewrap() -> None:
+def test_an_added_recipient_reads_old_backups_after_a_rewrap() -> None:
     place = two_days()
     before = place.repository()
     put_trust(before, place.root, now=place.now, recipients=(*before.trust.recipients, AUDITOR))
@@ -67,7 +67,7 @@ def test_a_rewrap_needs_an_identity() -> None:
     assert {problem.kind for _, problem in done.failures} == {errors.KEY_UNAVAILABLE}
 
 
-def test_a_removed_recipient_loses_its_slots_and_nobody_else_anything() -> None:
+def test_removing_a_recipient_deletes_only_its_slots() -> None:
     place = two_days()
     repository = place.repository()
     put_trust(repository, place.root, now=place.now, recipients=(*repository.trust.recipients[1:], AUDITOR))
@@ -81,7 +81,7 @@ def test_a_removed_recipient_loses_its_slots_and_nobody_else_anything() -> None:
     assert reached(place, open_repository(place.store, (place.recovery,)), Level.REBUILT) == {Level.REBUILT}
 
 
-def test_an_admitted_writer_is_believed_and_a_revoked_one_is_not() -> None:
+def test_an_admitted_writer_is_trusted_and_a_revoked_writer_is_not() -> None:
     place, cluster = two_days(), small_history()
     second = SigningKey(b"\7" * 32)
     first, place.writer = place.writer, second
@@ -136,7 +136,7 @@ class Keeping:
         raise errors.STORAGE_DENIED.error("the object is locked", where=name)
 
 
-def test_a_revoked_writer_loses_what_came_after_and_others_keep_theirs() -> None:
+def test_only_a_revoked_writers_later_backups_are_ignored() -> None:
     """Manifests of a revoked writer are ignored; they must not break the chain for later writers."""
     place, cluster = two_days(), small_history()
     first, second = place.writer, SigningKey(b"\7" * 32)

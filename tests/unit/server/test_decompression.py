@@ -7,7 +7,7 @@ import gzip
 from backstay.server.grpcio.decompression import DAMAGED, decompressed
 
 
-def test_what_was_packed_comes_out_up_to_the_limit() -> None:
+def test_decompression_works_up_to_the_limit() -> None:
     packed = gzip.compress(bytes(1000))
     assert decompressed(packed, 1000) == bytes(1000)
     assert decompressed(gzip.compress(b""), 30) == b""
@@ -15,7 +15,7 @@ def test_what_was_packed_comes_out_up_to_the_limit() -> None:
     assert decompressed(bytes(1000), 999) == (8, "grpc: received message larger than max (1000 vs. 999)")
 
 
-def test_what_is_cut_or_has_more_behind_it_is_damaged() -> None:
+def test_truncated_data_and_trailing_bytes_are_damage() -> None:
     packed = gzip.compress(b"message")
     assert {decompressed(packed[:length], 1000) for length in range(2, len(packed))} == {DAMAGED}
     assert decompressed(packed + b"x", 1000) == DAMAGED

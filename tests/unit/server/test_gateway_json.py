@@ -43,7 +43,7 @@ def test_a_value_is_read_as_every_other_reader_reads_it(value: Any, indent: int 
 
 
 @given(st.binary(max_size=50))
-def test_what_is_no_json_is_refused_and_nothing_else_happens(data: bytes) -> None:
+def test_invalid_json_is_refused_without_side_effects(data: bytes) -> None:
     try:
         node, end = scan(data)
     except JsonError:
@@ -79,7 +79,7 @@ async def _streamed(pieces: Sequence[bytes]) -> list[bytes]:
 
 @settings(max_examples=30)
 @given(st.lists(st.dictionaries(st.text(), VALUES), max_size=3), st.sampled_from([b"", b" \n"]), st.data())
-def test_a_stream_of_values_is_told_apart_wherever_its_pieces_end(values: list[Any], space: bytes, data: Any) -> None:
+def test_a_stream_of_values_is_split_at_any_chunk_boundary(values: list[Any], space: bytes, data: Any) -> None:
     whole = space.join(json.dumps(value, ensure_ascii=False).encode("utf-8", "replace") for value in values)
     cuts = sorted(data.draw(st.lists(st.integers(0, len(whole)), max_size=6)))
     pieces = [whole[start:end] for start, end in zip([0, *cuts], [*cuts, len(whole)], strict=True)]
@@ -136,7 +136,7 @@ def test_bytes_are_read_from_every_base64(data: bytes, for_urls: bool, padded: b
 
 
 @pytest.mark.parametrize("text", ["A", "!!!!", "A===", "AAAA=", "-+AA", "AA=A", "é"])
-def test_what_is_no_base64_is_none(text: str) -> None:
+def test_invalid_base64_gives_none(text: str) -> None:
     assert mapping.from_base64(text) is None
 
 
@@ -163,7 +163,7 @@ def test_an_integer_is_taken_however_it_is_written(written: str, limit: int) -> 
 @pytest.mark.parametrize(
     "written", ["7.5", '"7x"', '""', "9223372036854775808", "1e400", "1e999999999", "1e-999999999", "true", "[]"]
 )
-def test_what_is_no_such_integer_is_refused_with_its_place(written: str) -> None:
+def test_an_invalid_integer_is_refused_with_its_position(written: str) -> None:
     with pytest.raises(MappingError, match=r"\(line 1:10\): invalid value for int64 field limit: "):
         mapping.decode(f'{{"limit":{written}}}'.encode(), rpc.RangeRequest())
 

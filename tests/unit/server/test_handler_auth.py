@@ -16,7 +16,7 @@ def served() -> Served:
     return Served()
 
 
-def test_nobody_makes_the_server_hash_a_password_without_the_permission_for_it(served: Served) -> None:
+def test_no_password_is_hashed_for_a_caller_without_permission(served: Served) -> None:
     """Hashing is slow on purpose."""
     grant_everything_to_root(served)
     alice = log_in(served, "alice", "a")

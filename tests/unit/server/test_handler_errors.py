@@ -236,7 +236,7 @@ def test_a_read_below_the_compaction_is_refused() -> None:
     assert served.range(b"k", revision=2) == (RANGE, "etcdserver: mvcc: required revision has been compacted")
 
 
-def test_a_full_store_refuses_what_takes_space_and_raises_the_alarm_once() -> None:
+def test_a_full_store_refuses_writes_that_take_space_and_raises_the_alarm_once() -> None:
     served = Served(quota_bytes=10_000)
     served.engine.size = 9_900
     full = (8, "etcdserver: mvcc: database space exceeded")

@@ -40,7 +40,7 @@ def test_leases_are_granted_kept_alive_listed_and_revoked() -> None:
     assert isinstance(decode_request(served.journal[-1]).body, requests.LeaseRevoke)
 
 
-def test_what_an_etcd_noted_as_left_of_a_lease_is_taken_back_in_the_log_when_it_is_kept_alive() -> None:
+def test_a_keep_alive_resets_an_inherited_lease_checkpoint_in_the_log() -> None:
     served = Served()
     served.engine.state.cluster.version = "3.6.0"
     served.ask(Op.LEASE_GRANT, rpc.LeaseGrantRequest(TTL=60, ID=7), rpc.LeaseGrantResponse)
@@ -67,7 +67,7 @@ def test_a_flood_of_hashes_is_refused_before_each_holds_on_to_a_store_of_its_own
     assert isinstance(served.call(Op.HASH, rpc.HashRequest()), bytes)
 
 
-def test_status_says_what_a_single_member_knows() -> None:
+def test_status_describes_a_single_member() -> None:
     served = Served()
     status = served.ask(Op.STATUS, rpc.StatusRequest(), rpc.StatusResponse)
     assert (status.version, status.leader, status.storageVersion) == ("3.7.3", MEMBER, "3.7.0")
@@ -222,7 +222,7 @@ def test_a_lock_is_given_in_the_order_of_asking() -> None:
     assert list(answered)[-1] == 3 and 2 not in answered
 
 
-def test_a_waiting_lock_whose_lease_ends_says_so() -> None:
+def test_a_waiting_lock_fails_when_its_lease_expires() -> None:
     served = Served()
     for lease in (1, 2):
         served.ask(Op.LEASE_GRANT, rpc.LeaseGrantRequest(TTL=60, ID=lease), rpc.LeaseGrantResponse)
@@ -271,7 +271,7 @@ def test_an_observer_that_reads_nothing_is_ended_rather_than_kept_for() -> None:
     assert observed == [b"first", b"second"] and served.engine.hub.watcher_count == 0
 
 
-def test_a_client_with_an_undecodable_request_is_told() -> None:
+def test_an_undecodable_request_gets_an_error() -> None:
     served = Served()
     reply = served.call(Op.TXN, b"\xff\xff")
     assert isinstance(reply, tuple) and reply[0] == 13

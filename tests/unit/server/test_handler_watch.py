@@ -86,7 +86,7 @@ def test_ids_filters_and_cancel() -> None:
     assert ended.canceled and ended.watch_id == 7 and not ended.cancel_reason and ended.header.revision == 3
 
 
-def test_a_watcher_overtaken_by_a_compaction_is_told_the_revision() -> None:
+def test_a_watcher_overtaken_by_a_compaction_gets_the_compact_revision() -> None:
     served = Served()
     served.put(b"a"), served.put(b"a"), served.put(b"a")
     served.ask(Op.COMPACT, rpc.CompactionRequest(revision=4), rpc.CompactionResponse)
@@ -126,7 +126,7 @@ def test_fragments_stay_below_the_largest_message() -> None:
     assert {part.header.revision for part in parts} == {3}
 
 
-def test_progress_is_told_when_everybody_has_everything() -> None:
+def test_progress_is_sent_when_all_watchers_are_synced() -> None:
     served = Served()
     stream = served.open(Op.WATCH)
     ask = rpc.WatchRequest(progress_request=rpc.WatchProgressRequest())
@@ -175,7 +175,7 @@ def test_a_client_that_does_not_read_is_stalled_and_misses_nothing() -> None:
     assert served.engine.hub.slow_count == 0
 
 
-def test_each_watcher_is_given_every_change_of_its_range_once_whoever_joins_leaves_or_is_slow() -> None:
+def test_each_watcher_gets_every_change_once_while_others_join_leave_or_stall() -> None:
     chosen, served = random.Random(11), Served()
     streams = [served.open(Op.WATCH) for _ in range(6)]
     wanted: dict[tuple[StreamId, int], list[int]] = {}
@@ -249,7 +249,7 @@ def test_a_client_that_left_leaves_nothing_behind() -> None:
     assert not got(served, stream) and served.engine.hub.watcher_count == 0
 
 
-def test_a_stalled_client_still_hears_that_a_compaction_overtook_its_watcher() -> None:
+def test_a_stalled_client_still_learns_that_its_watcher_was_compacted() -> None:
     served = Served()
     stream = served.open(Op.WATCH)
     served.put(b"a"), served.put(b"b"), served.put(b"a"), served.put(b"b"), served.put(b"a")

@@ -34,7 +34,7 @@ def allows(data: bytes) -> bool:
         b"",
     ],
 )
-def test_what_is_text_is_let_through(block: bytes) -> None:
+def test_valid_text_passes(block: bytes) -> None:
     assert is_clean(block)
     assert allows(headers(1, block))
 
@@ -104,7 +104,7 @@ def test_a_coded_value_is_judged_as_the_plain_one(value: bytes, indexed: bool) -
 
 
 @pytest.mark.parametrize("is_coded", [False, True])
-def test_who_debugs_hears_by_which_name_a_client_called(is_coded: bool) -> None:
+def test_the_debug_log_has_the_authority_of_a_call(is_coded: bool) -> None:
     heard: list[str] = []
     name = b"localhost:2379"
     block = b"\x83" + literal(1, coded(name) if is_coded else name, is_coded=is_coded) + literal(4, GOOD_PATH)

@@ -43,7 +43,7 @@ def test_a_body_that_comes_after_its_answer_leaves_the_connection_for_the_next_r
     asyncio.run(talk(late))
 
 
-def test_who_asks_whether_the_body_is_wanted_is_told() -> None:
+def test_expect_100_continue_is_answered() -> None:
     """curl waits a second for the answer before it sends a large one."""
     body = b"x" * 100_000
 

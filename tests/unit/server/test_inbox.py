@@ -110,7 +110,7 @@ async def test_a_read_waits_for_a_write_it_could_have_seen() -> None:
 
 
 @on_a_loop
-async def test_answers_leave_as_far_as_the_disk_has_come() -> None:
+async def test_responses_are_sent_up_to_the_synced_position() -> None:
     opened = Opened()
     for body in (b"write 1", b"write 2"):
         opened.ask(body)
@@ -127,7 +127,7 @@ async def test_answers_leave_as_far_as_the_disk_has_come() -> None:
 
 
 @on_a_loop
-async def test_what_is_handled_during_a_sync_is_handled_once_and_journalled_after_it() -> None:
+async def test_a_call_during_a_sync_is_handled_once_and_journalled_afterwards() -> None:
     opened = Opened()
     opened.ask(b"write 1")
     await opened.turn()
@@ -233,7 +233,7 @@ async def test_a_call_can_be_answered_later() -> None:
 
 
 @on_a_loop
-async def test_what_a_posted_call_writes_is_journalled_before_its_answer_leaves() -> None:
+async def test_a_posted_call_is_journalled_before_its_response_is_sent() -> None:
     opened = Opened(RecordingHandler(silent))
     call = opened.ask(b"add a user")
     await opened.turn()
@@ -430,7 +430,7 @@ async def test_a_list_is_never_so_long_that_sockets_starve() -> None:
 
 
 @on_a_loop
-async def test_what_is_due_by_the_clock_is_journalled_and_settled() -> None:
+async def test_timed_work_is_journalled_and_completed() -> None:
     opened = Opened()
     opened.handler.due = [b"a lease has expired"]
     while not opened.journal.submitted:
@@ -441,7 +441,7 @@ async def test_what_is_due_by_the_clock_is_journalled_and_settled() -> None:
 
 
 @on_a_loop
-async def test_a_server_that_stops_ends_its_streams_and_answers_what_it_took() -> None:
+async def test_a_stopping_server_ends_its_streams_and_answers_accepted_calls() -> None:
     opened = Opened()
     _, outgoing = opened.inbox.open(Op.WATCH, opened.conn, None, b"")
     opened.ask(b"write")
@@ -466,7 +466,7 @@ async def test_a_server_that_stops_ends_its_streams_and_answers_what_it_took() -
 
 
 @on_a_loop
-async def test_whoever_is_at_the_other_end_is_known_while_connected() -> None:
+async def test_the_peer_is_known_while_it_is_connected() -> None:
     opened = Opened()
     assert opened.inbox.peer(opened.conn) == Peer("127.0.0.1:1")
     opened.inbox.disconnect(opened.conn)

@@ -106,7 +106,7 @@ def _base_index(running: Running) -> int:
     return running.runner.store.base_index
 
 
-def test_what_was_written_is_there_after_closing(tmp_path: Path) -> None:
+def test_writes_persist_after_closing(tmp_path: Path) -> None:
     clock = HandClock()
     for number in range(3):
         running = Running(open_runner(tmp_path / "data", options(), RunnerTools(clock, random.Random(1))), clock)
@@ -115,7 +115,7 @@ def test_what_was_written_is_there_after_closing(tmp_path: Path) -> None:
         running.runner.close()
 
 
-def test_a_checkpoint_is_made_by_the_count_of_entries_and_nobody_notices(running: Running) -> None:
+def test_a_checkpoint_starts_by_entry_count_and_does_not_affect_clients(running: Running) -> None:
     for number in range(25):
         running.put(b"k%d" % number, b"%d" % number)
     running.tick()
@@ -152,7 +152,7 @@ def test_defragmenting_drops_compacted_history_from_the_file(running: Running) -
     assert running.runner.sizes.total < before / 5
 
 
-def test_what_a_compaction_took_is_no_longer_in_use_at_once(running: Running) -> None:
+def test_a_compaction_lowers_the_size_in_use_at_once(running: Running) -> None:
     for number in range(20):
         running.put(b"k", b"x" * 2_000 + b"%d" % number)
     running.handle((Op.DEFRAGMENT, CONN, None, b"", CallId(10)))  # so that half of it is in the base
@@ -169,7 +169,7 @@ def test_what_a_compaction_took_is_no_longer_in_use_at_once(running: Running) ->
     assert running.runner.sizes.total == running.runner.sizes.in_use < before.total / 2
 
 
-def test_snapshots_side_by_side_wait_for_nobody(running: Running) -> None:
+def test_concurrent_snapshots_do_not_block_each_other(running: Running) -> None:
     for number in range(2_000):
         running.put(b"k%04d" % number)
     for stream in (StreamId(5), StreamId(6)):
@@ -185,7 +185,7 @@ def test_snapshots_side_by_side_wait_for_nobody(running: Running) -> None:
         assert load_state(database).revision == revision
 
 
-def test_a_snapshot_holds_what_was_acknowledged_before_also_beside_a_checkpoint(running: Running) -> None:
+def test_a_snapshot_has_all_acknowledged_writes_also_during_a_checkpoint(running: Running) -> None:
     for number in range(30):
         running.put(b"k%02d" % number)
     running.tick()
@@ -199,9 +199,7 @@ def test_a_snapshot_holds_what_was_acknowledged_before_also_beside_a_checkpoint(
     running.until(lambda: _base_index(running) >= 30)
 
 
-def test_a_checkpoint_that_fails_is_told_and_tried_again_later(
-    running: Running, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_a_failed_checkpoint_is_reported_and_retried(running: Running, monkeypatch: pytest.MonkeyPatch) -> None:
     assert running.runner.store is not None
     database = running.runner.store.member_directory / "snap" / "db"
     kept = database.read_bytes()
@@ -219,9 +217,7 @@ def test_a_checkpoint_that_fails_is_told_and_tried_again_later(
     running.until(lambda: _base_index(running) >= 30)
 
 
-def test_a_checkpoint_that_fails_for_a_reason_nobody_thought_of_is_told_too(
-    running: Running, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_an_unexpected_checkpoint_failure_is_reported(running: Running, monkeypatch: pytest.MonkeyPatch) -> None:
     """Otherwise no later checkpoint starts, the log grows without limit, and `defrag` gets no response."""
 
     def defective(*_: object, **__: object) -> None:

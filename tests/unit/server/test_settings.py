@@ -58,7 +58,7 @@ def test_every_default_can_be_written_out_without_being_refused() -> None:
     assert resolve(spelled).settings == settings()
 
 
-def test_what_is_refused_or_has_no_effect_says_what_to_do() -> None:
+def test_refused_and_ineffective_settings_have_a_next_step() -> None:
     for flag in FLAGS.values():
         assert bool(flag.remark) == (flag.standing is not Standing.SUPPORTED), flag.name
         assert flag.meaning.endswith("."), flag.name
@@ -131,7 +131,7 @@ def test_a_flag_without_effect_is_taken_and_noted() -> None:
         ("initial-cluster", "default=localhost"),
     ],
 )
-def test_what_cannot_be_read_is_an_error_that_names_it(name: str, text: str) -> None:
+def test_an_unreadable_file_is_named_in_the_error(name: str, text: str) -> None:
     found = refusal(**{name: text})
     assert found.kind is errors.SETTING_INVALID
     assert found.where.endswith(name)
@@ -331,7 +331,7 @@ def test_a_configuration_file_that_cannot_be_read_is_an_error(text: str) -> None
 
 
 @pytest.mark.parametrize("flag", ["client-cert-allowed-hostname", "client-crl-file"])
-def test_a_choice_among_certificates_that_nobody_has_to_show_is_told(flag: str) -> None:
+def test_certificate_filters_without_client_cert_auth_get_a_warning(flag: str) -> None:
     """etcd lets everybody in without a word, and so did we."""
 
     def told(**more: str) -> list[object]:
@@ -344,6 +344,6 @@ def test_a_choice_among_certificates_that_nobody_has_to_show_is_told(flag: str) 
     assert told(**{flag: "x"}, client_cert_auth="true", trusted_ca_file="ca") == []
 
 
-def test_a_store_that_does_not_wait_for_the_disk_says_what_that_costs() -> None:
+def test_disabling_fsync_gets_a_warning() -> None:
     assert any("power cut" in each.message for each in resolved(unsafe_no_fsync="true").notices)
     assert not resolved().notices

@@ -32,7 +32,7 @@ def _signature(scheme: int) -> bytes:
 
 
 @pytest.mark.parametrize("scheme", [0x0603, 0x0804, 0x0401])
-def test_only_the_holder_of_the_key_is_believed(scheme: int) -> None:
+def test_only_a_signature_by_the_right_key_is_accepted(scheme: int) -> None:
     own, other = (CURVE, RSA) if scheme == 0x0603 else (RSA, CURVE)
     certificate, signature = _certificate(own), _signature(scheme)
     assert is_valid(certificate, scheme, MESSAGE, signature)

@@ -76,7 +76,7 @@ def test_the_trailer_is_compared(name: str, trailer: Trailer, tmp_path: Path) ->
     assert inspected(tmp_path, golden.damaged(name)).trailer is trailer
 
 
-def test_the_trailer_is_left_alone_where_nobody_asks(tmp_path: Path) -> None:
+def test_the_trailer_is_not_checked_unless_requested(tmp_path: Path) -> None:
     found = inspected(tmp_path, golden.damaged("08-wrong-trailer"), with_trailer=False)
     assert found.trailer is Trailer.NOT_COMPARED
 
@@ -129,7 +129,7 @@ def test_the_background_digest_is_sha256(size: int) -> None:
         assert digest.result() == hashlib.sha256(data[:size]).digest()
 
 
-def test_the_background_digest_is_abandoned_when_nobody_waits(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_background_digest_is_cancelled_when_it_is_not_needed(monkeypatch: pytest.MonkeyPatch) -> None:
     begun, left, pieces = threading.Event(), threading.Event(), list[int]()
 
     class SlowDigest:

@@ -212,7 +212,7 @@ def test_a_directory_that_a_running_etcd_holds_is_refused(held: str, tmp_path: P
         assert caught.value.kind is errors.DIRECTORY_IN_USE
 
 
-def test_nobody_can_take_the_directory_while_it_is_read(tmp_path: Path) -> None:
+def test_the_directory_is_locked_while_it_is_read(tmp_path: Path) -> None:
     directory = golden.unpack("3.6.16/killed", tmp_path / "data")
     with (directory / "member/snap/db").open("rb") as other:
         with open_directory(directory), pytest.raises(BlockingIOError):
@@ -235,7 +235,7 @@ def test_a_log_may_live_elsewhere(tmp_path: Path) -> None:
         assert store.revision == golden.expectation("3.7.3/killed")["revision"]
 
 
-def test_other_directories_are_named_for_what_they_are(tmp_path: Path) -> None:
+def test_other_directories_are_identified(tmp_path: Path) -> None:
     for path, kind in ((tmp_path, errors.SOURCE_UNKNOWN), (tmp_path / "absent", errors.SOURCE_NOT_FOUND)):
         with pytest.raises(BackstayError) as caught:
             open_directory(path)

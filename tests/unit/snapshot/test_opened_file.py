@@ -75,7 +75,7 @@ def test_a_pipe_is_refused_without_waiting_for_its_writer(tmp_path: Path) -> Non
 
 
 @pytest.mark.parametrize("content", [b"", b"x", b"not a database" * 4000])
-def test_what_is_no_database_is_a_format_error(tmp_path: Path, content: bytes) -> None:
+def test_a_file_that_is_not_a_database_is_a_format_error(tmp_path: Path, content: bytes) -> None:
     (tmp_path / "file").write_bytes(content)
     assert kind_of(tmp_path / "file") is errors.FORMAT_INVALID
 

@@ -86,7 +86,7 @@ def test_a_snapshot_is_read_however_it_is_packed(name: str, tmp_path: Path) -> N
 
 
 @pytest.mark.parametrize("head", ["845e03120107", "85018c03deadbeef", "8c0d04090302"])
-def test_what_gpg_has_encrypted_is_known_under_any_name(head: str) -> None:
+def test_a_gpg_file_is_recognized_under_any_name(head: str) -> None:
     assert packing(bytes.fromhex(head) + bytes(100), "renamed.db") == GPG
 
 
@@ -107,7 +107,7 @@ OTHERS = {
 
 
 @pytest.mark.parametrize("name", OTHERS)
-def test_what_is_no_snapshot_is_called_what_it_is(name: str, tmp_path: Path) -> None:
+def test_a_file_that_is_not_a_snapshot_is_identified(name: str, tmp_path: Path) -> None:
     content, what = OTHERS[name]
     (tmp_path / name).write_bytes(content)
     with pytest.raises(BackstayError) as raised:

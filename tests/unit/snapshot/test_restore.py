@@ -207,7 +207,7 @@ def test_a_bump_that_leaves_no_revisions_to_write_is_refused(source: Path, tmp_p
     assert restore_one(source, tmp_path / "data", Changes(bump=1 << 62)).plan.bump == 1 << 62
 
 
-def test_dropped_leases_are_gone_and_no_key_refers_to_one(source: Path, tmp_path: Path) -> None:
+def test_dropped_leases_are_deleted_and_no_key_refers_to_them(source: Path, tmp_path: Path) -> None:
     restore_one(source, tmp_path / "data", Changes(keep_revision=True, leases=LeaseTreatment.DROP))
     with opened(tmp_path / "data") as store, open_file(source) as before:
         assert list(store.bucket_items(schema.LEASE)) == []
@@ -233,7 +233,7 @@ def test_the_plan_says_that_the_password_of_root_is_still_needed(tmp_path: Path)
     assert any("you need the password of root" in notice for notice in plan.notices)
 
 
-def test_buckets_and_entries_of_nobody_are_carried_along(tmp_path: Path) -> None:
+def test_unknown_buckets_and_entries_are_preserved(tmp_path: Path) -> None:
     pages: list[bytes] = []
     extra = {b"own": [(b"a", b"b")], schema.META: [(b"own", b"kept")]}
     names = sorted((*schema.BUCKETS, b"own"))
@@ -304,7 +304,7 @@ def test_the_database_of_a_data_directory_is_recognised(tmp_path: Path) -> None:
     assert "restore the whole directory" not in problem.next_step, "the directory has another database"
 
 
-def test_what_exists_is_never_touched(source: Path, tmp_path: Path) -> None:
+def test_an_existing_target_is_never_changed(source: Path, tmp_path: Path) -> None:
     (tmp_path / "data").mkdir()
     (tmp_path / "data" / "precious").write_bytes(b"1")
     refused(errors.TARGET_EXISTS, source, tmp_path)
@@ -320,7 +320,7 @@ def test_what_exists_is_never_touched(source: Path, tmp_path: Path) -> None:
         restore_all(source, tmp_path / "log", THREE)
 
 
-def test_too_little_room_is_told_before_anything_is_written(
+def test_too_little_space_is_reported_before_anything_is_written(
     source: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     nearly_full = SimpleNamespace(f_bavail=2, f_frsize=4096, f_blocks=1000)
@@ -392,7 +392,7 @@ def test_a_damaged_file_that_was_changed_is_called_changed(source: Path) -> None
     assert raised.value.what.startswith(f"expected sha256 [{content[-32]} ")
 
 
-def test_of_much_damage_the_first_lines_are_named_and_the_others_counted(tmp_path: Path) -> None:
+def test_long_damage_reports_list_the_first_findings_and_count_the_rest(tmp_path: Path) -> None:
     each = Finding("page-damaged", Severity.ERROR, "page 3", "it is empty", "take another copy")
     for count, more in ((5, ""), (6, "and 1 more"), (9, "and 4 more")):
         with pytest.raises(BackstayError) as raised:

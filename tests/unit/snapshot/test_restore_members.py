@@ -43,7 +43,7 @@ def test_a_name_may_come_with_several_urls() -> None:
         ("a=http://h:1,b=http://h:1", "initial cluster a=http://h:1,b=http://h:1 has duplicate url"),
     ],
 )
-def test_what_is_no_cluster_is_refused_in_etcds_words(initial_cluster: str, what: str) -> None:
+def test_an_invalid_cluster_is_refused_with_etcds_message(initial_cluster: str, what: str) -> None:
     with pytest.raises(BackstayError) as caught:
         new_cluster(initial_cluster)
     assert caught.value.kind is errors.MEMBERSHIP_INVALID

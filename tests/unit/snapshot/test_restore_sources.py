@@ -38,7 +38,7 @@ def test_only_the_database_in_the_place_of_etcds_belongs_to_a_data_directory(
     assert data_directory_of(path) == (tmp_path / "data" if is_one else None)
 
 
-def test_a_file_that_was_cut_short_is_told_apart_from_one_without_a_hash(source: Path) -> None:
+def test_a_truncated_file_is_distinguished_from_a_file_without_a_hash(source: Path) -> None:
     source.write_bytes(source.read_bytes()[: 5 * 4096])
     with open_source(source, skip_hash_check=True) as store:
         missing = store.database.missing_bytes
@@ -62,7 +62,7 @@ def test_a_hash_that_a_file_does_not_have_never_counts_as_right(tmp_path: Path) 
     assert facts.trailer is Trailer.MISSING
 
 
-def test_a_digest_that_nobody_needs_any_more_is_ended(source: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_unneeded_digest_is_cancelled(source: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """It reads the source, which is closed next."""
     ended = []
     monkeypatch.setattr(BackgroundDigest, "__exit__", lambda *_: ended.append(True))

@@ -88,7 +88,7 @@ def test_strange_blocks_in_a_row_do_not_hide_each_other(strange: bytes, behind: 
 
 
 @pytest.mark.parametrize("shown", [9, 30, 63, 100])
-def test_what_an_api_server_encrypted_is_no_damage_wherever_its_page_ends(shown: int) -> None:
+def test_encrypted_values_are_not_damage_wherever_their_page_ends(shown: int) -> None:
     """Its value begins with text: where a page ended behind that, the record was called lost."""
     data = bytes(PAGE - shown) + b"k8s:enc:aescbc:v1:key1:" + NOISE[: 2 * PAGE]
     assert not is_overwritten(data, PAGE, PAGE - shown, len(data))
@@ -103,7 +103,7 @@ def items(*revisions: tuple[int, int, bytes, int, Origin]) -> list[Item]:
     return found
 
 
-def test_what_is_missing_is_named_by_whoever_still_knows_it() -> None:
+def test_missing_items_are_named_from_surviving_references() -> None:
     tree, doubtful = Origin.TREE, Origin.DOUBTFUL
     here = items(
         (5, 0, b"old", 5, doubtful), (12, 0, b"a", 11, tree), (14, 1, b"b", 14, tree), (17, 0, b"c", 17, tree)

@@ -32,7 +32,7 @@ def test_a_directory_gets_a_name_with_date_and_local_time(tmp_path: Path, monkey
     assert resolve_target(f"{tmp_path}/file.db", SteppingClock()) == tmp_path / "file.db"
 
 
-def test_what_exists_is_refused(tmp_path: Path) -> None:
+def test_an_existing_target_is_refused(tmp_path: Path) -> None:
     (tmp_path / "there.db").write_text("")
     (tmp_path / "dangling.db").symlink_to(tmp_path / "nowhere")
     for name in ("there.db", "dangling.db"):
@@ -63,7 +63,7 @@ def test_too_little_room_says_how_much_is_needed_and_how_much_is_free(tmp_path: 
     assert "1.0 MB" in caught.value.why
 
 
-def test_what_a_killed_run_left_counts_as_room(tmp_path: Path) -> None:
+def test_leftovers_of_a_killed_run_count_as_free_space(tmp_path: Path) -> None:
     held = hold_file(LocalDisk(), tmp_path, 0o600, name="yesterday.db")
     os.write(held.descriptor, b"x" * 1000)
     assert check_target(tmp_path / "saved.db", 0, free_bytes=lambda _: 0).free_bytes == 0

@@ -37,7 +37,7 @@ def test_the_newest_record_at_a_revision_is_found() -> None:
     assert newest(opened, b"ab") is None
 
 
-def test_a_record_inside_the_value_of_another_is_not_believed() -> None:
+def test_a_record_inside_another_value_is_ignored() -> None:
     inner = b"".join(mvcc.encode_record(put(100, b"a", b"forged")))
     real = put(2, b"a", b"real")
     opened = database(real, put(3, b"b", b"xx" + inner), put(4, b"c", mvcc.encode_record(real)[1]))
@@ -54,7 +54,7 @@ def test_a_key_with_a_long_name_and_one_across_the_chunks_are_found(monkeypatch:
         assert newest(opened, record.item.key) == record
 
 
-def test_bytes_that_stand_everywhere_are_no_clue(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_bytes_that_occur_everywhere_are_not_used_as_a_search_hint(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(lookup, "HIT_LIMIT", 100)
     opened = database(put(2, b"a", b"\x0a\x01a" * 200))
     with pytest.raises(lookup.TooManyHits):

@@ -17,8 +17,8 @@ from backstay.sources import Selection
 from backstay.sources.repository import RepositorySource, open_point
 from backstay.sources.source import NEWEST
 from backstay.values import Revision
-from tests.crash.test_maintenance_killed import StoreWithEvents, nothing, ready
 from tests.support.backing_up import Cluster, Place
+from tests.support.maintenance_events import StoreWithEvents, nothing, ready
 from tests.support.retaining import copied
 
 ALL = Selection.parse("")
@@ -48,7 +48,7 @@ def told_by(source: RepositorySource, at: int) -> dict[bytes, bytes]:
 
 
 @pytest.mark.parametrize("seed", range(6))
-def test_every_revision_that_a_point_holds_is_what_it_was(seed: int, tmp_path: Path) -> None:
+def test_every_stored_revision_reads_back_exactly(seed: int, tmp_path: Path) -> None:
     place, told = Place(spill=tmp_path), Told(seed)
     points = []
     for _ in range(5):
@@ -106,7 +106,7 @@ def test_a_point_without_an_identity_is_refused_as_sealed() -> None:
     assert raised.value.kind is errors.KEY_UNAVAILABLE
 
 
-def test_what_a_sweep_takes_away_while_it_is_read_is_not_called_missing() -> None:
+def test_an_object_swept_during_a_read_is_not_reported_as_missing() -> None:
     """Readers do not pin a backup, so a sweep can delete its objects meanwhile."""
     place, _ = ready("sweep")
     original, newest = place.store, place.catalogue().points[-1].id

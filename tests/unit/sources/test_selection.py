@@ -10,7 +10,7 @@ from backstay.sources import Selection, key_bytes, key_text
 
 
 @given(st.binary(max_size=40))
-def test_every_key_has_one_spelling_and_comes_back_from_it(key: bytes) -> None:
+def test_every_key_round_trips_through_one_spelling(key: bytes) -> None:
     text = key_text(key)
     assert text.isprintable()
     assert key_bytes(text) == key
@@ -51,9 +51,7 @@ def test_ordinary_keys_are_spelt_as_they_are() -> None:
         ("/x[0-9].+*", b"/x[0-9].+", [b"/x[0-9].+a"], [b"/x1a"]),
     ],
 )
-def test_a_selection_means_what_its_text_says(
-    text: str, prefix: bytes, inside: list[bytes], outside: list[bytes]
-) -> None:
+def test_a_selection_matches_its_text(text: str, prefix: bytes, inside: list[bytes], outside: list[bytes]) -> None:
     selection = Selection.parse(text)
     assert selection.prefix == prefix
     assert [key for key in inside if not selection.matches(key)] == []

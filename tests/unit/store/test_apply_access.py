@@ -221,7 +221,7 @@ PUT_ELSEWHERE = Txn(failure=(Operation(txn=Txn(success=(Operation(put=Put(b"x"))
         (AuthDisable(), False),
     ],
 )
-def test_what_a_user_may_do(guarded: StoreState, body: Message, allowed: bool) -> None:
+def test_permissions_decide_the_allowed_operations(guarded: StoreState, body: Message, allowed: bool) -> None:
     """etcd allows an empty range (`b` to `b`) to a user who may access its start."""
     if allowed:
         do(guarded, body, "alice", 12)

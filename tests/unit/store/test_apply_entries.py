@@ -151,7 +151,7 @@ def test_unknown_elements_of_the_base_are_kept() -> None:
 
 
 @pytest.mark.parametrize("name", golden.KILLED + golden.COMPACTING)
-def test_loading_what_a_tail_touches_is_enough_to_apply_it(name: str, tmp_path: Path) -> None:
+def test_loading_only_the_records_of_a_log_tail_is_enough_to_apply_it(name: str, tmp_path: Path) -> None:
     directory = golden.unpack(name, tmp_path / "data")
     content = open_database((directory / "member/snap/db").read_bytes())
     segments = [wal.Segment(path.name, path.read_bytes()) for path in (directory / "member/wal").glob("*.wal")]

@@ -79,7 +79,7 @@ def test_a_base_counts_as_if_it_had_been_written_here(state: StoreState) -> None
     )
 
 
-def test_ignoring_value_or_lease_keeps_what_is_there(state: StoreState) -> None:
+def test_ignore_value_and_ignore_lease_keep_the_existing_ones(state: StoreState) -> None:
     assert do(state, Put(b"c", b"5", ignore_lease=True)).records[0].item == KeyValue(b"c", 6, 7, 2, b"5", 7)
     assert do(state, Put(b"c", ignore_value=True)).records[0].item == KeyValue(b"c", 6, 8, 3, b"5", 0)
     assert refusal_of(state, Put(b"b", ignore_value=True)) == refusals.KEY_NOT_FOUND
@@ -103,7 +103,7 @@ def test_a_range_is_deleted_in_key_order_in_one_revision(state: StoreState) -> N
 
 
 @pytest.mark.parametrize("body", [DeleteRange(b"b"), DeleteRange(b"x", b"\0"), DeleteRange(b"c", b"a"), txn(), Txn()])
-def test_what_changes_nothing_takes_no_revision(state: StoreState, body: DeleteRange | Txn) -> None:
+def test_a_write_without_effect_takes_no_revision(state: StoreState, body: DeleteRange | Txn) -> None:
     applied = do(state, body)
     assert (applied.revision, applied.records) == (6, ())
 

@@ -73,7 +73,7 @@ def test_attachments_of_the_base_are_those_of_the_newest_records() -> None:
     assert shown(do(again, LeaseRevoke(5)).records) == ["6.0 a deleted", f"6.1 {'k' * 200} deleted"]
 
 
-def test_an_attachment_to_a_lease_that_does_not_exist_is_none() -> None:
+def test_an_attachment_to_a_missing_lease_is_ignored() -> None:
     state = empty()
     do(state, LeaseGrant(60, 5))
     do(state, Put(b"a", lease=5))
@@ -124,7 +124,7 @@ DELETE_ONLY = Txn(success=(Operation(delete_range=DeleteRange(b"a")),))
     ],
     ids=lambda value: type(value).__name__,
 )
-def test_what_an_alarm_stops(body: Message, no_space: bool, corrupt: bool) -> None:
+def test_an_alarm_blocks_the_matching_requests(body: Message, no_space: bool, corrupt: bool) -> None:
     for kind, stops, refusal in (
         (AlarmType.NOSPACE, no_space, refusals.NO_SPACE),
         (AlarmType.CORRUPT, corrupt, refusals.CORRUPT),

@@ -115,7 +115,7 @@ def test_a_key_costs_less_than_400_bytes() -> None:
     assert size / count < 400
 
 
-def test_the_living_are_counted_without_looking_at_each() -> None:
+def test_live_keys_are_counted_without_a_scan() -> None:
     chosen = random.Random(4)
     index = KeyIndex()
     alive: dict[int, set[bytes]] = {1: set()}

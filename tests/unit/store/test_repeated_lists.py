@@ -21,7 +21,7 @@ from tests.unit.store.building import database, do, empty
 LISTS = [(b"a/", b"a0"), (b"b/", b"b0"), (b"a/5", b"b/5"), (b"a/", b"\0"), (b"b/7", b""), (b"z", b"a")]
 
 
-def test_a_repeated_list_is_what_reading_it_anew_gives(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_cached_list_equals_a_fresh_read(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(repeated_lists, "KEPT_BYTES", 60_000)  # some lists have no room
     for seed in range(4):
         chance = random.Random(seed)

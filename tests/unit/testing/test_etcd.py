@@ -70,7 +70,7 @@ def test_a_killed_child_has_lost_nothing() -> None:
 
 
 @pytest.mark.parametrize("in_process", [False, True])
-def test_with_certificates_nobody_comes_in_without_one(in_process: bool) -> None:
+def test_with_tls_a_client_without_a_certificate_is_refused(in_process: bool) -> None:
     with Etcd(certificates=True, in_process=in_process) as etcd:
         assert etcd.endpoint.startswith("https://")
         put(etcd, b"a", b"1")
@@ -158,7 +158,7 @@ os.kill(os.getpid(), signal.SIGKILL)
     assert list(place.iterdir()) == []
 
 
-def test_nobody_is_given_the_port_of_a_store_that_is_down() -> None:
+def test_the_port_of_a_stopped_store_stays_reserved() -> None:
     """The kernel can give a free port to any outgoing connection."""
     with Etcd(in_process=True) as etcd:
         etcd.kill()

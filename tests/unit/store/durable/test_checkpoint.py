@@ -39,7 +39,7 @@ def test_a_checkpoint_in_a_child_keeps_everything_and_shortens_the_log(tmp_path:
     again.close()
 
 
-def test_what_was_compacted_is_gone_from_the_new_base(tmp_path: Path) -> None:
+def test_compacted_records_are_absent_from_the_new_base(tmp_path: Path) -> None:
     store = open_store(tmp_path / "data")
     for number in range(10):
         put(store, "key", str(number))

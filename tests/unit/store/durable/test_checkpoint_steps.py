@@ -85,7 +85,7 @@ def test_one_database_is_built_at_a_time(store: DurableStore) -> None:
     assert is_alone == [True, True] and not store.checkpointing.locked()
 
 
-def test_what_was_submitted_before_a_checkpoint_is_in_it(tmp_path: Path) -> None:
+def test_a_checkpoint_contains_all_earlier_writes(tmp_path: Path) -> None:
     store = open_store(tmp_path / "data")
     for number in range(20):
         do(store, requests.Put(b"key-%d" % number, bytes(1 << 20)), ignore)

@@ -69,7 +69,7 @@ def test_a_full_disk_stops_acknowledging_for_good_and_loses_nothing(tmp_path: Pa
     again.close()
 
 
-def test_a_rotation_that_fails_stops_the_journal_behind_what_it_acknowledged(tmp_path: Path) -> None:
+def test_a_failed_rotation_stops_the_journal_after_the_acknowledged_entries(tmp_path: Path) -> None:
     class NoRoom(LocalStoreDisk):
         def create(self, path: Path, mode: int) -> int:
             if path.name == "0.tmp":

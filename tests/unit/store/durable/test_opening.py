@@ -20,7 +20,7 @@ REPAIRED = [
 ]
 
 
-def test_a_fresh_directory_is_founded_and_opens_again(tmp_path: Path) -> None:
+def test_a_new_directory_is_initialized_and_opens_again(tmp_path: Path) -> None:
     options = StoreOptions(Founder("me", ("http://127.0.0.1:1",), "token"))
     store = open_store(tmp_path / "data", options=options)
     put(store, "a", "1")
@@ -31,7 +31,7 @@ def test_a_fresh_directory_is_founded_and_opens_again(tmp_path: Path) -> None:
     again.close()
 
 
-def test_a_mounted_empty_directory_is_founded_in_place(tmp_path: Path) -> None:
+def test_a_mounted_empty_directory_is_initialized_in_place(tmp_path: Path) -> None:
     place = tmp_path / "data"
     place.mkdir()
     inode = place.stat().st_ino
@@ -65,7 +65,7 @@ def test_a_killed_etcds_directory_is_taken_over(name: str, tmp_path: Path) -> No
     again.close()
 
 
-def test_a_second_store_is_told_that_the_directory_is_in_use(tmp_path: Path) -> None:
+def test_a_second_store_gets_a_directory_in_use_error(tmp_path: Path) -> None:
     store = open_store(tmp_path / "data")
     with pytest.raises(BackstayError) as refused:
         open_store(tmp_path / "data")
@@ -75,7 +75,7 @@ def test_a_second_store_is_told_that_the_directory_is_in_use(tmp_path: Path) -> 
 
 
 @pytest.mark.parametrize("name", REPAIRED)
-def test_what_a_crash_explains_is_repaired_and_reported_once(name: str, tmp_path: Path) -> None:
+def test_crash_damage_is_repaired_and_reported_once(name: str, tmp_path: Path) -> None:
     data = golden.unpack(name, tmp_path / "data")
     store = open_store(data)
     assert {each.code for each in store.findings} & {"log-torn-tail", "log-state-missing"}
@@ -126,7 +126,7 @@ def test_a_lost_database_is_rebuilt_from_a_whole_log(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("why", ["the directory contains no .wal files", "the directory does not exist"])
-def test_a_lost_log_is_named_as_what_it_is(why: str, tmp_path: Path) -> None:
+def test_a_missing_log_is_reported_as_missing(why: str, tmp_path: Path) -> None:
     open_store(tmp_path / "data").close()
     log = tmp_path / "data/member/wal"
     for each in log.iterdir():

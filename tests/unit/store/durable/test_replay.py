@@ -66,7 +66,7 @@ def test_a_change_of_the_raft_configuration_is_never_taken_for_a_request(tmp_pat
     assert raised.value.kind is errors.LOG_INVALID and not list(state.records())
 
 
-def test_a_put_of_nobody_changes_nothing_once_access_control_is_on() -> None:
+def test_an_anonymous_put_changes_nothing_once_access_control_is_on() -> None:
     state = empty()
     for body in (UserAdd("root", hashed_password="eA=="), UserGrantRole("root", "root"), AuthEnable()):
         do(state, body)
@@ -74,7 +74,7 @@ def test_a_put_of_nobody_changes_nothing_once_access_control_is_on() -> None:
     assert not list(state.records()) and state.consistent_index == 7
 
 
-def test_a_database_that_is_none_is_an_error_with_its_path(tmp_path: Path) -> None:
+def test_an_invalid_database_is_an_error_with_its_path(tmp_path: Path) -> None:
     for content in (b"", b"not a database" * 1000):
         (tmp_path / "db").write_bytes(content)
         with pytest.raises(FormatError) as raised:

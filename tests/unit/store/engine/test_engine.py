@@ -69,7 +69,7 @@ def test_a_read_needs_no_entry() -> None:
     assert store.execute(Alarm()).entry is None
 
 
-def test_the_short_ways_do_what_the_long_ways_do() -> None:
+def test_the_fast_paths_agree_with_the_general_paths() -> None:
     short, long = engine(), engine()
     for number in range(50):
         key, value = b"key%d" % (number % 7), b"" if number % 5 == 0 else b"value%d" % number
@@ -258,7 +258,7 @@ def _secured(tokens: SimpleTokens) -> Engine:
     return store
 
 
-def test_who_asks_is_known_by_token_or_certificate() -> None:
+def test_the_caller_is_identified_by_token_or_certificate() -> None:
     clock = HandClock()
     store = _secured(SimpleTokens(clock, random.Random(1)))
     assert refused(store, Range(b"a")) == refusals.USER_EMPTY

@@ -44,7 +44,7 @@ def test_joining_loses_doubles_and_reorders_nothing() -> None:
             assert not batch.events or batch.revision == batch.events[-1].item.mod_revision
 
 
-def test_what_many_see_of_a_list_of_puts_is_one_message() -> None:
+def test_watchers_of_the_same_puts_share_one_message() -> None:
     spec = WatchSpec(b"a", b"b")
     watchers = [Watcher(WatchStream(), 0, spec, spec.within, 1) for _ in range(50)]
     puts = [WatchEvent(False, KeyValue(b"a", 2, revision, 1, b"v")) for revision in range(2, 34)]

@@ -48,7 +48,7 @@ def test_a_simple_token_lives_from_its_last_use() -> None:
 @pytest.mark.parametrize(
     "method", ["HS256", "HS512", "RS256", "RS384", "PS256", "PS512", "ES256", "ES384", "ES512", "EdDSA"]
 )
-def test_a_signed_token_says_who_and_when(method: str) -> None:
+def test_a_signed_token_has_user_and_time(method: str) -> None:
     clock = HandClock()
     tokens = SignedTokens(clock, method, private_key=pem(method))
     token = tokens.issue("alice", 3, 58)

@@ -81,7 +81,7 @@ def test_the_branches_of_one_transaction_do_not_collide() -> None:
     assert refusal_of(Txn((), (put(b"k"),), (put(b"k"),))) is None
 
 
-def test_a_nested_transaction_has_what_its_parent_left() -> None:
+def test_a_nested_transaction_gets_the_operation_budget_that_its_parent_left() -> None:
     def pair(outer: int, inner: int) -> Txn:
         reads = (Operation(range=Range(b"k")),)
         return Txn((), (nested(reads * inner), *(reads * (outer - 1))))

@@ -35,7 +35,7 @@ def test_a_key_finds_each_of_its_watchers_once() -> None:
     assert not index.count and not index._lengths
 
 
-def test_what_a_prefix_is() -> None:
+def test_prefix_ranges_are_recognized() -> None:
     assert is_prefix(KeyRange(b"/registry/", b"/registry0")) and is_prefix(KeyRange(b"a", b"b"))
     for within in ((b"a", b"a\0"), (b"a", None), (b"", b"\x01"), (b"\xff", b"\xff\0"), (b"a", b"c"), (b"a\xff", b"b")):
         assert not is_prefix(KeyRange(*within))

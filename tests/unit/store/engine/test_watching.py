@@ -81,7 +81,7 @@ def test_a_watcher_of_the_future_waits_and_counts_as_behind() -> None:
     assert collected(store) == ["3: +a=2"] and store.hub.progress(stream) == 3
 
 
-def test_what_cannot_be_watched_is_said_in_the_answer() -> None:
+def test_an_invalid_watch_is_refused_in_the_response() -> None:
     store = engine()
     stream = store.hub.open_stream()
     assert store.watch(stream, WatchSpec(b"b", b"a")).refusal == "mvcc: watcher range is empty"

@@ -17,7 +17,7 @@ def twins(request: pytest.FixtureRequest) -> tuple[ValueCipher, ValueCipher]:
     return new_cipher(b"label:", b"s" * 32, *form), PythonCipher(b"label:", b"s" * 32, *form)
 
 
-def test_each_opens_what_the_other_has_sealed(twins: tuple[ValueCipher, ValueCipher]) -> None:
+def test_each_implementation_decrypts_the_others_output(twins: tuple[ValueCipher, ValueCipher]) -> None:
     assert isinstance(twins[0], PythonCipher) == (native.absent is not None)
     for one, other in (twins, twins[::-1]):
         for value in (b"", b"value", b"x" * 20_000):

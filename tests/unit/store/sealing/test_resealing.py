@@ -121,7 +121,7 @@ def test_a_lost_key_costs_only_its_own_values(tmp_path: Path) -> None:
                 state.opened(shown[b"old"] or KeyValue(b""))
 
 
-def test_what_another_etcd_has_written_meanwhile_is_sealed_at_the_next_start(tmp_path: Path) -> None:
+def test_values_written_by_another_etcd_are_encrypted_at_the_next_start(tmp_path: Path) -> None:
     data = tmp_path / "data"
     with opened(data, keys()) as store:
         write(store)

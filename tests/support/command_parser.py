@@ -1,0 +1,34 @@
+"""Finds command lines of backstay in a text, and parses them without running them."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Iterator
+
+import click
+
+from backstay.cli.commands import ALONE
+from backstay.cli.groups import LazyGroup
+from backstay.cli.invocation import Invocation
+
+
+def backstay_lines(line: str) -> Iterator[list[str]]:
+    """The arguments of each call of backstay in a shell line."""
+    for call in re.split(r"\||&&|;|<\(|\$\(", line):
+        before, found, arguments = call.partition("backstay ")
+        if found and not before.strip(" $").replace("sudo", "").strip():
+            yield shlex.split(re.split(r"[<>)]", arguments)[0], comments=True)
+
+
+def parse(root: LazyGroup, words: list[str]) -> None:
+    """Go through the groups as click does, without running the command."""
+    command, ctx, rest = root, root.make_context("backstay", list(words), obj=Invocation()), list(words)
+    while isinstance(command, click.Group):
+        rest = [*ctx._protected_args, *ctx.args]
+        if not rest and getattr(command, "path", "") in ALONE:
+            return
+        name, found, rest = command.resolve_command(ctx, rest)
+        assert found is not None
+        ctx = found.make_context(name, rest, parent=ctx)
+        command = found  # type: ignore[assignment]

@@ -1,0 +1,28 @@
+"""The facts of a k3s server."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from pathlib import Path
+
+from backstay.doctor.facts import Facts
+from backstay.etcd.discovery import Discovery, InstallationKind, KubernetesServer
+from tests.unit.doctor.healthy import facts
+
+SERVER = KubernetesServer(
+    InstallationKind.K3S,
+    "k3s.service",
+    Path("/var/lib/rancher/k3s/server"),
+    "etcd",
+    configuration=Path("/etc/rancher/k3s/config.yaml"),
+    joins="https://10.0.0.2:6443",
+)
+
+
+def server(*lines: str, **changes: object) -> Facts:
+    """A k3s server without an etcd that serves, whose journal has these lines."""
+    found = Discovery((), None, (), (), server=SERVER)
+    given = facts(
+        discovery=found, installation=None, live=None, processes=(), listeners=(), server_log=lines, api_server=None
+    )
+    return replace(given, **changes)  # type: ignore[arg-type]

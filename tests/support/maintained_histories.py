@@ -1,0 +1,58 @@
+"""Random histories of backups and maintenance in one repository."""
+
+from __future__ import annotations
+
+import random
+from datetime import timedelta
+from pathlib import Path
+
+from backstay.repository.points.continuing import BaseRule
+from tests.support.backing_up import Cluster
+from tests.support.repository_histories import step
+from tests.support.retaining import Maintained
+
+HISTORIES = 15
+
+
+def maintained_history(seed: int, directory: Path, rounds: int) -> Maintained:
+    """A history of so many rounds, checked after each piece of maintenance."""
+    source = random.Random(seed)
+    place, cluster = Maintained(seed=seed, spill=directory, plaintext=seed % 9 == 0), Cluster()
+    gone: set[str] = set()
+    for _ in range(rounds):
+        for _ in range(source.randrange(0, 25)):
+            step(cluster, source)
+        if source.random() < 0.05:
+            place.memory = None  # the state directory is lost
+        place.back_up(cluster, rule=BaseRule(timedelta(hours=source.choice((20, 400))), source.choice((2.0, 99.0))))
+        gone |= maintain(place, source)
+        place.pass_time(hours=source.choice((0, 1, 9, 25, 200)))
+    place.assert_all_restore()
+    assert all(run in place.run_names() for each in place.catalogue().points for run in (run.name for run in each.runs))
+    assert {each.id for each in place.catalogue().points}.isdisjoint(gone)
+    assert place.catalogue().points[-1].id == list(place.held)[-1]
+    return place
+
+
+def maintain(place: Maintained, source: random.Random) -> set[str]:
+    """Something that maintenance does; returns the points that are gone by it."""
+    what, catalogue = source.random(), place.catalogue()
+    if what < 0.3:
+        going = [each for each in catalogue.points[:-1] if source.random() < 0.5]
+        if going:
+            place.expire(going)
+    elif what < 0.45:
+        fading = [each for each in catalogue.points if source.random() < 0.4]
+        if fading:
+            place.fade(fading)
+    elif what < 0.55 and place.recallable():
+        place.recall(source.sample(place.recallable(), 1))
+    elif what < 0.7:
+        place.merge()
+    elif what < 0.9:
+        before = {each.id for each in catalogue.points}
+        swept = set(place.sweep().points)
+        assert swept.isdisjoint(before)
+        place.assert_all_restore()
+        return swept
+    return set()
