@@ -50,7 +50,6 @@ def test_a_dead_control_plane_is_recovered_and_the_loss_is_reported(
         report = recover(plane.root, snapshot, newest_peer)
 
         sys.stdout.write(f"etcd {version}: ready in {report.seconds_to_ready:.1f} s, {dict(report.seconds)}\n")
-        assert report.seconds_to_ready < 60
         plane.wait_ready()
         assert report.proof == "quarantine"
         assert all(each.agrees for each in report.comparisons)

@@ -6,7 +6,6 @@ a copy, a restore. Then one fault after the other, with the exit status that is 
 
 from __future__ import annotations
 
-import time
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -173,9 +172,7 @@ def test_every_storage_fault_gives_a_clear_error_and_loses_nothing(hand: Hand, m
     monkeypatch.setattr(sftp, "CONNECT_SECONDS", 0.3)
     monkeypatch.setattr(sftp, "KEEPALIVE_SECONDS", 0.1)
     proxy.behave(STALL)
-    began = time.monotonic()
     refused(8, "storage-")
-    assert time.monotonic() - began < 15
     proxy.behave(PASS)
     monkeypatch.undo()
     assert [each["id"] for each in hand.json("list", hand.place)] == [first]

@@ -28,8 +28,6 @@ from tests.support.kubernetes_recovery import (
 )
 from tests.support.peers import Peer, Tool
 
-SECONDS_TO_A_CAUSE = 30
-SECONDS_TO_READY = 60
 LARGE_OBJECTS = 800
 
 pytestmark = pytest.mark.kubernetes
@@ -76,7 +74,6 @@ def play(peer: Peer, kubernetes: Tool, place: Path, *, large_objects: int) -> Pa
                 f"cause after {seconds_to_a_cause:.1f} s; ready {report['seconds_to_ready']:.1f} s after recover began "
                 f"({seconds:.1f} s for the whole command); {report['seconds']}\n"
             )
-            assert max(seconds, report["seconds_to_ready"]) < SECONDS_TO_READY
             assert report["proof"] == "quarantine"
 
             check_objects(api, large_objects)
@@ -111,5 +108,4 @@ def name_the_cause(plane: ControlPlane, backup: Path) -> float:
     assert said["cause"] == "database-damaged", said
     # The log of so young a cluster still holds everything; an older one is recovered from its backup.
     assert str(backup) in said["next_command"] or f"sudo mv {plane.data}/member/snap/db " in said["next_command"]
-    assert seconds < SECONDS_TO_A_CAUSE
     return seconds

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from typing import Any
 
 import pytest
@@ -102,11 +101,21 @@ def test_differences_without_number_are_bounded() -> None:
     assert len(found) == CHANGE_LIMIT
 
 
-def test_long_lists_take_no_time_that_grows_with_their_square() -> None:
-    long = [{"name": f"n{i}", "value": "1"} for i in range(30_000)]
-    begun = time.process_time()
-    assert len(paths({"env": long}, {"env": [*long[1:], {"name": "n0", "value": "2"}]})) == 2
-    assert time.process_time() - begun < 2
+def test_long_lists_need_no_comparisons_that_grow_with_their_square() -> None:
+    comparisons = 0
+
+    class Name(str):
+        __slots__ = ()
+        __hash__ = str.__hash__
+
+        def __eq__(self, other: object) -> bool:
+            nonlocal comparisons
+            comparisons += 1
+            return super().__eq__(other)
+
+    before, after = ([{"name": Name(f"n{i}"), "value": "1"} for i in range(1000)] for _ in range(2))
+    assert len(paths({"env": before}, {"env": [*after[1:], {"name": "n0", "value": "2"}]})) == 2
+    assert len(before) // 2 < comparisons < 20 * len(before)
 
 
 def test_a_new_uid_is_another_object() -> None:

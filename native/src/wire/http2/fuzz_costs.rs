@@ -1,9 +1,11 @@
-//! Searches for expensive clients, which cost much processor time or memory for each byte that they send.
+//! Searches for expensive clients, which cost much work or memory for each byte that they send.
 //!
 //! A recipe describes a client: kinds of frames, and how often each is repeated. The search changes the most expensive recipes
 //! that it has found, and keeps the result if it costs more. `make test` tries a sample, `make fuzz` searches for FUZZ_SECONDS
 //! and prints what it has kept. A recipe over a limit fails the test, which prints it; `clients.py` in `bench/protocol`
 //! measures known expensive clients with backstay and with etcd.
+//!
+//! The limits are counts, so they hold on every machine. Processor time has no limit: it only steers the search of `make fuzz`.
 
 use super::frame::{self, PREFACE, flag, kind, write_frame_header, write_number};
 use super::fuzz::{PATHS, answer, connection, shared};
@@ -14,15 +16,15 @@ use crate::wire::lock::lock;
 use std::cell::RefCell;
 use std::time::Duration;
 
-/// The limits for each byte that a client sends: twice what normal calls cost. Work that grows with the client's open streams
-/// exceeds them.
-const MOST_TIME: Duration = Duration::from_nanos(if cfg!(debug_assertions) { 1000 } else { 200 });
+/// The limits for each byte that a client sends: visits of its open calls, and bytes of memory. Work that grows with the
+/// client's open streams exceeds the first one.
+const MOST_VISITS: usize = 3;
 const MOST_MEMORY: usize = 2000;
-/// The time of shorter steps (in bytes) is not checked, because it is mostly chance.
+/// The work of shorter steps (in bytes) is not checked, because one frame may finish what many others have begun.
 const SHORTEST_STEP: usize = 1000;
 /// How many bytes a client sends at most.
 const LONGEST: usize = 256 << 10;
-/// How many recipes the search keeps, for time and for memory.
+/// How many recipes the search keeps, for work and for memory.
 const KEPT: usize = 8;
 
 /// One kind of frames.
@@ -166,17 +168,27 @@ fn write(out: &mut Vec<u8>, step: Step, stream: &mut u32, indexed: &mut Option<u
     }
 }
 
-/// What a client costs for each byte: the nanoseconds of its most expensive step, and the memory that the server holds at its end.
-fn cost(recipe: &Recipe) -> (u64, usize) {
+/// What a client costs for each byte that it sends.
+#[derive(Default)]
+struct Cost {
+    /// Visits of open calls in its most expensive step.
+    visits: usize,
+    /// Processor time of its slowest step.
+    nanoseconds: u64,
+    /// Bytes that the server holds at its end.
+    memory: usize,
+}
+
+fn cost(recipe: &Recipe) -> Cost {
     let (shared, sessions) = (shared(100_000), Sessions::default());
     let session = sessions.add(Session::new(shared.clone(), connection()));
     let begin = [PREFACE, &[0, 0, 0, kind::SETTINGS, 0, 0, 0, 0, 0]].concat();
     lock(&session).receive(&begin).unwrap();
     let (mut stream, mut indexed, mut sent) = (1, None, begin.len());
     let mut chance = Chance(1);
-    let (mut most, held) = (0, allocated_bytes());
+    let (mut most, held) = (Cost::default(), allocated_bytes());
     'all: for &(step, times) in recipe {
-        let (mut spent, before_step) = (Duration::ZERO, sent);
+        let (mut spent, mut visits, before_step) = (Duration::ZERO, 0, sent);
         for _ in 0..times {
             let mut bytes = Vec::new();
             write(&mut bytes, step, &mut stream, &mut indexed);
@@ -186,11 +198,13 @@ fn cost(recipe: &Recipe) -> (u64, usize) {
                 lock(&session).pump();
                 break;
             }
+            let visited = lock(&session).calls.visits();
             let before = processor_time();
             let received = lock(&session).receive(&bytes);
             lock(&session).pump();
             spent += processor_time() - before;
             let mut session = lock(&session);
+            visits += session.calls.visits() - visited;
             session.out.clear(); // the client reads everything
             session.http_requests.clear();
             if received.is_err() || sent > LONGEST {
@@ -199,12 +213,15 @@ fn cost(recipe: &Recipe) -> (u64, usize) {
         }
         let length = sent - before_step;
         if length >= SHORTEST_STEP {
-            most = most.max(spent.as_nanos() as u64 / length as u64);
+            let nanoseconds = spent.as_nanos() as u64 / length as u64;
+            most.nanoseconds = most.nanoseconds.max(nanoseconds);
+            most.visits = most.visits.max(visits.div_ceil(length));
         }
     }
     let held = allocated_bytes().saturating_sub(held);
     lock(&session).close();
-    (most, held / sent.max(SHORTEST_STEP))
+    most.memory = held / sent.max(SHORTEST_STEP);
+    most
 }
 
 /// The most expensive recipes so far, the most expensive one first.
@@ -231,6 +248,7 @@ fn no_client_costs_much_for_each_byte() {
         .build()
         .unwrap();
     let _entered = runtime.enter();
+    let is_timed = std::env::var_os("FUZZ_SECONDS").is_some();
     let kept = RefCell::new((Kept::default(), Kept::default()));
     let count = fuzz::repeat(40, |seed| {
         let mut chance = Chance(seed | 1);
@@ -242,25 +260,26 @@ fn no_client_costs_much_for_each_byte() {
             0 => fresh(&mut chance, (seed / 4) as usize % KINDS),
             _ => changed(&mut chance, &known),
         };
-        let (mut time, memory) = cost(&recipe);
-        if u128::from(time) > MOST_TIME.as_nanos() {
-            let again = (0..3).map(|_| cost(&recipe).0).min(); // the first run may have been disturbed
-            time = time.min(again.unwrap_or(time));
-        }
+        let Cost {
+            visits,
+            nanoseconds,
+            memory,
+        } = cost(&recipe);
         assert!(
-            u128::from(time) <= MOST_TIME.as_nanos(),
-            "{time} ns for each byte: {recipe:?}"
+            visits <= MOST_VISITS,
+            "{visits} visits of calls for each byte: {recipe:?}"
         );
         assert!(
             memory <= MOST_MEMORY,
             "{memory} bytes for each byte: {recipe:?}"
         );
-        slow.offer(time, &recipe);
+        slow.offer(if is_timed { nanoseconds } else { visits as u64 }, &recipe);
         large.offer(memory as u64, &recipe);
     });
     let (slow, large) = kept.into_inner();
     println!("{count} clients; the most expensive ones, for each byte:");
-    for (what, kept) in [("ns", slow), ("bytes of memory", large)] {
+    let work = if is_timed { "ns" } else { "visits" };
+    for (what, kept) in [(work, slow), ("bytes of memory", large)] {
         for (cost, recipe) in kept.0.iter().take(3) {
             println!("{cost} {what}: {recipe:?}");
         }

@@ -15,6 +15,8 @@
 //! ```
 
 mod call;
+#[cfg(test)]
+mod counted_calls;
 mod data;
 pub(crate) mod frame;
 #[cfg(test)]

@@ -18,7 +18,6 @@ use super::ping::PingPolicy;
 use super::receive_window::{CONNECTION_WINDOW, ReceiveWindow, STREAM_WINDOW};
 use crate::wire::connection::Connection;
 use crate::wire::inbox::Incoming;
-use crate::wire::number_hasher::NumberMap;
 use crate::wire::shared::Shared;
 use bytes::{Bytes, BytesMut};
 use std::collections::{BTreeSet, VecDeque};
@@ -29,11 +28,16 @@ use std::task::Waker;
 /// send frames on them.
 const REMEMBERED_RESETS: usize = 100;
 
+#[cfg(not(test))]
+type Calls = crate::wire::number_hasher::NumberMap<u32, Call>;
+#[cfg(test)]
+type Calls = super::counted_calls::CountedCalls;
+
 /// One connection.
 pub struct Session {
     pub(super) shared: Arc<Shared>,
     pub(super) conn: Arc<Connection>,
-    pub(super) calls: NumberMap<u32, Call>,
+    pub(super) calls: Calls,
     /// Calls and events for the next list of the inbox.
     pub(super) incoming: Vec<Incoming>,
     /// Requests that are not gRPC, for the connection's task.
@@ -97,7 +101,7 @@ impl Session {
         let mut session = Self {
             shared,
             conn,
-            calls: NumberMap::default(),
+            calls: Calls::default(),
             incoming: Vec::new(),
             http_requests: Vec::new(),
             open_http_requests: 0,
