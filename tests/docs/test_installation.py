@@ -44,7 +44,7 @@ def clone(tmp_path: Path) -> Path:
 )
 def test_a_line_of_the_readme_installs_backstay(tool: str, place: str, clone: Path, tmp_path: Path) -> None:
     assert re.search(rf"(?<!\w){tool} \.(?!\w)", README), f"the README installs with `{tool} .`"
-    assert "`git+https://" in README
+    assert "`git+`" in README
     programs, installed = tmp_path / "programs", tmp_path / "installed"
     programs.mkdir()
     (programs / "pipx").write_text('#!/bin/sh\nexec uv tool run pipx "$@"\n')

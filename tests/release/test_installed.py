@@ -29,10 +29,10 @@ from tools.release.names import ROOT
 pytestmark = pytest.mark.release
 
 
-def test_the_first_lines_of_the_readme_on_a_bare_debian_12(release: Release, etcd: EtcdProcess, place: Path) -> None:
+def test_the_first_lines_of_the_guide_on_a_bare_debian_12(release: Release, etcd: EtcdProcess, place: Path) -> None:
     host = copied_host("bookworm", place)
-    readme = (ROOT / "README.md").read_text("utf-8").partition("## Install")[2]
-    download, install, save = [line.strip() for line in readme.splitlines() if line.startswith("    ")][:3]
+    guide = (ROOT / "docs/guide/install.md").read_text("utf-8")
+    download, install, save = [line.strip() for line in guide.splitlines() if line.startswith("    ")][:3]
     package = release.file(f"backstay_{release.version}_DEBIAN.deb")
     assert download.startswith("curl -fLO https://") and install.startswith("sudo apt install ./")
     shutil.copy(package, host.root / "srv")

@@ -40,25 +40,31 @@ def chosen(tree: Path, version: str, downloads: str = "", image: str = "") -> No
 def test_the_pages_name_the_files_of_the_present_version() -> None:
     names = read_names(ROOT)
     assert names.version == backstay.__version__
-    for page in ("README.md", "docs/guide/install.md"):
-        text = (ROOT / page).read_text("utf-8")
-        assert names.address in text
-        assert f"backstay_{names.version}_amd64.deb" in text
+    text = (ROOT / "docs/guide/install.md").read_text("utf-8")
+    assert names.address in text
+    assert f"backstay_{names.version}_amd64.deb" in text
+
+
+def test_the_readme_begins_with_what_works_in_a_clone() -> None:
+    readme = (ROOT / "README.md").read_text("utf-8")
+    commands = [line.split("#")[0].strip() for line in readme.splitlines() if line.startswith("    ")]
+    assert commands[:2] == ["make demo", "make test"]
+    assert read_names(ROOT).address not in readme
 
 
 def test_every_file_names_the_new_version_and_the_addresses_of_a_fork(tree: Path) -> None:
     before = read_names(tree)
     chosen(tree, "7.8.9", "https://files.example/v{version}/", "registry.fork.example/team/backstay")
     assert '\n__version__ = "7.8.9"\n' in (tree / "src/backstay/__init__.py").read_text("utf-8")
-    readme = (tree / "README.md").read_text("utf-8")
-    assert "curl -fLO https://files.example/v7.8.9/backstay_7.8.9_amd64.deb" in readme
-    assert "registry.fork.example/team/backstay:7.8.9" in (tree / "docs/guide/install.md").read_text("utf-8")
+    guide = (tree / "docs/guide/install.md").read_text("utf-8")
+    assert "curl -fLO https://files.example/v7.8.9/backstay_7.8.9_amd64.deb" in guide
+    assert "registry.fork.example/team/backstay:7.8.9" in guide
     assert "helm install backstay backstay-7.8.9.tgz" in (tree / "docs/guide/helm.md").read_text("utf-8")
     for text in ((tree / page).read_text("utf-8") for page in PAGES):
         assert before.version not in text
         assert before.image not in text
     chosen(tree, "7.9.0")
-    assert "https://files.example/v7.9.0/" in (tree / "README.md").read_text("utf-8")
+    assert "https://files.example/v7.9.0/" in (tree / "docs/guide/install.md").read_text("utf-8")
 
 
 @pytest.mark.parametrize("planned", ["7.8.9", "0.1.0"])

@@ -3,7 +3,7 @@
     pyproject.toml                      the version; [tool.backstay.release] has the addresses, which a fork replaces by its own:
                                         make version VERSION=0.3.0 DOWNLOADS=https://... IMAGE=registry.../backstay
     src/backstay/__init__.py            the version
-    README.md, docs/guide/              commands that download and install a file
+    README.md, docs/guide/              commands that build, download and install a file
     CHANGELOG.md                        the section that is "not released yet" gets the version and the date
 
 `make release` does the same in its copy of the commit, so a commit that names no version yet can be released too.
