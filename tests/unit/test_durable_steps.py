@@ -161,10 +161,8 @@ def test_a_file_that_is_rewritten_keeps_its_mode_and_owner(tmp_path: Path, monke
         Path, "stat", lambda each, **how: os.stat_result(fields) if each == path else stat_of(each, **how)
     )
     monkeypatch.setattr(os, "fchown", lambda _, *owner: owners.append(owner))
-    for user in (0, 1):  # only root can give a file away
-        monkeypatch.setattr(os, "geteuid", lambda user=user: user)
-        rewrite(LocalDisk(), path, b"2")
-        assert owners == [(11, 12)]
+    rewrite(LocalDisk(), path, b"2")
+    assert owners == [(11, 12)]
     monkeypatch.undo()
     assert (path.read_bytes(), stat.S_IMODE(path.stat().st_mode)) == (b"2", 0o4755)
 

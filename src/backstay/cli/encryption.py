@@ -8,9 +8,10 @@ from pathlib import Path
 
 import click
 
+from backstay import errors
 from backstay.assembly.decryption import read_text
 from backstay.cli.call import Call, own_command
-from backstay.durable import LocalDisk, hold_file, translated, write_durable
+from backstay.durable import LocalDisk, durable_file, write_durable
 from backstay.formats.sealing_note import name_of
 from backstay.store.sealing.key_file import KEY_SIZE, label_for, new_key_file, read_keys
 from backstay.suggest import suggest
@@ -42,7 +43,8 @@ def new_key(call: Call, *, file: Path) -> None:
     """Make a key for `backstay serve --encryption-config FILE`, and write it into FILE.
 
     If FILE exists, the new key becomes the first key in it. The older keys stay in FILE: the server needs them until its log says
-    that you may remove them. Only the owner can read FILE. Keep a copy of it, but not beside the backups.
+    that you may remove them. FILE keeps its owner and mode, and a link stays a link. Only the owner can read a new FILE. Keep a
+    copy of it, but not beside the backups.
     """
     older = read_text(file) if file.exists() else ""
     kept = [key for key in (read_keys(older, str(file)) if older else ()) if key is not None]
@@ -60,19 +62,15 @@ def new_key(call: Call, *, file: Path) -> None:
 
 def _replace(file: Path, content: bytes) -> None:
     """Replace the content of `file` in one step, so that the old keys cannot be lost."""
-    disk = LocalDisk()
-    with translated(file):
-        held = hold_file(disk, file.parent, _MODE, name=file.name)
-        try:
-            disk.write(held.descriptor, [content])
-            disk.sync(held.descriptor)
-            disk.replace(held.path, file)
-        except BaseException:
-            held.path.unlink(missing_ok=True)
-            raise
-        finally:
-            os.close(held.descriptor)
-        disk.sync_directory(file.parent)
+    with durable_file(LocalDisk(), file, mode=_MODE, replaces=True) as new:
+        if not new.keeps_access:
+            raise errors.TARGET_UNWRITABLE.error(
+                f"the owner and group of `{file}` cannot be kept, so no key was added",
+                where=str(file),
+                why="the server might not be able to read the file any more",
+                next_step="run the command as root, or as the owner of the file",
+            )
+        new.write([content])
 
 
 def _text(result: NewKey) -> str:

@@ -6,6 +6,7 @@ the same target at once, the first one to finish succeeds, and the others get an
 
     disk            performs the single steps
     writing         writes whole files and directories with these steps
+    replacement     keeps links, owner and mode of a replaced file
     temporary       names for incomplete files
     released        removes leftovers of older releases
     refusals        turns errors of the operating system into declared errors
@@ -23,6 +24,7 @@ if TYPE_CHECKING:
     from backstay.durable.disk import Buffers, Disk, LocalDisk
     from backstay.durable.place import scratch_place
     from backstay.durable.refusals import missing_directory, refuse_occupied, target_error, translated
+    from backstay.durable.replacement import copy_access, replaced_file
     from backstay.durable.room import free_bytes, require_room
     from backstay.durable.temporary import (
         Held,
@@ -49,6 +51,7 @@ __all__ = [
     "DurableFile",
     "Held",
     "LocalDisk",
+    "copy_access",
     "durable_directory",
     "durable_file",
     "free_bytes",
@@ -61,6 +64,7 @@ __all__ = [
     "missing_directory",
     "refuse_occupied",
     "remove_leftovers",
+    "replaced_file",
     "require_room",
     "rewrite",
     "scratch_directory",
@@ -82,6 +86,8 @@ __getattr__ = lazy_names(
         "refuse_occupied": "refusals",
         "target_error": "refusals",
         "translated": "refusals",
+        "copy_access": "replacement",
+        "replaced_file": "replacement",
         "free_bytes": "room",
         "require_room": "room",
         "Held": "temporary",

@@ -16,6 +16,7 @@ from backstay import errors
 from backstay.durable.disk import Buffers, Disk
 from backstay.durable.refusals import refuse_occupied, translated
 from backstay.durable.released import remove_released_leftover
+from backstay.durable.replacement import copy_access, replaced_file
 from backstay.durable.temporary import Held, hold_directory, hold_file, is_temporary, remove_leftovers
 
 
@@ -26,6 +27,8 @@ class DurableFile:
         self.path = held.path
         """The temporary name, for callers that read the written data."""
         self.size = 0
+        self.keeps_access = True
+        """False if the file replaces another one, but could not get its owner and group."""
         self._disk = disk
         self._descriptor = held.descriptor
 
@@ -54,16 +57,20 @@ def durable_file(disk: Disk, final: Path, *, mode: int = 0o600, replaces: bool =
     """Write `final` under a temporary name beside it.
 
     If the block ends normally, the file gets its final name; after an exception it is removed. An existing file is replaced only if
-    `replaces` is set. Raises `TARGET_EXISTS`, `TARGET_FULL`, `TARGET_UNWRITABLE` or `INPUT_OUTPUT` for errors of the operating
-    system.
+    `replaces` is set; it keeps its links, owner and mode (`replacement`). Raises `TARGET_EXISTS`, `TARGET_FULL`,
+    `TARGET_UNWRITABLE` or `INPUT_OUTPUT` for errors of the operating system.
     """
     with translated(final):
         if os.path.lexists(final) and not replaces:
             raise errors.TARGET_EXISTS.error(f"`{final}` exists", where=str(final))
+        if replaces:
+            final = replaced_file(final)
         _tidy(final)
         held = hold_file(disk, final.parent, mode, name=final.name)
         try:
             file = DurableFile(disk, held)
+            if replaces:
+                file.keeps_access = copy_access(final, held.descriptor)
             yield file
             file.sync()
             if replaces:
@@ -98,12 +105,10 @@ def make_directories(disk: Disk, directory: Path, mode: int) -> None:
 
 
 def rewrite(disk: Disk, path: Path, data: bytes, *, mode: int = 0o644) -> None:
-    """Replace a small file, keeping its owner and mode. A new file gets `mode`, and missing parent directories are created."""
+    """Replace a small file, keeping its links, owner and mode. A new file gets `mode`, and missing parents are created."""
     make_parents(disk, path)
-    old = path.stat() if path.exists() else None
-    with durable_file(disk, path, mode=mode if old is None else old.st_mode & 0o7777, replaces=old is not None) as file:
-        if old is not None and os.geteuid() == 0:
-            os.fchown(file.descriptor, old.st_uid, old.st_gid)
+    is_there = path.exists()
+    with durable_file(disk, path, mode=path.stat().st_mode & 0o777 if is_there else mode, replaces=is_there) as file:
         file.write([data])
 
 

@@ -16,7 +16,7 @@ from itertools import zip_longest
 from pathlib import Path
 
 from backstay import errors
-from backstay.durable import Disk, DurableFile, hold_file, remove_leftovers, translated
+from backstay.durable import Disk, DurableFile, copy_access, hold_file, remove_leftovers, replaced_file, translated
 from backstay.formats.bbolt import Database, build, open_database
 from backstay.snapshot.opened import open_file
 from backstay.snapshot.opened.files import MappedFile
@@ -54,6 +54,8 @@ def defragment_directory(directory: Path, disk: Disk) -> Rewritten:
     Raises `DIRECTORY_IN_USE` while a member runs on it, and `TARGET_FULL` if there is no space for a copy.
     """
     path = database_of(directory)
+    with translated(path):
+        path = replaced_file(path)
     with _locked(path) as old, open_file(path) as store, translated(path):
         if shutil.disk_usage(path.parent).free < store.database.data_size:
             raise errors.TARGET_FULL.error(
@@ -64,6 +66,7 @@ def defragment_directory(directory: Path, disk: Disk) -> Rewritten:
         held = hold_file(disk, path.parent, old.st_mode & 0o777, name=path.name)
         try:
             os.fchown(held.descriptor, old.st_uid, old.st_gid)
+            copy_access(path, held.descriptor)
             _write(store.database, DurableFile(disk, held))
             _compare(store.database, held.path)
             os.replace(held.path, path)

@@ -10,6 +10,7 @@ from __future__ import annotations
 import contextlib
 from pathlib import Path
 
+from backstay import errors
 from backstay.cluster.control_plane import ETCD, Component, Supervisor
 from backstay.cluster.sealing import sealed
 from backstay.cluster.sealing_units import changed_by_sealing, seal_unit
@@ -31,7 +32,7 @@ def seal(work: Work[HostPlan], peer_urls: tuple[str, ...]) -> Result:
             with translated(waiting):
                 before = _keep_original(work, waiting)
                 rewrite(work.disk, waiting, sealed(before, work.plan.cluster_name, peer_urls).encode())
-    except (OSError, ValueError) as problem:
+    except (OSError, ValueError, errors.TargetUnwritable) as problem:  # a link may lead to a read-only place
         return {
             "notes": [
                 "if the data of this host is ever deleted, its etcd would create a new, empty cluster, and backstay could not "
@@ -56,7 +57,8 @@ def unseal(work: Work[HostPlan]) -> None:
         return
     before = original.read_text(encoding="utf-8")
     if before:
-        rewrite(work.disk, place, before.encode())
+        if place.read_bytes() != before.encode():
+            rewrite(work.disk, place, before.encode())
     else:
         place.unlink()
         with contextlib.suppress(OSError):  # the directory may have other drop-ins

@@ -1,0 +1,73 @@
+"""What a file keeps when backstay replaces its content: the links to it, its owner, its mode, its ACL and its security label.
+
+A new file gets the name by a rename, so that a crash leaves the old or the new content. Without this module, a service with its own
+user could not read a file that root has changed, and a link into a secrets mount would become a file outside of it.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import os
+import stat
+from pathlib import Path
+
+from backstay import errors
+
+_MOST_LINKS = 40
+_ATTRIBUTES = ("system.posix_acl_access", "security.selinux")
+_SHARED_DIRECTORY = stat.S_ISVTX | stat.S_IWOTH
+
+
+def replaced_file(path: Path) -> Path:
+    """The file that gets the new content of `path`: `path` itself, or where its links lead.
+
+    Raises `OSError`, and `TARGET_UNWRITABLE` for a link that would let another user choose which file this process overwrites.
+    """
+    if not path.is_symlink():
+        return path
+    status, file = path.stat(), path
+    if not stat.S_ISREG(status.st_mode):
+        raise errors.TARGET_UNWRITABLE.error(f"the link `{path}` does not lead to a regular file", where=str(path))
+    for _ in range(_MOST_LINKS):
+        if not file.is_symlink():
+            return file
+        if file.lstat().st_uid not in (0, os.geteuid(), status.st_uid):
+            raise errors.TARGET_UNWRITABLE.error(
+                f"backstay does not write through the link `{file}`",
+                where=str(path),
+                why="it belongs to another user than the file that it leads to",
+                next_step=f"if the link is correct, specify `{path.resolve()}` instead",
+            )
+        file = file.parent / file.readlink()
+    raise OSError(errno.ELOOP, os.strerror(errno.ELOOP))
+
+
+def copy_access(old: Path, descriptor: int) -> bool:
+    """Give the new file `descriptor` the owner, group and permissions of `old`, if that exists.
+
+    Returns False if this process may not; then the new file keeps its own. It also keeps them in a directory such as /tmp, where
+    any user could have created `old` to get at the new content. Raises `OSError`.
+    """
+    try:
+        status = old.lstat()
+    except FileNotFoundError:
+        return True
+    directory, new = old.parent.stat(), os.fstat(descriptor)
+    is_shared = directory.st_mode & _SHARED_DIRECTORY == _SHARED_DIRECTORY
+    if not stat.S_ISREG(status.st_mode) or (is_shared and status.st_uid not in (directory.st_uid, os.geteuid())):
+        return False
+    is_kept = True
+    try:
+        if (new.st_uid, new.st_gid) != (status.st_uid, status.st_gid):
+            os.fchown(descriptor, status.st_uid, status.st_gid)
+    except OSError as problem:
+        if problem.errno not in (errno.EPERM, errno.EINVAL, errno.ENOTSUP):
+            raise
+        is_kept = False
+    if is_kept and new.st_mode != status.st_mode:
+        os.fchmod(descriptor, stat.S_IMODE(status.st_mode))
+    for name in _ATTRIBUTES if is_kept and hasattr(os, "getxattr") else ():
+        with contextlib.suppress(OSError):  # most files have neither, and many file systems support neither
+            os.setxattr(descriptor, name, os.getxattr(old, name))
+    return is_kept
