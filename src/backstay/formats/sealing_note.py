@@ -15,6 +15,8 @@ from typing import NamedTuple
 
 from backstay.formats import protowire
 
+MARK = b"k8s:enc:"
+"""The beginning of every sealed value, of the store and of API servers."""
 KEY_PREFIX = "store-"
 """The names of all keys in a store's own key file begin with this prefix."""
 _PARTS_OF_LABEL = 5

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import json
 import os
+import signal
+from base64 import b64encode
 from pathlib import Path
 
 from backstay.formats import schema
@@ -11,6 +14,7 @@ from backstay.jobs.points.private import open_private
 from backstay.repository.archive.moments import open_chosen
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.points.choosing import choose
+from backstay.repository.points.store_keys import newest_store_keys
 from backstay.store.sealing.key_file import label_for, new_key_file, read_keys
 from backstay.telemetry import SilentProgress
 from backstay.testing import Etcd
@@ -71,3 +75,33 @@ def test_a_moment_after_a_key_change_names_the_new_key(tmp_path: Path) -> None:
     assert note is not None
     assert new is not None
     assert name_of(label_for(new)) in decode_sealing_note(note).names
+
+
+def test_a_moment_names_a_new_key_of_an_encryption_configuration_but_none_of_a_client(tmp_path: Path) -> None:
+    def configure(*key_names: str) -> None:
+        listed = [{"name": name, "secret": b64encode(name.encode().ljust(32)).decode()} for name in key_names]
+        resources = [{"resources": ["secrets"], "providers": [{"aesgcm": {"keys": listed}}]}]
+        kind = {"apiVersion": "apiserver.config.k8s.io/v1", "kind": "EncryptionConfiguration"}
+        keys.write_text(json.dumps(kind | {"resources": resources}))
+
+    place, keys = local_place(tmp_path), tmp_path / "keys"
+    configure("one")
+    repository = place.repository()
+    flags = {"encryption-config": str(keys), "log-level": "info"}
+    with (
+        hearing_hangups(),
+        Etcd(flags=flags) as etcd,
+        etcd.client() as client,
+        followed(repository, state_of(place, tmp_path / "state"), etcd.endpoint, tmp_path) as following,
+    ):
+        following.until(lambda status: status.known is not None)
+        client.kv.put(b"/registry/secrets/shop/a", b"k8s:enc:aesgcm:v1:of-a-client:...")
+        following.reach(client)
+        assert len(read_catalogue(repository).points) == 1
+        configure("two", "one")
+        assert etcd.pid is not None
+        os.kill(etcd.pid, signal.SIGHUP)
+        until_logged(etcd, CHANGED)
+        client.kv.put(b"/registry/secrets/shop/b", MARKER)
+        following.reach(client)
+    assert "two" in newest_store_keys(repository, read_catalogue(repository).points)

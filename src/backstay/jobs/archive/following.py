@@ -105,7 +105,7 @@ class Follower:
     ) -> None:
         self._members, self._spool, self._sender, self._cutter = members, spool, sender, cutter
         self._make_backup, self._clock, self._pace, self._most_bytes = make_backup, clock, pace or Pace(), most_bytes
-        self._keys = KeyCheck()
+        self._keys = KeyCheck(members.value_at)
         self._tail: Tail | None = None
         self._state = State.STARTING
         self._problem: errors.BackstayError | None = None

@@ -12,6 +12,7 @@ from backstay.etcd.connection import ConnectionOptions
 from backstay.jobs.archive.looking import look, newest_revision
 from backstay.jobs.archive.roots import End
 from backstay.repository.records import StoredRecord
+from backstay.values import Revision
 
 _NO_RESUME_SECONDS = 0.001
 """This time is so short that a broken watch ends. A watch must not continue at another member, whose history may differ."""
@@ -44,6 +45,14 @@ class Members(Closing):
             if granted > 0:
                 found[lease] = granted
         return found
+
+    def value_at(self, key: bytes, revision: int) -> bytes | None:
+        """The value that a client gets for `key` at `revision`; None if the revision is compacted, or has deleted the key again."""
+        try:
+            items = self._connected().kv.range(key, revision=Revision(revision)).items
+        except errors.RevisionCompacted:
+            return None
+        return items[0].value if items else None
 
     def use_next(self) -> None:
         """Use the next member from now on."""

@@ -3,55 +3,63 @@
 A moment is restored with the note about the keys from the last backup. If the note lacks a key, the restored store starts without
 this key, and clients get encrypted values. The server writes the note before it uses a new key. So a backup that contains a value
 with this key also names the key.
+
+With an EncryptionConfiguration, the store's values look like those that an API server has encrypted itself, whose keys no backup
+names. An ordinary read tells them apart: the store decrypts only its own values.
 """
 
 from __future__ import annotations
 
-import re
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable, Iterator
 
 from backstay.formats import mvcc
-from backstay.formats.sealing_note import KEY_PREFIX
+from backstay.formats.sealing_note import MARK, name_of
 from backstay.jobs.archive.looking import HistoryEndsError
 from backstay.jobs.archive.roots import Root
 from backstay.repository.records import StoredRecord
 
-_SEALED = re.compile(rf"k8s:enc:aesgcm:v1:({KEY_PREFIX}[0-9a-f]{{8}}):".encode())
-"""The beginning of a value that a key from a store's own key file has encrypted."""
+ReadValue = Callable[[bytes, int], bytes | None]
+"""The value that a client gets for a key at a revision; None if etcd does not have it any more."""
 
 
-def unnamed_keys(records: Iterable[StoredRecord], root: Root) -> dict[str, int]:
-    """The keys that have encrypted values in `records` but that `root` does not name, each with its first revision."""
-    found = dict[str, int]()
-    if root.keys is None:
-        return found
-    for record in records:
-        # Most values of other stores are not decoded, because the search finds nothing.
-        if record.tombstone or _SEALED.search(record.value) is None:
-            continue
-        match = _SEALED.match(mvcc.decode_key_value(record.value).value)
-        if match is not None and (name := match[1].decode()) not in root.keys:
-            found.setdefault(name, record.main)
-    return found
+def lacks_keys(root: Root, earlier: Root, records: Iterable[StoredRecord]) -> bool:
+    """Whether `records`, which may follow the backup `earlier`, need a key that `root` does not name."""
+    dropped = (earlier.keys or frozenset()) - (root.keys or frozenset())
+    return bool(dropped) and any(name in dropped for name, _, _ in _encrypted(records))
 
 
 class KeyCheck:
-    """Ends the history at the first value with a new key.
+    """Ends the history if the store has encrypted a value with a new key."""
 
-    In a store without encryption, a client may write a value that only looks encrypted. No backup names its key. So the history
-    does not end again after a backup that contains such a value.
-    """
-
-    def __init__(self) -> None:
-        self._first: dict[str, int] = {}
+    def __init__(self, read: ReadValue) -> None:
+        self._read = read
+        self._of_clients: set[str] = set()
+        """The keys whose last checked value a client had encrypted."""
 
     def require_named(self, records: Iterable[StoredRecord], root: Root) -> None:
         """Raise `HistoryEndsError` if the next backup may name a key that `root` does not name."""
-        for name in root.keys or ():
-            self._first.pop(name, None)
-        for name, revision in unnamed_keys(records, root).items():
-            first = self._first[name] = min(revision, self._first.get(name, revision))
-            if first > root.end.revision:
+        if root.keys is None:
+            return
+        newest = {
+            name: (record, stored)
+            for name, record, stored in _encrypted(records)
+            if name not in root.keys and record.main > root.end.revision
+        }
+        for name, (record, stored) in newest.items():
+            served = self._read(record.key, record.main)
+            if served == stored:
+                self._of_clients.add(name)
+            elif served is not None or name not in self._of_clients:
+                self._of_clients.discard(name)
                 raise HistoryEndsError(
-                    f"revision {revision} has a value that is encrypted with the key {name}, which the last backup does not name"
+                    f"revision {record.main} has a value that is encrypted with the key {name}, which the last backup does not name"
                 )
+
+
+def _encrypted(records: Iterable[StoredRecord]) -> Iterator[tuple[str, StoredRecord, bytes]]:
+    """The records with an encrypted value, each with the name of its key and with this value."""
+    for record in records:
+        if not record.tombstone and MARK in record.value:  # the search is faster than decoding
+            value = mvcc.decode_key_value(record.value).value
+            if value.startswith(MARK):
+                yield name_of(value), record, value

@@ -14,7 +14,7 @@ from backstay.jobs.archive.looking import OtherHistoryError
 from backstay.jobs.archive.roots import End, Root, end_of, forget_roots_before, newest_root
 from backstay.jobs.archive.sending import Sender
 from backstay.jobs.archive.spool import Spool
-from backstay.jobs.archive.store_keys import unnamed_keys
+from backstay.jobs.archive.store_keys import lacks_keys
 from backstay.jobs.backup.state import WriterState
 from backstay.repository.archive.batches import Sealing, write_batch
 from backstay.repository.archive.notes import Notes, Pair
@@ -152,7 +152,7 @@ class Cutter:
             )
         new = Tail(root, tail.end, at, known=tail.known)
         new.records = [each for each in records if each.main > at]
-        if unnamed_keys(new.records, root):
+        if lacks_keys(root, tail.root, new.records):
             self._chain = set()
             return Tail(root, root.end, at)
         new.seconds = [pair for each in batches for pair in each.notes.seconds if pair[1] >= at]

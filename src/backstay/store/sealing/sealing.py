@@ -12,13 +12,11 @@ from hashlib import sha256
 from backstay import native
 from backstay.errors import FormatError
 from backstay.formats.mvcc import KeyValue, encode_rows
-from backstay.formats.sealing_note import SealingNote, label_of, name_of
+from backstay.formats.sealing_note import MARK, SealingNote, label_of, name_of
 from backstay.store import refusals
 from backstay.store.refusals import Refused
 from backstay.store.sealing.ciphers import ValueCipher
 
-MARK = b"k8s:enc:"
-"""The beginning of every sealed value, of the store and of API servers."""
 _PROBE_KEY, _PROBE = b"backstay_sealing", b"backstay"
 """A store contains one probe for each of its keys: `_PROBE`, sealed with this key. A key file must open all probes."""
 _RULE_SIZE = 8
