@@ -125,3 +125,23 @@ def test_a_stopped_kms_plugin_disturbs_no_running_store(tmp_path: Path) -> None:
         with running_plugin(socket):
             etcd.restart()
         assert [client.kv.get(key).value for key in (b"before", b"after")] == [MARKER, MARKER]
+
+
+def test_a_restore_and_a_drill_name_the_key_and_suggest_no_real_etcd(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    with tarfile.open(GOLDEN / "data.tar.gz") as packed:
+        packed.extractall(tmp_path / "data", filter="data")
+    desk, name = Desk(tmp_path, capsys), key_name(GOLDEN / "store.keys")
+    desk.found()
+    desk.json("backup", desk.place, "--from", tmp_path / "data")
+    for command in (
+        ("snapshot", "restore", tmp_path / "data", "--data-dir", tmp_path / "one"),
+        ("restore", desk.place, "--to", f"{tmp_path}/two/", "-i", desk.key),
+        ("drill", tmp_path / "data"),
+    ):
+        assert desk.run(*command) in (0, errors.ExitStatus.WARNINGS), desk.err
+        text = " ".join(desk.out.split())
+        assert name in text
+        assert "--encryption-config FILE" in text
+        assert "etcd --name" not in text

@@ -172,6 +172,8 @@ def as_text(report: DrillReport) -> str:
     verdict = f"passed: {report.source} is {report.level}"
     if not report.passed:
         verdict = f"FAILED: {report.source} differs from what was saved: {differing}"
+    elif report.level == DRILLED and report.encrypted_with:
+        verdict = f"passed: {report.source} has all data, encrypted with {' and '.join(report.encrypted_with)}"
     elif report.level == DRILLED and report.members > 1:
         verdict = (
             f"passed: {report.source} was restored to a cluster of {report.members} members, and each has all data"

@@ -27,7 +27,8 @@ from backstay.jobs.rotate.record import LONGEST_BYTES, hash_when_saved
 from backstay.snapshot import restore as restoring
 from backstay.snapshot.hash import hash_kv_of
 from backstay.snapshot.opened import Unpacking
-from backstay.snapshot.restore import Changes, RestoreResult, Target
+from backstay.snapshot.restore import Changes, RestorePlan, RestoreResult, Target
+from backstay.snapshot.restore.plan import encryption_notice
 from backstay.sources import Selection
 from backstay.sources.opening import open_direct
 from backstay.telemetry import Progress
@@ -80,6 +81,8 @@ class DrillReport:
     comparisons: tuple[ServerAnswer, ...]
     notes: tuple[str, ...]
     members: int = 1
+    encrypted_with: tuple[str, ...] = ()
+    """The names of the keys with which `backstay serve` has encrypted the values."""
 
 
 def drill(options: DrillOptions, *, disk: Disk, clock: Clock, progress: Progress) -> DrillReport:
@@ -115,7 +118,7 @@ def _drill(
 ) -> DrillReport:
     with scratch_directory(options.scratch or scratch_place(), in_clear=True) as scratch:
         data_dir = scratch / "data"
-        plan_revision, result, source_hash = _restore(options, data_dir, disk, progress, watch)
+        plan, result, source_hash = _restore(options, data_dir, disk, progress, watch)
         with watch.phase("count"), open_direct(str(data_dir / "member" / "snap" / "db")) as stored:
             resources = count_by_resource(stored.keys(Selection(), sizes=False))
         comparisons: tuple[ServerAnswer, ...] = ()
@@ -133,6 +136,8 @@ def _drill(
                 "no etcd program was found, so the restored file was verified (structure, records, HashKV), but not "
                 "drilled",
             )
+    if plan.encrypted_with:
+        notes += (encryption_notice(plan.encrypted_with), "the drill did not test whether you still have the key file")
     passed = all(each.agrees for each in (*recorded, *comparisons))
     answered = any(each.answered is not None for each in comparisons)
     return DrillReport(
@@ -140,7 +145,7 @@ def _drill(
         began=began,
         passed=passed,
         level="drilled" if passed and answered else "rebuilt" if passed else "listed",
-        revision=plan_revision,
+        revision=plan.revision_after,
         keys=sum(resources.values()),
         resources=resources,
         server=_server(options),
@@ -149,6 +154,7 @@ def _drill(
         comparisons=(*recorded, *comparisons),
         notes=notes,
         members=options.members,
+        encrypted_with=plan.encrypted_with,
     )
 
 
@@ -173,7 +179,7 @@ def _server(options: DrillOptions) -> str:
 
 def _restore(
     options: DrillOptions, data_dir: Path, disk: Disk, progress: Progress, watch: _Stopwatch
-) -> tuple[Revision, RestoreResult, HashKV | None]:
+) -> tuple[RestorePlan, RestoreResult, HashKV | None]:
     cluster = restoring.new_cluster()
     targets = (Target(MEMBER_NAME, data_dir),)
     with restoring.open_source(
@@ -185,7 +191,7 @@ def _restore(
         plan = restoring.make_plan(facts, Changes(), cluster, targets)
         with watch.phase("restore"):
             result = restoring.restore(store, plan, cluster, targets, disk=disk, progress=progress)
-            return plan.revision_after, result, held
+            return plan, result, held
 
 
 def _ask(

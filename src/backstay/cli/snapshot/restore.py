@@ -194,6 +194,9 @@ def command(
 def next_steps(plan: RestorePlan) -> str:
     """How to start etcd on the restored data."""
     (first, *others) = plan.members
+    if plan.encrypted_with:
+        serve = suggest("backstay serve --data-dir {} --encryption-config FILE", first.directory or "DIR")
+        return f"Next: start it with `{serve}`, where FILE contains {' and '.join(plan.encrypted_with)}"
     if others or not first.directory:
         return "Next: start etcd on each directory"
     start = f"start it with `{suggest('etcd --name {} --data-dir {}', first.name, first.directory)}`"

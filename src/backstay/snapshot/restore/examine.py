@@ -66,6 +66,8 @@ class SourceFacts:
     """The minimum size of a file with the same content."""
     state: tuple[tuple[int, ...], ...] = ()
     """`OpenedStore.state` of the examined store. The facts apply to every store with the same state."""
+    encrypted_with: tuple[str, ...] = ()
+    """The names of the keys with which `backstay serve` has encrypted the values."""
 
 
 def open_source(
@@ -186,6 +188,7 @@ def examine(
         findings=found,
         members=tuple(contents.members),
         state=store.state,
+        encrypted_with=contents.sealed_with,
     )
 
 

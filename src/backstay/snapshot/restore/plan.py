@@ -6,6 +6,7 @@ module also writes all sentences that users read before a restore.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from enum import Enum
 from pathlib import Path
 
@@ -98,6 +99,8 @@ class RestorePlan:
     steps: tuple[str, ...]
     needed_bytes: int = 0
     """The minimum size of each new database."""
+    encrypted_with: tuple[str, ...] = ()
+    """The names of the keys with which `backstay serve` has encrypted the values."""
 
 
 def make_plan(facts: SourceFacts, changes: Changes, cluster: NewCluster, targets: tuple[Target, ...]) -> RestorePlan:
@@ -126,6 +129,7 @@ def make_plan(facts: SourceFacts, changes: Changes, cluster: NewCluster, targets
         source=facts.description,
         source_size=facts.file_size,
         needed_bytes=facts.needed_bytes,
+        encrypted_with=facts.encrypted_with,
         hash_checked=facts.trailer is Trailer.RIGHT,
         kubernetes_prefix=facts.kubernetes_prefix,
         revision_before=facts.revision,
@@ -209,6 +213,8 @@ def _notices(
     facts: SourceFacts, changes: Changes, cluster: NewCluster, bump: int, targets: tuple[Target, ...]
 ) -> list[str]:
     notices = [f"{each}; {each.remedy}" for each in facts.findings if each.code in _REPORTED]
+    if facts.encrypted_with:
+        notices.append(encryption_notice(facts.encrypted_with))
     if facts.auth_enabled:
         notices.append("authentication is on: you need the password of root that was valid when the snapshot was made")
     if facts.alarms and not changes.clear_alarms:
@@ -237,6 +243,14 @@ def _notices(
             f"also restore {', '.join(absent)} from the same source with the same options, or use --all-members"
         )
     return notices
+
+
+def encryption_notice(keys: Sequence[str]) -> str:
+    """What users must know about restored data whose values `backstay serve` has encrypted with `keys`."""
+    return (
+        f"the values are encrypted with {'the key' if len(keys) == 1 else 'the keys'} {', '.join(keys)}: clients can read them "
+        "only from `backstay serve --encryption-config FILE`; a real etcd would return ciphertext"
+    )
 
 
 def _steps(facts: SourceFacts, targets: tuple[Target, ...]) -> list[str]:
