@@ -23,8 +23,8 @@ from backstay import errors, native
 from backstay.crypto.sealing import ObjectClass
 from backstay.formats import mvcc, schema
 from backstay.formats.hashkv import CURRENT_RULE, HashFeed
-from backstay.formats.mvcc import RevisionKey
 from backstay.quick_dataclass import dataclass
+from backstay.repository.points.merging import compacted_entries
 from backstay.repository.points.native_records import sorted_point
 from backstay.repository.points.reading import PointReader
 from backstay.repository.records import BucketElement, StoredRecord
@@ -118,7 +118,7 @@ def _sorted(point: PointReader, at: int, spill: Path, entropy: Entropy, stack: E
 def _entries_at(point: PointReader, at: int, leases: Set[int]) -> Iterable[BucketElement]:
     """The elements of all buckets except `key`."""
     if point.manifest.is_state_only:
-        return _compacted_at(point.entries(), at)
+        return compacted_entries(point.entries(), at)
     return point.entries() if at == point.facts.revision else _with_leases(point.entries(), leases, point.granted)
 
 
@@ -155,15 +155,6 @@ def _up_to(at: int, records: Iterable[StoredRecord], leases: set[int] | None) ->
 
 def _lease_of(record: StoredRecord) -> int:
     return 0 if record.tombstone else mvcc.decode_key_value(record.value).lease
-
-
-def _compacted_at(entries: Iterable[BucketElement], revision: int) -> Iterator[BucketElement]:
-    """The elements of the other buckets, as if the source had been compacted at `revision`."""
-    found = {(each.bucket, each.key): each for each in entries}
-    value = mvcc.encode_revision(RevisionKey(Revision(revision), 0))
-    for key in (schema.SCHEDULED_COMPACT, schema.FINISHED_COMPACT):
-        found[schema.META, key] = BucketElement(schema.META, key, value)
-    return (found[each] for each in sorted(found))
 
 
 def _with_leases(

@@ -111,6 +111,7 @@ def restore(
     Raises `TARGET_FULL` before anything is read if the disk has too little free space.
     """
     began = clock.monotonic()
+    point = point.to_restore(plan.revision)
     _require_room(plan, 0 if native.absent else spilled_bytes(point))
     if plan.directory is None:
         rebuilt, sha256 = _write(point, plan, disk=disk, entropy=entropy, progress=progress)

@@ -3,21 +3,26 @@
 The records are those of the last backup before the moment, and all later records in the archive up to the moment. They are
 compacted at the same revision as that backup, because HashKV depends on it. The other buckets are those of the backup. No
 digest of all these records is stored. Instead, signed manifests contain the SHA-256 of runs, and each batch has signed notes.
+
+A restore compacts further (`to_restore`). The archive has every change, also those that etcd had compacted long before the moment.
+With all of them, the database could be many times as large as the source ever was, and exceed its quota.
 """
 
 from __future__ import annotations
 
+import copy
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
 from backstay import errors
 from backstay.repository.archive.batches import require_content
 from backstay.repository.archive.windows import Window, new_runs
+from backstay.repository.lineage.catalogue import facts_of
 from backstay.repository.lineage.manifest import RunReference
 from backstay.repository.points import merging
 from backstay.repository.points.choosing import ArchivedChoice, Chosen
 from backstay.repository.points.reading import PointReader, vanished_records
-from backstay.repository.records import StoredRecord
+from backstay.repository.records import BucketElement, StoredRecord
 from backstay.repository.repository import Repository
 from backstay.repository.run.reader import RunReader
 
@@ -39,10 +44,34 @@ class MomentReader(PointReader):
         self._archived, self._stored = window, stored
         self._later: list[RunReader] | None = None
         self.granted = window.leases
+        self._is_compacted = False
 
     @property
     def newest_revision(self) -> int:
         return self._archived.end
+
+    def to_restore(self, revision: int) -> PointReader:
+        """A reader with only the history that etcd certainly had at `revision`.
+
+        A watch does not report compactions. But the compact revision never falls, so that of the next backup is an upper bound.
+        Without a next backup, the only bound is `revision` itself.
+        """
+        rule = merging.CompactionRule(revision, keeps_tombstones=True)
+        if self._archived.next is not None:
+            later = facts_of(self._repository, self._archived.next).rule
+            rule = later if later.compact_revision < revision else rule
+        if revision <= self.facts.revision or rule.compact_revision <= self.facts.compact_revision:
+            return self
+        reader = copy.copy(self)
+        reader.facts = replace(
+            self.facts, compact_revision=rule.compact_revision, keeps_tombstones=rule.keeps_tombstones
+        )
+        reader._is_compacted = True
+        return reader
+
+    def entries(self) -> Iterator[BucketElement]:
+        stored = super().entries()
+        return merging.compacted_entries(stored, self.facts.compact_revision) if self._is_compacted else stored
 
     def run(self, reference: RunReference) -> RunReader:
         reader = super().run(reference)

@@ -16,7 +16,9 @@ from collections.abc import Iterable, Iterator, Set
 from dataclasses import dataclass
 
 from backstay import errors
-from backstay.repository.records import StoredRecord
+from backstay.formats import mvcc, schema
+from backstay.repository.records import BucketElement, StoredRecord
+from backstay.values import Revision
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,6 +77,15 @@ def state(records: Iterable[StoredRecord], revision: int, vanished: Set[tuple[in
         newest = record
     if newest is not None and _is_state(newest, revision, vanished):
         yield newest
+
+
+def compacted_entries(entries: Iterable[BucketElement], revision: int) -> Iterator[BucketElement]:
+    """The elements of the other buckets, as if the source had been compacted at `revision`."""
+    found = {(element.bucket, element.key): element for element in entries}
+    value = mvcc.encode_revision(mvcc.RevisionKey(Revision(revision), 0))
+    for key in (schema.SCHEDULED_COMPACT, schema.FINISHED_COMPACT):
+        found[schema.META, key] = BucketElement(schema.META, key, value)
+    return (found[place] for place in sorted(found))
 
 
 def _stays(record: StoredRecord, rule: CompactionRule, vanished: Set[tuple[int, int]]) -> bool:

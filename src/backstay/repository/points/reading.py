@@ -56,6 +56,10 @@ class PointReader:
         """The newest revision that can be read."""
         return self.facts.revision
 
+    def to_restore(self, revision: int) -> PointReader:
+        """The reader whose records belong into a restored `revision`. A backup has only history that its source still had."""
+        return self
+
     @contextmanager
     def watched(self, report: Callable[[int], None]) -> Iterator[None]:
         """In this block, `report` gets the size of everything that arrives from the storage."""

@@ -1,0 +1,60 @@
+"""A restored moment has the content of its source, and no history that the source had compacted."""
+
+from __future__ import annotations
+
+import random
+from pathlib import Path
+
+import pytest
+
+from backstay import native
+from backstay.clock import SystemClock
+from backstay.durable import LocalDisk
+from backstay.jobs.points.restore import plan_restore, restore
+from backstay.repository.archive.moments import open_chosen
+from backstay.repository.points.choosing import choose
+from backstay.snapshot.opened import open_file
+from backstay.telemetry import SilentProgress
+from tests.support.archiving import Writing
+from tests.support.backing_up import Cluster, Place, small_history
+from tests.support.sampling import few
+
+
+def restored(place: Place, revision: int, target: Path) -> Path:
+    repository = place.repository()
+    point = open_chosen(repository, choose(repository, place.catalogue().points, str(revision)))
+    plan = plan_restore(point, target, revision=revision)
+    restore(point, plan, disk=LocalDisk(), clock=SystemClock(), entropy=place.entropy, progress=SilentProgress())
+    return target
+
+
+@pytest.mark.parametrize("seed", few(range(30), 2))
+@pytest.mark.parametrize("is_native", [True, False])
+def test_every_moment_is_its_source_after_a_compaction(
+    tmp_path: Path, seed: int, is_native: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    if not is_native:
+        monkeypatch.setattr(native, "absent", "left out by this test")
+    chance, place, cluster = random.Random(seed), Place(), small_history()
+    writing = Writing(place, place.back_up(cluster))
+    sources: dict[int, Cluster] = {}
+    for step in range(16):
+        key = b"key-%d" % chance.randrange(3)
+        cluster.write([(key, None if key in cluster.live() and chance.random() < 0.4 else chance.randbytes(9))])
+        if step % 5 == 3:
+            cluster.compact(cluster.revision - chance.randrange(4))
+        sources[cluster.revision] = cluster.copy()
+        if step % 2:
+            writing.cut(cluster)
+        if step == 11:
+            backed_up = sources.pop(cluster.revision)
+            writing = Writing(place, place.back_up(cluster))
+    for revision, source in sources.items():
+        with open_file(restored(place, revision, tmp_path / f"{revision}.db")) as store:
+            assert store.revision == revision
+            assert source.compact_revision <= store.compact_revision
+            if backed_up.compact_revision <= revision < backed_up.revision:
+                assert store.compact_revision == backed_up.compact_revision, "the next backup proves this history"
+            if store.compact_revision > source.compact_revision:
+                source.compact(store.compact_revision)
+            assert list(store.elements(0)) == list(source.elements())
