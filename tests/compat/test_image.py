@@ -71,7 +71,7 @@ def test_nothing_that_runs_another_program_is_in_it(image: tuple[Path, dict[str,
 def test_every_library_is_there_and_every_module_is_compiled(image: tuple[Path, dict[str, Any]]) -> None:
     root, _ = image
     names = "grpc, obstore, bcrypt, pyrage, google_crc32c, yaml, rich, ssl, ctypes, lzma, bz2, zoneinfo, backports.zstd"
-    program = f"import {names}; from cryptography.hazmat.bindings import _rust; print(google_crc32c.implementation)"
+    program = f"import {names}, nacl.secret; from cryptography.hazmat.bindings import _rust; print(google_crc32c.implementation)"
     done = subprocess.run(["chroot", root, "/usr/bin/python3.11", "-I", "-c", program], capture_output=True, text=True)
     assert (done.returncode, done.stdout) == (0, "c\n"), done.stderr
     asked = ["chroot", root, "/usr/bin/backstay", "version", "-o", "json"]

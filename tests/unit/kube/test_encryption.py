@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import hashlib
 from collections.abc import Iterator
 from concurrent import futures
 from pathlib import Path
@@ -15,7 +16,7 @@ from backstay.formats import protowire
 from backstay.kube.encryption import LocalKeys, label_of, plugin_at, read_configuration, read_local_keys
 from backstay.kube.encryption.kms import KmsProvider, Wrapped, read_encrypted_object
 from backstay.kube.encryption.providers import KeyProvider, NamedKey
-from backstay.kube.encryption.salsa import open_box
+from backstay.kube.encryption.secretbox import open_box, seal_box
 from backstay.kube.values import Problem
 
 KEY = bytes(range(32))
@@ -58,15 +59,9 @@ def test_gcm_is_bound_to_its_key_in_etcd() -> None:
 
 
 def test_a_secretbox_longer_than_a_block_opens() -> None:
-    from cryptography.hazmat.primitives.poly1305 import Poly1305
-
-    from backstay.kube.encryption import salsa
-
-    nonce, text = bytes(24), bytes(range(256)) * 3
-    subkey = salsa._hsalsa20(KEY, nonce[:16])
-    stream = b"".join(salsa._block(subkey, nonce[16:], counter) for counter in range(14))
-    ciphertext = bytes(a ^ b for a, b in zip(text, stream[32:], strict=False))
-    box = nonce + Poly1305.generate_tag(stream[:32], ciphertext) + ciphertext
+    text = bytes(range(256)) * 3
+    box = seal_box(KEY, bytes(24), text)
+    assert hashlib.sha256(box).hexdigest() == "e2cdce693f87efeb9eb5e81a432c6d043caf70bffcf97adca803905deee23d50"
     assert open_box(KEY, box) == text
     assert open_box(KEY, box[:-1]) is None
     assert open_box(KEY, b"short") is None

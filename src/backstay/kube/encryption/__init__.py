@@ -4,7 +4,7 @@
     k8s:enc:kms:v2:cloud: ...
 
 `configuration` reads an EncryptionConfiguration, and `decryption` tries the providers of a resource in the configured order.
-`providers` and `kms` decrypt values, `salsa` is the cipher of secretbox, and `plugin` calls a KMS plugin. Only `sealing` and
+`providers` and `kms` decrypt values, `secretbox` has one cipher, and `plugin` calls a KMS plugin. Only `sealing` and
 `kms_cipher` encrypt: a store of backstay can use the same configuration as an API server.
 """
 

@@ -18,7 +18,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from backstay.kube.encryption import salsa
+from backstay.kube.encryption import secretbox
 from backstay.kube.envelope import encoding_of
 from backstay.kube.values import Encoding, Problem
 
@@ -98,7 +98,7 @@ def open_gcm(secret: bytes, body: bytes, etcd_key: bytes) -> bytes | None:
 
 
 def _open_secretbox(secret: bytes, body: bytes, etcd_key: bytes) -> bytes | None:
-    return salsa.open_box(secret, body)
+    return secretbox.open_box(secret, body)
 
 
 _OPEN = {"aescbc": open_cbc, "aesgcm": open_gcm, "secretbox": _open_secretbox}

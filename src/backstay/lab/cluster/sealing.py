@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 
-from backstay.kube.encryption import Decryption, salsa
+from backstay.kube.encryption import Decryption, secretbox
 from backstay.kube.encryption.providers import KeyProvider, NamedKey
 
 _BLOCK = 16
@@ -22,7 +22,7 @@ def sealed(decryption: Decryption | None, group_resource: str, etcd_key: bytes, 
 
 def _seal(kind: str, key: NamedKey, etcd_key: bytes, plain: bytes) -> bytes:
     if kind == "secretbox":
-        return salsa.seal_box(key.secret, os.urandom(salsa.NONCE_SIZE), plain)
+        return secretbox.seal_box(key.secret, os.urandom(secretbox.NONCE_SIZE), plain)
     if kind == "aesgcm":
         from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
