@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from backstay import errors
-from backstay.formats.text import decode_text, line_at
+from backstay.text.encoding import decode_text, line_at
 
 if TYPE_CHECKING:
     from backstay.kube.encryption import Decryption

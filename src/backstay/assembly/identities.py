@@ -11,10 +11,10 @@ from typing import Any
 
 from backstay import errors
 from backstay.errors import ErrorKind
-from backstay.formats.text import decode_text
 from backstay.snapshot.opened import Unpacking
 from backstay.suggest import suggest
 from backstay.telemetry import Progress, SilentProgress
+from backstay.text.encoding import decode_text
 
 _VARIABLE = "BACKSTAY_IDENTITY"
 _SECRET = "AGE-SECRET-KEY-"

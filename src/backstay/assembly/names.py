@@ -14,9 +14,9 @@ from typing import TYPE_CHECKING
 from backstay import errors
 from backstay.assembly.connection_settings import ConnectionSettings
 from backstay.blobs.spelling import translated
-from backstay.formats.text import decode_text
 from backstay.quick_dataclass import dataclass
 from backstay.suggest import suggest
+from backstay.text.encoding import decode_text
 
 if TYPE_CHECKING:  # loaded when a name is looked up: most sources are files
     from backstay.config.configuration import Cluster, Configuration, RepositoryEntry

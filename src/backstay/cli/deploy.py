@@ -31,8 +31,8 @@ from backstay.deploy.systemd import systemd_units
 from backstay.durable import LocalDisk, write_durable
 from backstay.formats.schedules import first_times, longest_pause, read_schedule
 from backstay.formats.sizes import kubernetes_quantity
-from backstay.formats.text import decode_text
 from backstay.suggest import arguments, suggest
+from backstay.text.encoding import decode_text
 from backstay.values import span_text
 
 _LONGEST_RUN = timedelta(hours=4)

@@ -35,6 +35,7 @@ from backstay.etcd.discovery import discover
 from backstay.findings import Finding
 from backstay.jobs.recover.founding.survivors import parse as parse_survivor
 from backstay.snapshot.opened import Unpacking
+from backstay.text.plural import counted
 
 NAMES = {check.name: check for check in ALL}
 
@@ -252,8 +253,7 @@ def as_text(
     else:
         parts = [
             head,
-            findings_table(findings)
-            or f"Ran {len(checks)} {'check' if len(checks) == 1 else 'checks'}, and found no problem.",
+            findings_table(findings) or f"Ran {counted(len(checks), 'check')}, and found no problem.",
         ]
     cause = paragraph(f"CAUSE: {diagnosis.sentence}")
     if diagnosis.next_command:

@@ -15,6 +15,7 @@ from backstay.cli.render.plain import Plain
 from backstay.cli.render.tables import printable
 from backstay.jobs.keys import KeyAction, KeyStep, plan_keys, write_keys
 from backstay.sources import Selection, key_bytes, key_text
+from backstay.text.plural import counted
 from backstay.values import Revision, size_text
 
 _MOST_NAMED = 10
@@ -85,11 +86,11 @@ def command(
         written = 0
         if writing:
             click.echo(f"{printable(where)}\n\n{_text(steps)}\n", err=True)
-            call.confirm(f"Write {len(writing)} {'key' if len(writing) == 1 else 'keys'}?")
+            call.confirm(f"Write {counted(len(writing), 'key')}?")
             with call.progress() as progress:
                 progress.begin("restoring", sum(each.size for each in writing))
                 written = write_keys(steps, opened, selections, at, client, progress.advance)
-        call.show(_plain(steps), lambda: f"{written} {'key' if written == 1 else 'keys'} restored")
+        call.show(_plain(steps), lambda: f"{counted(written, 'key')} restored")
     conflicts = [key_text(each.key) for each in steps if each.action is KeyAction.CONFLICT]
     if conflicts:
         more = f" and {len(conflicts) - _MOST_NAMED} more" if len(conflicts) > _MOST_NAMED else ""
@@ -124,9 +125,7 @@ def _text(steps: Sequence[KeyStep]) -> str:
             continue
         size = size_text(sum(each.size for each in found))
         reason = f", {_REASONS[action]}" if action in _REASONS else ""
-        lines.append(
-            f"{action.value.upper():<10} {len(found)} {'key' if len(found) == 1 else 'keys'} of {size}{reason}"
-        )
+        lines.append(f"{action.value.upper():<10} {counted(len(found), 'key')} of {size}{reason}")
         if action is not KeyAction.KEEP:
             lines += [f"  {printable(key_text(each.key))}" for each in found[:_MOST_NAMED]]
             lines += [f"  and {len(found) - _MOST_NAMED} more"] * (len(found) > _MOST_NAMED)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import codecs
 import shlex
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -15,8 +14,8 @@ from backstay.deploy.deployment import Deployment
 from backstay.deploy.starting import UNITS, install, start
 from backstay.deploy.variables import TEMPORARY, environment_file, lacking, needed_variables
 from backstay.durable import LocalDisk, write_durable
-from backstay.formats.text import decode_text
 from backstay.jobs.automation.journal import RunJournal
+from backstay.text.encoding import decode_text, marked_encoding
 
 
 def start_units(
@@ -66,7 +65,7 @@ def _save_variables(call: Call, deployment: Deployment, file: Path) -> None:
 def _check_variables(file: Path) -> None:
     """Refuse a file that systemd would not read completely, because it reports no error. Raises `USAGE`."""
     content = file.read_bytes()
-    if content.startswith((codecs.BOM_UTF8, codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+    if marked_encoding(content):
         raise errors.USAGE.error(
             "the file begins with a byte-order mark, so systemd would ignore at least its first variable",
             where=str(file),

@@ -6,9 +6,10 @@ recover and doctor use this module. The request has no credentials: on a kubeadm
 
 from __future__ import annotations
 
-import http.client
 import ssl
 from collections.abc import Mapping
+
+from backstay.https.connection import HTTP_FAILURES, http_connection, send_once
 
 DEFAULT_PORT = 6443
 LOOPBACK = "127.0.0.1"
@@ -27,11 +28,8 @@ def readiness(port: int, address: str = LOOPBACK, seconds: float = ANSWER_SECOND
     context = ssl.create_default_context()
     context.check_hostname = False
     context.verify_mode = ssl.CERT_NONE  # this checks only whether the server runs, not its identity
-    connection = http.client.HTTPSConnection(address, port, timeout=seconds, context=context)
+    connection = http_connection(address, port, timeout=seconds, tls=context)
     try:
-        connection.request("GET", "/readyz")
-        return connection.getresponse().status
-    except (OSError, http.client.HTTPException):
+        return send_once(connection, "GET", "/readyz", limit=0).status
+    except HTTP_FAILURES:
         return None
-    finally:
-        connection.close()

@@ -18,8 +18,9 @@ from backstay.config.document import DocumentReader
 from backstay.config.lines import lines_of_keys
 from backstay.config.mistakes import Mistake
 from backstay.config.unknown_keys import PAGE
-from backstay.formats.text import decode_text, line_at, odd_character
 from backstay.policy.tiers import BUILT_IN
+from backstay.text.encoding import decode_text, line_at, odd_character
+from backstay.text.plural import counted
 
 LARGEST_FILE = 256 * 1024
 LONGEST_LINE = 2048
@@ -61,7 +62,7 @@ class Reading:
         if self.configuration is None:
             count = len(self.mistakes)
             raise errors.CONFIGURATION_INVALID.error(
-                f"the configuration file has {count} mistake{'s' if count > 1 else ''}",
+                f"the configuration file has {counted(count, 'mistake')}",
                 where=f"{file}:{self.mistakes[0].line}",
                 why="\n".join(mistake.text(file) for mistake in self.mistakes),
             )

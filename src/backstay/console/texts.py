@@ -8,6 +8,8 @@ from typing import Any
 
 from markupsafe import Markup
 
+from backstay.text.plural import plural
+
 _LOST_SPACE = re.compile("^ | $| (?= )")
 _HIDDEN = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f\u200b-\u200f\u2028-\u202e\u2060-\u2069\ufeff\ud800-\udfff]")
 
@@ -31,7 +33,7 @@ def number(value: int) -> str:
 
 def counted(count: int, one: str, several: str = "") -> str:
     """A number with its noun, such as `1 backup` or `1,159 keys`."""
-    return f"{count:,} {one if count == 1 else several or one + 's'}"
+    return f"{count:,} {plural(count, one, several)}"
 
 
 def moment(time: datetime, now: datetime | None = None) -> str:

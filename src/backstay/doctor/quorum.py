@@ -11,6 +11,7 @@ from urllib.parse import urlsplit
 
 from backstay.doctor.facts import Facts, OtherMember
 from backstay.doctor.log_lines import time_of
+from backstay.text.plural import plural
 
 _BLOCKED = re.compile(
     r"dial tcp \S+: (?:i/o timeout|(?:connect: |getsockopt: )?(?:no route to host|connection timed out))"
@@ -30,8 +31,8 @@ def describe_lost_quorum(facts: Facts) -> str:
         return f"The cluster has no quorum{when}: too few members are alive"
     if not silent:
         return f"All {total} members run, but do not agree on a leader{when}: they may not reach each other"
-    does = "does" if len(silent) == 1 else "do"
-    answers = f"{_listed(running)} {'runs' if len(running) == 1 else 'run'}, " if running else ""
+    does = plural(len(silent), "does", "do")
+    answers = f"{_listed(running)} {plural(len(running), 'runs', 'run')}, " if running else ""
     return (
         f"The cluster has no quorum{when}. It needs {total // 2 + 1} of its {total} members: "
         f"{answers}{_listed(silent)} {does} not answer"

@@ -15,6 +15,7 @@ from backstay.clock import Clock
 from backstay.etcd.client import Client
 from backstay.etcd.connection import ConnectionOptions, Endpoint
 from backstay.etcd.messages.results import Alarm, AlarmType, MemberStatus
+from backstay.text.plural import counted
 from backstay.values import hex_id
 
 LAG_LIMIT = 1000
@@ -144,7 +145,7 @@ def _applied(health: EndpointHealth) -> int:
 
 def _lag(health: EndpointHealth, highest: int) -> str:
     behind = highest - _applied(health)
-    return f" ({behind} {'entry' if behind == 1 else 'entries'} behind)" if behind else ""
+    return f" ({counted(behind, 'entry', 'entries')} behind)" if behind else ""
 
 
 def _name(health: EndpointHealth) -> str:

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-import http.client
+from http import HTTPStatus
 
 from backstay.clock import SystemClock
 from backstay.etcd.connection import ConnectionOptions, Endpoint
 from backstay.etcd.transport.certificates import context_of, server_name
 from backstay.etcd.transport.connecting import connect
+from backstay.https.connection import HTTP_FAILURES, http_connection, send_once
 
 _SECONDS = 10.0
 _LARGEST_PAGE = 16 << 20
@@ -23,17 +24,16 @@ def read_metric(options: ConnectionOptions, endpoint: Endpoint, name: str) -> fl
 
 def read_page(options: ConnectionOptions, endpoint: Endpoint, path: str) -> str:
     """The page at `path`; empty if the member does not provide it."""
-    connection = http.client.HTTPConnection(endpoint.host or "localhost", endpoint.port, timeout=_SECONDS)
+    connection = http_connection(endpoint.host or "localhost", endpoint.port, timeout=_SECONDS)
     try:
         connection.sock = connect(endpoint, _SECONDS)
         if endpoint.is_tls:
             context = context_of(options.credentials, SystemClock(), "http/1.1")
             host = server_name(endpoint, options.credentials)
             connection.sock = context.wrap_socket(connection.sock, server_hostname=host)
-        connection.request("GET", path)
-        response = connection.getresponse()
-        return response.read(_LARGEST_PAGE).decode(errors="replace") if response.status == http.client.OK else ""
-    except (OSError, http.client.HTTPException):
+        response = send_once(connection, "GET", path, limit=_LARGEST_PAGE)
+        return response.body.decode(errors="replace") if response.status == HTTPStatus.OK else ""
+    except HTTP_FAILURES:
         return ""
     finally:
         connection.close()

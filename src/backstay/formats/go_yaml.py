@@ -15,7 +15,7 @@ from typing import Any
 
 import yaml
 
-from backstay.formats.text import decode_text, odd_line
+from backstay.text.encoding import decode_text, odd_line
 
 _TAG = "tag:yaml.org,2002:"
 _WORDS: tuple[tuple[str, str, Sequence[str]], ...] = (

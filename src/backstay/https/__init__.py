@@ -1,5 +1,5 @@
 """HTTP without a client library: one bounded request, and the signature that AWS requires.
 
-backstay uses it only where it has no library for a service: for key services (`crypto.key_services`), and for the locks of S3
-(`blobs.s3.locks`). This package does not depend on the content of requests, and never raises a `BackstayError`.
+backstay uses it only where it has no library for a service: for key services, the locks of S3, metrics and Kubernetes' API server.
+This package does not depend on the content of requests, and never raises a `BackstayError`.
 """

@@ -26,7 +26,8 @@ from backstay.clock import Clock
 from backstay.https.address import is_loopback
 from backstay.https.aws_domains import domain_of
 from backstay.https.aws_file import CHOICES, saved_key
-from backstay.https.exchange import HttpResponse, NoAnswer, exchange
+from backstay.https.connection import HttpResponse
+from backstay.https.exchange import NoAnswer, exchange
 from backstay.https.patience import patiently
 from backstay.https.signature_v4 import Credentials
 from backstay.https.variables import tidied

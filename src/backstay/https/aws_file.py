@@ -9,8 +9,8 @@ import configparser
 from collections.abc import Mapping
 from pathlib import Path
 
-from backstay.https.pem import saved_text
 from backstay.https.signature_v4 import Credentials
+from backstay.text.encoding import decode_leniently
 
 CHOICES = ("AWS_SHARED_CREDENTIALS_FILE", "AWS_PROFILE")
 """Variables with which a user chooses a key in a file."""
@@ -27,7 +27,7 @@ def saved_key(environment: Mapping[str, str]) -> Credentials | None:
     section = environment.get(CHOICES[1]) or "default"
     parser = configparser.RawConfigParser(strict=False)
     try:
-        parser.read_file(saved_text(path.read_bytes()).splitlines())
+        parser.read_file(decode_leniently(path.read_bytes()).splitlines())
     except OSError as problem:
         raise ValueError(f"{path} cannot be read: {type(problem).__name__}") from None
     except configparser.MissingSectionHeaderError:

@@ -2,25 +2,16 @@
 
 from __future__ import annotations
 
-import contextlib
 import http.client
 import ssl
 from collections.abc import Mapping
-from typing import NamedTuple
 from urllib.parse import SplitResult, urlsplit
 
+from backstay.https.connection import HTTP_FAILURES, HttpResponse, http_connection, send_once
 from backstay.https.proxies import Proxy, UnsupportedProxy, proxy_for
 
 TIMEOUT_SECONDS = 10.0
 LARGEST_ANSWER = 1 << 20
-
-
-class HttpResponse(NamedTuple):
-    """The answer."""
-
-    status: int
-    body: bytes
-    location: str = ""  # the target of a redirect
 
 
 class NoAnswer(Exception):
@@ -47,20 +38,18 @@ def exchange(
         target = f"{parts.path or '/'}{f'?{parts.query}' if parts.query else ''}"
         if proxy is not None and trusted is None:  # a plain http request to a proxy has the complete URL
             target, headers = f"{parts.scheme}://{parts.netloc}{target}", {**headers, **proxy.headers}
-        with contextlib.closing(_connection(parts, trusted, proxy, timeout)) as connection:
-            connection.request(method, target, body, headers)
-            answer = connection.getresponse()
-            content = answer.read(LARGEST_ANSWER + 1)
+        connection = _connection(parts, trusted, proxy, timeout)
+        response = send_once(connection, method, target, body, headers, limit=LARGEST_ANSWER + 1)
     except UnsupportedProxy as problem:
         raise NoAnswer(str(problem)) from problem
-    except (OSError, http.client.HTTPException) as problem:
+    except HTTP_FAILURES as problem:
         raise NoAnswer(str(problem) or type(problem).__name__) from problem
     except ValueError:
         # `http.client` quotes a header that it cannot send, possibly a token, so its message is not passed on.
         raise NoAnswer("its address or a header, such as a token with a line break, cannot be sent") from None
-    if len(content) > LARGEST_ANSWER:
+    if len(response.body) > LARGEST_ANSWER:
         raise NoAnswer("the answer is too long")
-    return HttpResponse(answer.status, content, answer.headers.get("Location", ""))
+    return response
 
 
 def _trusted(authority: str, authority_pem: str) -> ssl.SSLContext:
@@ -76,9 +65,7 @@ def _connection(
 ) -> http.client.HTTPConnection:
     """A connection that is not open yet."""
     host, port = (parts.hostname or "", parts.port) if proxy is None else (proxy.host, proxy.port)
-    if trusted is None:
-        return http.client.HTTPConnection(host, port, timeout=timeout)
-    connection = http.client.HTTPSConnection(host, port, timeout=timeout, context=trusted)
-    if proxy is not None:
+    connection = http_connection(host, port, timeout=timeout, tls=trusted)
+    if proxy is not None and trusted is not None:
         connection.set_tunnel(parts.hostname or "", parts.port or http.client.HTTPS_PORT, dict(proxy.headers))
     return connection

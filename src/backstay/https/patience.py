@@ -7,7 +7,7 @@ import re
 from collections.abc import Callable
 
 from backstay.clock import Clock
-from backstay.https.exchange import HttpResponse
+from backstay.https.connection import HttpResponse
 
 PAUSES_SECONDS = (0.5, 1.0, 2.0, 4.0)
 _BUSY_STATUSES = frozenset({412, 429, 500, 502, 503, 504})

@@ -1,24 +1,62 @@
-"""Certificates and keys as other programs and Windows save them: with a byte-order mark, indented, or with empty lines.
+"""Reads PEM files as Go's programs do, which accept more than OpenSSL.
 
-OpenSSL and gRPC refuse such a file without naming it, so every reader of PEM files for a connection calls `tidy_pem` first.
+Other programs and Windows save certificates and keys with a byte-order mark, indented, or with empty lines. OpenSSL and gRPC
+refuse such a file without naming it, so every reader of PEM files for a connection calls `tidy_pem` first. `blocks_of` also skips
+text around the blocks. A file may hold a certificate and its key.
 """
 
 from __future__ import annotations
 
-import codecs
+import base64
+import binascii
+import re
+from typing import NamedTuple
 
-_ENCODINGS = ((codecs.BOM_UTF8, "utf-8-sig"), (codecs.BOM_UTF16_LE, "utf-16"), (codecs.BOM_UTF16_BE, "utf-16"))
+from backstay.text.encoding import decode_leniently
+
+_BLOCK = re.compile(rb"-----BEGIN ([A-Z0-9 ]+)-----(.*?)-----END \1-----", re.DOTALL)
+_HEADERS = re.compile(rb"\s*(?:[A-Za-z-]+:[^\n]*\n)+")
 
 
-def saved_text(content: bytes, usual: str = "utf-8") -> str:
-    """The text of a file with credentials, in the encoding of its byte-order mark, else in `usual`."""
-    return content.decode(next((each for mark, each in _ENCODINGS if content.startswith(mark)), usual), "replace")
+class Block(NamedTuple):
+    """One block. `headers` is empty, except for a private key in OpenSSL's old encrypted format."""
+
+    label: str
+    headers: bytes
+    der: bytes
+
+    @property
+    def is_key(self) -> bool:
+        """Whether the block is a private key."""
+        return self.label.endswith("PRIVATE KEY")
+
+    def text(self) -> bytes:
+        """The block as PEM text with lines of 64 characters, which OpenSSL accepts."""
+        data = base64.b64encode(self.der)
+        lines = b"\n".join(data[start : start + 64] for start in range(0, len(data), 64))
+        label = self.label.encode()
+        headers = self.headers + b"\n\n" if self.headers else b""
+        return b"-----BEGIN %b-----\n%b%b\n-----END %b-----\n" % (label, headers, lines, label)
+
+
+def blocks_of(content: bytes) -> list[Block]:
+    """The readable blocks of a file, in their order."""
+    found = []
+    for label, body in _BLOCK.findall(content):
+        headers = _HEADERS.match(body)
+        body = body[headers.end() :] if headers else body
+        try:
+            der = base64.b64decode(b"".join(body.split()), validate=True)
+        except binascii.Error:
+            continue
+        found.append(Block(label.decode(), headers[0].strip() if headers else b"", der))
+    return found
 
 
 def tidy_pem(content: bytes) -> bytes:
     """The same certificates and keys, without indentation and empty lines. Content without PEM stays as it is."""
     # Text above a certificate may be in any encoding, and Latin-1 decodes all bytes.
-    text = saved_text(content, "latin-1")
+    text = decode_leniently(content, "latin-1")
     if "-----BEGIN " not in text:
         return content
     lines: list[str] = []

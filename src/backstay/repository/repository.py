@@ -24,6 +24,7 @@ from backstay.repository.description import Description, Encryption, decode_desc
 from backstay.repository.lineage.checked import CheckedManifests
 from backstay.repository.run.reader import missing
 from backstay.repository.trust.documents import Trust, TrustedRecipient, TrustedWriter, decode_trust, encode_trust
+from backstay.text.plural import counted
 
 Entropy = Callable[[int], bytes]
 """Returns the requested number of random bytes."""
@@ -194,7 +195,7 @@ def require_recipients(recipients: Sequence[TrustedRecipient]) -> None:
     offline = sum(each.offline and not each.is_service for each in recipients)
     if count < FEWEST_RECIPIENTS or not offline:
         raise errors.RECIPIENTS_TOO_FEW.error(
-            f"the repository would have {count} recipient{'' if count == 1 else 's'}, {offline} of them with an offline key; "
+            f"the repository would have {counted(count, 'recipient')}, {offline} of them with an offline key; "
             f"it needs at least {FEWEST_RECIPIENTS}, one of them with an offline key"
         )
 

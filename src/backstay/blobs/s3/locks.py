@@ -19,7 +19,7 @@ from datetime import UTC, datetime
 
 from backstay import errors
 from backstay.blobs.s3.requests import BUSY, BucketRequests, code_of, reason_of
-from backstay.https.exchange import HttpResponse
+from backstay.https.connection import HttpResponse
 
 MODES = ("governance", "compliance")
 _NAMESPACE = "http://s3.amazonaws.com/doc/2006-03-01/"

@@ -23,7 +23,8 @@ from backstay.blobs.endpoint import invalid
 from backstay.clock import Clock
 from backstay.https.aws_credentials import AwsCredentials, NoCredentials
 from backstay.https.aws_domains import domain_of
-from backstay.https.exchange import HttpResponse, NoAnswer, exchange
+from backstay.https.connection import HttpResponse
+from backstay.https.exchange import NoAnswer, exchange
 from backstay.https.signature_v4 import Scope, signed_headers
 
 

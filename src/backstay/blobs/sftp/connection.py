@@ -20,8 +20,9 @@ from asyncssh.constants import OPEN_CONNECT_FAILED
 
 from backstay import errors
 from backstay.blobs.contract import CHUNK_BYTES, not_found
-from backstay.https.pem import saved_text, tidy_pem
+from backstay.https.pem import tidy_pem
 from backstay.suggest import suggest
+from backstay.text.encoding import decode_leniently
 
 T = TypeVar("T")
 
@@ -191,7 +192,7 @@ class SftpConnection:
             password=options.password or None,
             client_keys=self._keys() or None,
             agent_path=options.agent or None,
-            known_hosts=asyncssh.import_known_hosts(saved_text(options.known_hosts.read_bytes())),
+            known_hosts=asyncssh.import_known_hosts(decode_leniently(options.known_hosts.read_bytes())),
             preferred_auth="publickey,password,keyboard-interactive",
             gss_host=None,
             connect_timeout=CONNECT_SECONDS,

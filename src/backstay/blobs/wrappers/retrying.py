@@ -21,6 +21,7 @@ from backstay import errors
 from backstay.blobs.contract import CHUNK_BYTES, Blob, BlobStore, Chunks, Content, can_repeat, pieces
 from backstay.blobs.wrappers.forwarding import ForwardingStore
 from backstay.clock import Clock
+from backstay.text.plural import counted
 
 T = TypeVar("T")
 
@@ -55,9 +56,7 @@ class RetriesExhausted(errors.BackstayError):
 
     def __init__(self, last: errors.BackstayError, attempts: Sequence[Attempt]) -> None:
         self.attempts = tuple(attempts)
-        tried = (
-            f"gave up after {len(attempts)} attempt{'' if len(attempts) == 1 else 's'} in {attempts[-1].seconds:.0f} s"
-        )
+        tried = f"gave up after {counted(len(attempts), 'attempt')} in {attempts[-1].seconds:.0f} s"
         others = dict.fromkeys(attempt.code for attempt in attempts[:-1] if attempt.code != last.kind.code)
         before = f"; before that: {', '.join(others)}" if others else ""
         why = f"{last.why}; {tried}{before}" if last.why else f"{tried}{before}"

@@ -18,6 +18,7 @@ from backstay.config.promise import Copy, Promise, promise_of
 from backstay.config.reading import Reading, check_file, load
 from backstay.errors import ExitStatus
 from backstay.policy.tiers import BUILT_IN
+from backstay.text.plural import counted
 from backstay.values import span_text
 
 
@@ -91,7 +92,7 @@ def _reading_text(path: Path, reading: Reading) -> str:
         (len(found.repositories), "repository", "repositories"),
         (len(found.tiers) - len(BUILT_IN), "own tier", "own tiers"),
     )
-    summary = ", ".join(f"{count} {one if count == 1 else many}" for count, one, many in counts)
+    summary = ", ".join(counted(count, one, many) for count, one, many in counts)
     return f"{printable(path)}: no mistakes; {summary}"
 
 

@@ -32,6 +32,7 @@ from backstay.etcd.messages.operations import FROM_KEY, SortOrder, SortTarget, p
 from backstay.etcd.messages.requests import delete_request, put_request, range_request
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.sources import key_text
+from backstay.text.plural import counted
 
 NO_SECOND_ARGUMENT = "too many arguments, only accept one argument when `--prefix` or `--from-key` is set"
 ONE_OF_BOTH = "`--prefix` and `--from-key` cannot be set at the same time, choose one"
@@ -127,13 +128,11 @@ def delete(*, ctl: Ctl, words: tuple[str, ...], is_range: bool, **flags: Any) ->
         plan = "delete nothing"
         if ctl.dry_run:
             range_end = bytes(request.range_end)
-            counted = client.exchange(
+            matching = client.exchange(
                 methods.RANGE, range_request(request.key, {"range_end": range_end, "keys_only": True})
             )
-            names = [key_text(item.key) for item in counted.kvs]
-            plan = f"delete {len(names)} {'key' if len(names) == 1 else 'keys'}" + (
-                f": {', '.join(names)}" if names else ""
-            )
+            names = [key_text(item.key) for item in matching.kvs]
+            plan = f"delete {counted(len(names), 'key')}" + (f": {', '.join(names)}" if names else "")
         response = ctl.change(client, methods.DELETE_RANGE, request, plan)  # fmt: skip
     if response is not None:
         ctl.show(delete_answer(response, is_hex=ctl.is_hex))

@@ -18,6 +18,7 @@ from backstay.cli.render.etcdctl.endpoints import Health, hash_answer, health_an
 from backstay.etcd.client import Client
 from backstay.etcd.messages import methods
 from backstay.etcd.pb import rpc_pb2 as rpc
+from backstay.text.plural import counted
 
 _PARALLEL = 8
 _HEALTH_KEY = b"health"
@@ -191,7 +192,7 @@ def disarm(*, ctl: Ctl, words: tuple[str, ...]) -> None:
     with ctl.client() as client:
         raised = client.exchange(methods.ALARM, rpc.AlarmRequest(action=rpc.AlarmRequest.GET)).alarms
         if ctl.dry_run:
-            ctl.plan(f"clear {len(raised)} {'alarm' if len(raised) == 1 else 'alarms'}")
+            ctl.plan(f"clear {counted(len(raised), 'alarm')}")
             return
         for alarm in raised:
             request = rpc.AlarmRequest(action=rpc.AlarmRequest.DEACTIVATE, memberID=alarm.memberID, alarm=alarm.alarm)

@@ -20,6 +20,7 @@ from backstay.cli.render.terminal import terminal_text
 from backstay.cli.reporting import Reporting
 from backstay.errors import ExitStatus
 from backstay.suggest import Command, suggest
+from backstay.text.plural import counted
 
 if TYPE_CHECKING:
     from backstay.kube.exporting.export import Export, Ready
@@ -127,7 +128,7 @@ def command(
             if advice.needs_stages:
                 how = 'for stage in {}/*; do kubectl apply -R -f "$stage"; done'
             call.reporting.note(
-                f"{count} {'object' if count == 1 else 'objects'} written to `{output}`; to apply: `{suggest(how, Path(output))}`",
+                f"{counted(count, 'object')} written to `{output}`; to apply: `{suggest(how, Path(output))}`",
                 count=count,
             )
             advice.warn_of_plain_apply(call.reporting)
@@ -147,7 +148,7 @@ def _say_left_out(export: Export, reporting: Reporting) -> None:
         more = f" and {number - len(names)} more" if number > len(names) else ""
         named = f": {', '.join(names)}{more}" if names else ""
         reporting.note(
-            printable(f"{number} {'object' if number == 1 else 'objects'} not exported, each because {why}{named}"),
+            printable(f"{counted(number, 'object')} not exported, each because {why}{named}"),
             count=number,
             reason=why.name.lower(),
         )

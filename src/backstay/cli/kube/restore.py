@@ -13,6 +13,7 @@ from backstay.cli.kube.asking import chosen, replaced, warn_if_absent
 from backstay.cli.kube.options import KubeSettings, kube_options
 from backstay.cli.options.shared import Duration
 from backstay.errors import ExitStatus
+from backstay.text.plural import counted
 from backstay.values import duration_seconds
 
 if TYPE_CHECKING:
@@ -131,7 +132,7 @@ def command(
         count = len(plan.writing)
         if count:
             click.echo(f"{printable(heading)}\n\n{plan_text(plan)}\n", err=True)
-            call.confirm(f"Restore {count} {'object' if count == 1 else 'objects'}?")
+            call.confirm(f"Restore {counted(count, 'object')}?")
         try:
             with call.reporting.waiting(f"restoring {count} objects"):
                 whole = restore.run(plan)

@@ -23,6 +23,7 @@ from backstay.lab.notes.progress import Progress
 from backstay.lab.practice import Practice
 from backstay.lab.proving import prove
 from backstay.lab.shell import real_etcd
+from backstay.text.plural import counted
 
 
 @own_command(
@@ -102,7 +103,7 @@ def _state(name: str, progress: Progress, current: Current | None, left: Mapping
     if done is None:
         return ""
     if done.solved_after is not None:
-        hints = screen.count(done.hints, "hint") if done.hints else "no hints"
+        hints = counted(done.hints, "hint") if done.hints else "no hints"
         return f"solved in {screen.clock(done.solved_after)}, {hints}"
     return "solution seen" if done.seen else ""
 
@@ -258,7 +259,7 @@ def _as_markdown(current: Current) -> str:
         [
             f"# {words.name}: {words.title}",
             "",
-            f"{outcome[:1].upper()}{outcome[1:]}, {screen.count(attempt.hints, 'hint')}, {screen.count(attempt.checks, 'check')}; "
+            f"{outcome[:1].upper()}{outcome[1:]}, {counted(attempt.hints, 'hint')}, {counted(attempt.checks, 'check')}; "
             f"the goal was {words.minutes} minutes.",
             "",
             "| clock | time | what |",

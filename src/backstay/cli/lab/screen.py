@@ -19,6 +19,7 @@ from backstay.lab.notes.place import LabPlace, labs_place
 from backstay.lab.notes.progress import Progress
 from backstay.lab.practice import Practice
 from backstay.telemetry import SilentProgress
+from backstay.text.plural import counted, plural
 
 WIDTH = 100
 _INDENT = "  "
@@ -106,7 +107,7 @@ def judgement_text(current: Current, judgement: Judgement, progress: Progress) -
                 row.why, _room(), initial_indent=" " * 5, subsequent_indent=" " * 5, break_on_hyphens=False
             )
     if waiting:
-        lines.append(f"...  {waiting} more {'waits' if waiting == 1 else 'wait'} for this")
+        lines.append(f"...  {waiting} more {plural(waiting, 'waits', 'wait')} for this")
     comfort = f" Nothing is lost: {judgement.still_safe}." if judgement.still_safe else ""
     lines.append(paragraph(f"{judgement.held} of {len(judgement.rows)}.{comfort}"))
     if judgement.unsolvable:
@@ -120,7 +121,7 @@ def judgement_text(current: Current, judgement: Judgement, progress: Progress) -
 def solved_text(attempt: Attempt, words: Words, progress: Progress) -> str:
     """The text after a solved lab."""
     spent = attempt.solved_after if attempt.solved_after is not None else attempt.seconds(now())
-    hints = f"with {count(attempt.hints, 'hint')}" if attempt.hints else "without a hint"
+    hints = f"with {counted(attempt.hints, 'hint')}" if attempt.hints else "without a hint"
     seen = (
         " (its solution was shown before, so it counts as seen until you solve it after a reset)"
         if attempt.saw_solution
@@ -146,11 +147,6 @@ def next_step(progress: Progress, name: str) -> str:
     """The next command after this lab."""
     following = next((each for each in NAMES if not progress.is_solved(each)), "")
     return f"{name} start {following}" if following else "backstay quiz"
-
-
-def count(number: int, noun: str) -> str:
-    """A number with its noun, such as `1 hint` or `2 hints`."""
-    return f"{number} {noun}" if number == 1 else f"{number} {noun}s"
 
 
 def moment(at: float) -> str:

@@ -24,6 +24,7 @@ from backstay.lab.lab import NAMES, Lab, load
 from backstay.lab.notes.attempt import now
 from backstay.lab.practice import Practice, Start
 from backstay.lab.shell import real_etcd, shell_command, shell_environment
+from backstay.text.plural import counted
 
 USUAL = "90m"
 _ETCD = click.option(
@@ -72,7 +73,7 @@ def start(call: Call, *, name: str | None, etcd: Path | None, length: str, no_sh
         what = "Start it again" if running.lab.name == lab.name else f"Pause it and start {lab.name}"
         call.confirm(f"{running.lab.name} is running. {what}?")
     elif (before := practice.left().get(lab.name)) is not None and before.held:
-        at = f"paused at {screen.clock(before.spent)}, with {screen.count(before.held, 'fact')}"
+        at = f"paused at {screen.clock(before.spent)}, with {counted(before.held, 'fact')}"
         call.confirm(f"{lab.name} is {at}; `backstay lab resume` continues it. Start it again?")
     wish = _wish(etcd, length, is_owned=not no_shell, is_blind=blind)
     _begin(practice, lab, wish, call)

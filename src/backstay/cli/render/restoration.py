@@ -16,6 +16,7 @@ from backstay.kube.resources import is_of_kubernetes
 from backstay.kube.restoring.steps import Action, Plan, Step
 from backstay.kube.restoring.volumes import Fate
 from backstay.kube.secret_values import SecretValues
+from backstay.text.plural import counted, plural
 
 _ROLES = "roles or bindings"
 _GROUPS = {
@@ -38,7 +39,7 @@ def plan_text(plan: Plan) -> str:
         if steps := list(plan.of(action)):
             lines.append(f"{what}{_named(map(_title, steps))}")
     if kept := sum(1 for _ in plan.of(Action.KEEP)):
-        lines.append(f"KEEP    {kept} {'is' if kept == 1 else 'are'} as in the backup")
+        lines.append(f"KEEP    {kept} {plural(kept, 'is', 'are')} as in the backup")
     conflicts = list(plan.of(Action.CONFLICT))
     if conflicts:
         lines += ["", "CONFLICT  stays as it is, unless you add --overwrite TYPE/NAME", *_differing(conflicts)]
@@ -79,7 +80,7 @@ def result_text(plan: Plan, whole: int) -> str:
     if not plan.writing and not any(plan.of(Action.CONFLICT)):
         return "Nothing to restore."
     done = [each for each in plan.writing if each.is_done]
-    lines = [f"{len(done)} {_objects(len(done))} restored, {whole} as in the backup"]
+    lines = [f"{counted(len(done), 'object')} restored, {whole} as in the backup"]
     for step in done:
         if step.fields or step.problem:
             lines += _step_lines(step)
@@ -181,7 +182,3 @@ def _named(names: Iterable[str]) -> str:
 def _more(items: Sequence[object]) -> Iterator[str]:
     if len(items) > _MOST_NAMED:
         yield f"  and {len(items) - _MOST_NAMED} more"
-
-
-def _objects(count: int) -> str:
-    return "object" if count == 1 else "objects"

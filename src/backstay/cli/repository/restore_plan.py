@@ -18,6 +18,7 @@ from backstay.repository.points.reading import PointReader
 from backstay.repository.points.view import PointView
 from backstay.repository.repository import Repository
 from backstay.sources.repository import RepositorySource
+from backstay.text.plural import counted
 from backstay.values import size_text
 
 
@@ -123,4 +124,4 @@ class RestoreOutlook:
 
 
 def _namespaces(seen: Outlook) -> str:
-    return f"{len(seen.namespaces)} namespace{'' if len(seen.namespaces) == 1 else 's'}"
+    return counted(len(seen.namespaces), "namespace")

@@ -15,6 +15,7 @@ from backstay.console.verdict import Verdict, verdict
 from backstay.findings import Severity
 from backstay.jobs.automation.status import ClusterStatus
 from backstay.jobs.automation.workers import of_all_clusters
+from backstay.text.plural import plural
 
 
 class Line(NamedTuple):
@@ -35,7 +36,7 @@ def page(site: Site) -> Page:
 def _title(lines: Sequence[Line]) -> str:
     bad, unproven = (sum(each.verdict.rank in ranks for each in lines) for ranks in (range(2, 10), (1,)))
     if bad:
-        return f"{bad} of {len(lines)} clusters {'needs' if bad == 1 else 'need'} you"
+        return f"{bad} of {len(lines)} clusters {plural(bad, 'needs', 'need')} you"
     if unproven:
         proof = counted(unproven, "newest backup is", "newest backups are")
         return f"All {len(lines)} clusters have backups, but {proof} not verified yet"

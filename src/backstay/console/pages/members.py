@@ -10,6 +10,7 @@ from backstay.console.texts import counted
 from backstay.console.visits import Elsewhere, Visit
 from backstay.etcd.messages.results import MemberStatus
 from backstay.sources.live_members import MemberHealth
+from backstay.text.plural import plural
 from backstay.values import hex_id
 
 
@@ -53,7 +54,7 @@ def _heading(rows: Sequence[Row]) -> str:
     silent, troubled = sum(each.status is None for each in rows), sum(bool(each.trouble) for each in rows)
     members = counted(len(rows), "member")
     if silent:
-        return f"{silent} of {members} {'does' if silent == 1 else 'do'} not answer"
+        return f"{silent} of {members} {plural(silent, 'does', 'do')} not answer"
     if troubled:
-        return f"{troubled} of {members} {'has' if troubled == 1 else 'have'} a problem"
+        return f"{troubled} of {members} {plural(troubled, 'has', 'have')} a problem"
     return "The only member is healthy" if len(rows) == 1 else f"All {members} are healthy"

@@ -10,7 +10,8 @@ from urllib.parse import urljoin, urlsplit
 from backstay import errors
 from backstay.clock import Clock
 from backstay.https.address import is_loopback
-from backstay.https.exchange import HttpResponse, NoAnswer, exchange
+from backstay.https.connection import HttpResponse
+from backstay.https.exchange import NoAnswer, exchange
 from backstay.https.patience import patiently
 
 _ELSEWHERE = (307, 308)

@@ -10,6 +10,7 @@ from backstay.cluster.certificates.files import CertificateFile
 from backstay.doctor.check import CHECK_NOT_RUN, Check
 from backstay.doctor.facts import Facts
 from backstay.findings import Finding, Severity
+from backstay.text.plural import counted
 
 URGENT = timedelta(days=7)
 SOON = timedelta(days=30)
@@ -108,20 +109,16 @@ def _dates(certificate: CertificateFile, subject: str, now: datetime) -> Iterato
     left = certificate.not_after - now
     until = f"valid until {certificate.not_after:%Y-%m-%d %H:%M} UTC"
     if left <= timedelta(0):
-        yield CERTIFICATE_EXPIRED.at(subject, f"{until}, {_days(-left.days - 1)} ago")
+        yield CERTIFICATE_EXPIRED.at(subject, f"{until}, {counted(-left.days - 1, 'day')} ago")
     elif now < certificate.not_before:
         begins, here = f"{certificate.not_before:%Y-%m-%d %H:%M}", f"{now:%Y-%m-%d %H:%M}"
         yield CERTIFICATE_NOT_YET_VALID.at(
             subject, f"valid from {begins} UTC, but the clock of this host says {here} UTC"
         )
     elif left <= URGENT:
-        yield CERTIFICATE_EXPIRES_NOW.at(subject, f"{until}, {_days(left.days)} left")
+        yield CERTIFICATE_EXPIRES_NOW.at(subject, f"{until}, {counted(left.days, 'day')} left")
     elif left <= SOON:
-        yield CERTIFICATE_EXPIRES_SOON.at(subject, f"{until}, {_days(left.days)} left")
-
-
-def _days(number: int) -> str:
-    return "1 day" if number == 1 else f"{number} days"
+        yield CERTIFICATE_EXPIRES_SOON.at(subject, f"{until}, {counted(left.days, 'day')} left")
 
 
 def _fit(certificate: CertificateFile, subject: str) -> Iterator[Finding]:

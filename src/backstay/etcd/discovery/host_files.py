@@ -13,7 +13,7 @@ from enum import Enum
 from fnmatch import fnmatchcase
 from pathlib import Path
 
-from backstay.formats.text import decode_text
+from backstay.text.encoding import decode_text
 
 SIZE_LIMIT_BYTES = 1 << 20
 """A larger file is refused: it cannot be a manifest, a unit or a settings file."""

@@ -10,7 +10,6 @@ WorkingDirectory=, User=, Group=, LimitNOFILE=, StandardOutput= and Type=. It ex
 
 from __future__ import annotations
 
-import codecs
 import posixpath
 import re
 from collections.abc import Mapping, Sequence
@@ -18,6 +17,7 @@ from dataclasses import dataclass, field
 
 from backstay.etcd.discovery import command_lines, systemd_syntax
 from backstay.etcd.discovery.host_files import HostFiles, Presence
+from backstay.text.encoding import marked_encoding
 
 DIRECTORIES = (
     "/etc/systemd/system",
@@ -150,7 +150,7 @@ def read_service(files: HostFiles, path: str) -> UnitService:
             elif name == "SourcePath" and files.is_file(value):
                 sources[0] = value
     if not lines.commands:
-        if files.read_bytes(own).startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+        if marked_encoding(files.read_bytes(own)) not in ("", "utf-8"):
             raise ValueError("the unit is saved as UTF-16, which systemd cannot read: save it as UTF-8")
         raise ValueError("the systemd unit has no ExecStart=")
     variables: dict[str, str] = {}

@@ -19,8 +19,7 @@ from typing import TYPE_CHECKING
 from backstay import errors
 from backstay.clock import Clock
 from backstay.etcd.connection import Credentials, Endpoint
-from backstay.etcd.transport.pem import Block, blocks_of
-from backstay.https.pem import tidy_pem
+from backstay.https.pem import Block, blocks_of, tidy_pem
 
 if TYPE_CHECKING:
     from cryptography import x509

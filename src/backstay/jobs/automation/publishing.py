@@ -6,7 +6,6 @@ and the role. But if this host does not know the last success of every copy, the
 
 from __future__ import annotations
 
-import http.client
 import os
 import ssl
 from base64 import b64encode
@@ -16,6 +15,7 @@ from urllib.parse import quote, unquote, urlsplit
 
 from backstay import errors
 from backstay.durable import Disk, hold_file
+from backstay.https.connection import HTTP_FAILURES, http_connection, send_once
 
 PUSH_SECONDS = 10.0
 _MODE = 0o644
@@ -85,23 +85,17 @@ def push(address: str, groups: Iterable[tuple[str, str]], text: str, *, replace:
     if parts.username:
         user_info = f"{unquote(parts.username)}:{unquote(parts.password or '')}"
         headers["Authorization"] = "Basic " + b64encode(user_info.encode()).decode()
-    connection: http.client.HTTPConnection
-    if parts.scheme == "https":
-        connection = http.client.HTTPSConnection(host, port, timeout=PUSH_SECONDS, context=ssl.create_default_context())
-    else:
-        connection = http.client.HTTPConnection(host, port, timeout=PUSH_SECONDS)
+    tls = ssl.create_default_context() if parts.scheme == "https" else None
+    connection = http_connection(host, port, timeout=PUSH_SECONDS, tls=tls)
     where = f"{parts.scheme}://{host}{f':{port}' if port else ''}"
     try:
-        connection.request("PUT" if replace else "POST", path, text.encode(), headers)
-        answer = connection.getresponse()
-        reply = answer.read(200).decode("utf-8", "replace").strip()
-        if not 200 <= answer.status < 300:
-            raise errors.METRICS_UNSENT.error(
-                "the Pushgateway refused the metrics", where=where, why=f"{answer.status} {reply}"
-            )
-    except (OSError, http.client.HTTPException) as problem:
+        response = send_once(connection, "PUT" if replace else "POST", path, text.encode(), headers, limit=200)
+    except HTTP_FAILURES as problem:
         raise errors.METRICS_UNSENT.error(
             "the metrics could not be sent to the Pushgateway", where=where, why=str(problem)
         ) from problem
-    finally:
-        connection.close()
+    if not 200 <= response.status < 300:
+        reply = response.body.decode("utf-8", "replace").strip()
+        raise errors.METRICS_UNSENT.error(
+            "the Pushgateway refused the metrics", where=where, why=f"{response.status} {reply}"
+        )

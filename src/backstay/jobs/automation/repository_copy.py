@@ -51,6 +51,7 @@ from backstay.repository.repository import Entropy, Repository
 from backstay.snapshot.opened import open_file
 from backstay.snapshot.verify import Level
 from backstay.telemetry import Progress, SilentProgress
+from backstay.text.plural import counted
 
 if TYPE_CHECKING:  # only a run that reads a running cluster loads it
     from backstay.jobs.backup.reading import ReadCluster
@@ -325,7 +326,7 @@ def _parts(points: Sequence[Manifest]) -> Iterator[list[Manifest]]:
 
 def _some(points: Sequence[Manifest]) -> str:
     """The number of points and the id of the first, as text."""
-    return f"{len(points)} backup{'s' if len(points) > 1 else ''}: {points[0].id}{', ...' if len(points) > 1 else ''}"
+    return f"{counted(len(points), 'backup')}: {points[0].id}{', ...' if len(points) > 1 else ''}"
 
 
 def _checked(points: Sequence[Manifest], facts: Sequence[Fact], level: str) -> list[Checked]:

@@ -20,6 +20,7 @@ from urllib.parse import quote, urlsplit
 
 from backstay import errors
 from backstay.closing import Closing
+from backstay.https.connection import HTTP_FAILURES, http_connection
 from backstay.kube.api_server.kubeconfig import Access
 from backstay.kube.api_server.login import Login
 from backstay.kube.values import JsonObject
@@ -84,7 +85,7 @@ class ApiServer(Closing):
                 headers["Authorization"] = f"Bearer {token}"
             try:
                 answer, wait = self._exchange(method, path, content, headers, number, context)
-            except (OSError, http.client.HTTPException) as problem:
+            except HTTP_FAILURES as problem:
                 self._forget_connection()
                 if tries >= _TRIES or isinstance(problem, ssl.SSLCertVerificationError):
                     raise errors.API_UNREACHABLE.error(
@@ -180,13 +181,7 @@ class ApiServer(Closing):
         found: http.client.HTTPConnection | None = getattr(self._own, "connection", None)
         if found is None:
             host, port = self._address.hostname or "", self._address.port
-            if context is None:
-                found = http.client.HTTPConnection(host, port, timeout=_SECONDS)
-            elif self.access.server_name:
-                found = _Renamed(host, port, timeout=_SECONDS, context=context)
-                found.server_name = self.access.server_name
-            else:
-                found = http.client.HTTPSConnection(host, port, timeout=_SECONDS, context=context)
+            found = http_connection(host, port, timeout=_SECONDS, tls=context, server_name=self.access.server_name)
             self._own.connection, self._own.number = found, number
             self._opened.append(found)
         return found
@@ -197,14 +192,3 @@ class ApiServer(Closing):
             found.close()
             self._opened.remove(found)
         self._own.connection = None
-
-
-class _Renamed(http.client.HTTPSConnection):
-    """A connection to a server whose certificate has another name than its address."""
-
-    server_name = ""
-
-    def connect(self) -> None:
-        http.client.HTTPConnection.connect(self)
-        context: ssl.SSLContext = self._context  # type: ignore[attr-defined] # http.client has no other way to it
-        self.sock = context.wrap_socket(self.sock, server_hostname=self.server_name)

@@ -15,7 +15,7 @@ from typing import Any, NamedTuple, NoReturn
 
 import yaml
 
-from backstay.formats.text import odd_line
+from backstay.text.encoding import odd_line
 
 _TAG = "tag:yaml.org,2002:"
 

@@ -21,6 +21,7 @@ from backstay.kube.restoring.steps import Action, Plan, Step
 from backstay.kube.restoring.verifying import verify
 from backstay.kube.restoring.writing import Writer
 from backstay.suggest import suggest
+from backstay.text.plural import counted
 
 _FIRST_NAMESPACE = Reference("", "Namespace", "", "kube-system")
 """Every cluster has this namespace from the start, so the uid of the namespace identifies the cluster."""
@@ -96,7 +97,7 @@ class Restore:
         if failed:
             kind = errors.RESTORE_INCOMPLETE if self._may_work_later else errors.RESTORE_REFUSED
             raise kind.error(
-                f"{len(failed)} {'objects are' if len(failed) > 1 else 'object is'} not restored",
+                f"{counted(len(failed), 'object is', 'objects are')} not restored",
                 why=_reasons(failed),
                 next_step=next(filter(None, map(self._remedy, failed)), ""),
             )

@@ -21,6 +21,7 @@ from backstay.repository.lineage.commit import put_once
 from backstay.repository.repository import Repository
 from backstay.repository.trust.documents import TrustedRecipient
 from backstay.telemetry import Progress, SilentProgress
+from backstay.text.plural import counted
 
 _NOT_WRAPPED = (errors.KEY_SERVICE_FAILED, errors.KEY_SERVICE_DENIED, errors.KEY_UNAVAILABLE)
 _NOT_DELETED = (errors.BLOB_LOCKED, errors.STORAGE_DENIED)
@@ -97,7 +98,7 @@ def rewrap(repository: Repository, plan: RewrapPlan, progress: Progress | None =
     """Carry out `plan`, and add as many slots as possible. Raises the storage's own errors; the caller may then try again."""
     watch = progress if progress is not None else SilentProgress()
     added, failures = 0, []
-    watch.begin(f"wrapping {len(plan.missing)} key{'' if len(plan.missing) == 1 else 's'}", None)
+    watch.begin(f"wrapping {counted(len(plan.missing), 'key')}", None)
     for slot in plan.missing:
         try:
             key = repository.key_of(slot.epoch, slot.name)

@@ -18,6 +18,7 @@ from backstay.snapshot.inspect import Trailer
 from backstay.snapshot.opened.store import LOG_BEYOND_COMMIT
 from backstay.snapshot.restore.examine import SourceFacts
 from backstay.snapshot.restore.members import NewCluster
+from backstay.text.plural import counted
 from backstay.values import Revision, hex_id, size_text
 
 DEFAULT_BUMP = 1_000_000_000
@@ -175,7 +176,7 @@ def _changes(facts: SourceFacts, changes: Changes, cluster: NewCluster, bump: in
     done = [f"a new cluster, with these members: {names} (in the backup: {', '.join(facts.member_names) or 'none'})"]
     if cluster.removed:
         done.append(
-            f"the old members cannot join the new cluster, which lists {_count(len(cluster.removed), 'member id')} as removed"
+            f"the old members cannot join the new cluster, which lists {counted(len(cluster.removed), 'member id')} as removed"
         )
     if bump:
         why = ""
@@ -183,17 +184,17 @@ def _changes(facts: SourceFacts, changes: Changes, cluster: NewCluster, bump: in
             why = ", so that Kubernetes lists all objects again (--keep-revision keeps the old numbers)"
         done.append(f"the revision was raised by {bump:,}{why}")
     if changes.leases is LeaseTreatment.DROP and (facts.lease_count or facts.attached_lease_count):
-        done.append(f"{_count(facts.lease_count, 'lease')} dropped; the attached keys remain and never expire")
+        done.append(f"{counted(facts.lease_count, 'lease')} dropped; the attached keys remain and never expire")
     if changes.leases is LeaseTreatment.DROP_KEYS and (facts.lease_count or facts.attached_lease_count):
         done.append(
-            f"{_count(facts.lease_count, 'lease')} ended: all keys that are attached to a lease are deleted at revision "
+            f"{counted(facts.lease_count, 'lease')} ended: all keys that are attached to a lease are deleted at revision "
             f"{facts.revision + 1}"
         )
     if changes.leases is LeaseTreatment.REFRESH and facts.lease_count:
-        done.append(f"{_count(facts.lease_count, 'lease')} refreshed: each starts with its full TTL")
+        done.append(f"{counted(facts.lease_count, 'lease')} refreshed: each starts with its full TTL")
     if facts.missing_leases and changes.leases in _WITH_LEASES:
         done.append(
-            f"{_count(len(facts.missing_leases), 'lease')} missing in the source: created again with a TTL of "
+            f"{counted(len(facts.missing_leases), 'lease')} missing in the source: created again with a TTL of "
             f"{MISSING_LEASE_SECONDS} seconds, because the attached keys would never expire otherwise"
         )
     if changes.clear_alarms and facts.alarms:
@@ -224,7 +225,7 @@ def _notices(
         )
     if facts.lease_count and changes.leases in _WITH_LEASES:
         notices.append(
-            f"the TTL of {_count(facts.lease_count, 'lease')} runs again as soon as etcd starts; when it ends, the attached keys "
+            f"the TTL of {counted(facts.lease_count, 'lease')} runs again as soon as etcd starts; when it ends, the attached keys "
             "are deleted (--lease drop keeps them forever)"
         )
     if facts.trailer is Trailer.NOT_COMPARED:
@@ -261,7 +262,3 @@ def _steps(facts: SourceFacts, targets: tuple[Target, ...]) -> list[str]:
         "read the new database back and compare it with what was read",
         f"rename the new {'directories to their final names' if len(targets) > 1 else 'directory to its final name'}",
     ]
-
-
-def _count(number: int, noun: str) -> str:
-    return f"{number} {noun}" if number == 1 else f"{number} {noun}s"

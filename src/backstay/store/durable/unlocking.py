@@ -9,6 +9,7 @@ from backstay.formats.sealing_note import name_of
 from backstay.store.sealing import Sealing
 from backstay.store.state import StoreState
 from backstay.suggest import options
+from backstay.text.plural import plural
 
 
 def check_keys(directory: Path, state: StoreState, sealing: Sealing | None, given_up: tuple[str, ...]) -> None:
@@ -29,7 +30,7 @@ def check_keys(directory: Path, state: StoreState, sealing: Sealing | None, give
             f"put the key back into the file; or, if the key is lost for good, add{words} to start without these values"
         )
     raise errors.STORE_KEY_MISSING.error(
-        f"values in `{directory}` are encrypted with the {'key' if len(names) == 1 else 'keys'} {' and '.join(names)}",
+        f"values in `{directory}` are encrypted with the {plural(len(names), 'key')} {' and '.join(names)}",
         where=str(directory),
         why="no --encryption-config is given"
         if sealing is None

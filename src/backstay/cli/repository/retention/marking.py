@@ -21,6 +21,7 @@ from backstay.policy.retention.guards import Guard
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.lineage.changes import LONGEST_REASON
 from backstay.suggest import suggest
+from backstay.text.plural import counted
 from backstay.values import size_text
 
 _WHY_REFUSED = {
@@ -228,8 +229,5 @@ def undelete_backups(call: RepositoryCall, *, points: tuple[str, ...], everythin
     names = [each.id for each in chosen]
     call.show(
         {"points": names, "changed": not call.dry_run and bool(chosen)},
-        lambda: (
-            f"{word} {len(names)} {'backup' if len(names) == 1 else 'backups'}"
-            + (f": {', '.join(names)}" if names else "")
-        ),
+        lambda: f"{word} {counted(len(names), 'backup')}" + (f": {', '.join(names)}" if names else ""),
     )

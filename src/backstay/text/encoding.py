@@ -28,11 +28,20 @@ _ODD = (
 )
 
 
+def marked_encoding(content: bytes) -> str:
+    """The encoding that the byte-order mark of `content` names; empty if it has no mark."""
+    return next((encoding for mark, encoding in _MARKS if content.startswith(mark)), "")
+
+
+def decode_leniently(content: bytes, default: str = "utf-8") -> str:
+    """The text without its mark, with U+FFFD for wrong bytes. Without a mark, its encoding is `default`."""
+    return content.decode(marked_encoding(content) or default, "replace").removeprefix("\ufeff")
+
+
 def decode_text(content: bytes) -> str:
     """The text without its mark. Raises `UnicodeDecodeError`, whose `start` counts from the beginning of `content`."""
-    for mark, encoding in _MARKS:
-        if content.startswith(mark):
-            return content.decode(encoding).removeprefix("\ufeff")
+    if encoding := marked_encoding(content):
+        return content.decode(encoding).removeprefix("\ufeff")
     zero = content.find(b"\0", 0, _LOOKED_AT_BYTES)
     if zero >= 0:
         raise UnicodeDecodeError(

@@ -1,0 +1,1 @@
+"""Text that people write and read: `encoding` decodes their files, and `plural` fits a word to its number. Pure."""

@@ -1,0 +1,13 @@
+"""The singular or the plural of a word, for a number in a message."""
+
+from __future__ import annotations
+
+
+def plural(count: int, one: str, several: str = "") -> str:
+    """The form of a word that fits `count`. The default of `several` is `one` with an s."""
+    return one if count == 1 else several or f"{one}s"
+
+
+def counted(count: int, one: str, several: str = "") -> str:
+    """A number with its noun, such as `1 key` or `2 entries`."""
+    return f"{count} {plural(count, one, several)}"
