@@ -13,8 +13,8 @@ import pytest
 
 import backstay
 from backstay import errors
-from backstay.cli.environment import remarks
 from backstay.cli.failure import wants_json
+from backstay.cli.hints import remarks
 from backstay.cli.main import run
 from backstay.cli.options.zones import utc_remark
 from backstay.testing import Etcd

@@ -13,7 +13,6 @@ from typing import TYPE_CHECKING
 
 from backstay import errors
 from backstay.assembly.connection_settings import ConnectionSettings
-from backstay.blobs.spelling import translated
 from backstay.quick_dataclass import dataclass
 from backstay.suggest import suggest
 from backstay.text.encoding import decode_text
@@ -37,8 +36,13 @@ def look_up(text: str, config: str, environment: Mapping[str, str], directory: P
     `config` is the value of --config, or empty. Raises `USAGE` for an unknown name and for plain copies,
     `CONFIGURATION_INVALID`, and `CONFIGURATION_NOT_FOUND` for a missing `config`.
     """
-    if not text or "/" in text or text in (".", "..") or text.startswith("::") or translated(text):
-        return None  # a location, perhaps in the syntax of another program, such as s3:bucket
+    if not text or "/" in text or text in (".", "..") or text.startswith("::"):
+        return None
+    if ":" in text:
+        from backstay.blobs.hints import translated
+
+        if translated(text):  # a location in the syntax of another program, such as s3:bucket
+            return None
     from backstay.config.configuration import Form
     from backstay.config.reading import load
     from backstay.config.search import candidates, find

@@ -218,7 +218,7 @@ def opened_repository(
         try:
             repository = open_repository(store, identities, services=services)
         except errors.BackstayError as problem:
-            from backstay.assembly.explaining import explain_place
+            from backstay.assembly.hints import explain_place
 
             explain_place(problem, location)
             raise
@@ -241,10 +241,22 @@ def opened_repository(
             with explaining_sweeps(repository):
                 yield repository
             repository.checked.save(checked)
-        except errors.BackstayError as problem:
-            from backstay.assembly.explaining import explain_keys
+        except errors.SigningKeyInvalid as problem:
+            from backstay.assembly.hints import explain_signing_key
 
-            explain_keys(problem, access, repository.id, identities, more)
+            if not access.is_state_given:
+                explain_signing_key(problem, repository.id, SYSTEM_STATE, access.environment)
+            raise
+        except errors.KeyUnavailable as problem:
+            from backstay.assembly.hints import TriedKeys, explain_missing_key
+
+            configured = access.named.entry.identity if access.named is not None else None
+            tried = TriedKeys(
+                access.identity_files, access.environment, configured,
+                is_given=access.is_given, has_passphrase=bool(access.passphrase), asks_services=access.asks_services,
+                has_read=bool(identities), has_asked=bool(more),
+            )  # fmt: skip
+            explain_missing_key(problem, tried)
             raise
 
 

@@ -40,7 +40,6 @@ from backstay.blobs.contract import (
     pieces,
     sorted_by_name,
 )
-from backstay.blobs.directories import absent
 from backstay.durable import Disk, Held, LocalDisk, hold_file, remove_leftovers
 from backstay.durable.next_steps import step_for
 
@@ -195,9 +194,14 @@ class LocalStore:
     def _path(self, name: str) -> Path:
         return self._root / check_name(name)
 
+    def _missing_root(self) -> errors.BackstayError:
+        from backstay.blobs.hints import missing_directory
+
+        return missing_directory(self._root)
+
     def _require_root(self) -> None:
         if not self._root.is_dir():
-            raise absent(self._root)
+            raise self._missing_root()
 
     def _make_parents(self, directory: Path) -> None:
         self._require_root()
@@ -265,7 +269,7 @@ class LocalStore:
             return exists(self, name)
         if problem.errno in (*_NOTHING_THERE, errno.ELOOP):
             if not self._root.is_dir():
-                return absent(self._root)
+                return self._missing_root()
             return not_found(self, name)
         return errors.STORAGE_FAILED.error(what, where=where, why=why, next_step=step)
 

@@ -29,21 +29,9 @@ from urllib.parse import parse_qsl, unquote, urlsplit
 from backstay import errors
 from backstay.blobs.contract import BlobStore, check_name
 from backstay.blobs.endpoint import authority_of, first_of, invalid, is_plain_http, switch
-from backstay.blobs.missing_driver import missing_driver
-from backstay.blobs.spelling import (
-    MOUNT_SHARE,
-    SHARES,
-    UNSUPPORTED,
-    instead_of,
-    is_of_windows,
-    of_arn,
-    translated,
-    with_own_scheme,
-)
 from backstay.clock import SystemClock
 from backstay.https.variables import tidied
 from backstay.quick_dataclass import dataclass
-from backstay.suggest import suggest
 
 SCHEMES = ("file", "s3", "az", "gs", "sftp")
 _PARAMETERS = {
@@ -52,7 +40,6 @@ _PARAMETERS = {
     "gs": {"endpoint", "allow-http", "ca"},
 }
 _URL = re.compile(r"[A-Za-z][A-Za-z0-9+.-]*://")
-_OF_NFS = re.compile(r"[A-Za-z0-9.-]+:/(?!/)")
 _IN_A_SCRIPT = "(in a script, check that all variables are set)"
 _CONTAINERS = {"s3": "bucket", "az": "container", "gs": "bucket"}
 
@@ -93,48 +80,27 @@ def _without_secrets(text: str) -> str:
 
 
 def _parsed(text: str) -> Location:
-    if meant := of_arn(text):
-        raise invalid("it is the ARN of a bucket", f"write `{meant}`")
+    if text.startswith(("arn:", "s3://arn:")):
+        from backstay.blobs.hints import refuse_arn
+
+        refuse_arn(text)
     if not _URL.match(text):
         if not text or "\0" in text:
             raise invalid("the location is empty", f"name a directory or a storage {_IN_A_SCRIPT}")
-        if (kind := text.partition(":")[0]) in UNSUPPORTED and kind != text and not os.path.lexists(text):
-            why = f"backstay cannot write to `{kind}:`; begin with `./` if it is a directory on this host"
-            raise invalid(why, instead_of(kind))
-        if is_of_windows(text) and not os.path.lexists(text):
-            raise invalid("it is a path of Windows", MOUNT_SHARE)
-        place, is_of_borg, backup = text.partition("::")
-        if is_of_borg and not place and not os.path.lexists(text):
-            raise invalid(
-                "the repository before `::` is missing, and backstay names backups itself",
-                "write only the repository, for example /mnt/backups",
-            )
-        if is_of_borg and place and backup and not os.path.lexists(text):
-            raise invalid(
-                "`::` does not choose a backup here, as it does in borg",
-                f"write `{suggest('{} --at {}', place, backup)}`",
-            )
-        if (meant := translated(text)) and not os.path.lexists(text):
-            _parsed(meant)  # raises the error for a part that is missing
-            raise invalid(
-                "backstay would take it for a directory on this host",
-                f"write `{meant}`; if you mean a directory, begin its name with `./`"
-                + (f"; if it is an NFS share, {MOUNT_SHARE}" if _OF_NFS.match(text) else ""),
-            )
+        if ":" in text or text.startswith("\\\\"):
+            from backstay.blobs.hints import refuse_other_syntax
+
+            refuse_other_syntax(text, _parsed)
         return Location("file", text)
     try:
         parts = urlsplit(text)
         host, port = parts.hostname or "", parts.port
     except ValueError as problem:
         raise invalid(str(problem)) from problem
-    if parts.scheme in SHARES:
-        raise invalid(f"backstay does not connect to `{parts.scheme}://` itself", MOUNT_SHARE)
     if parts.scheme not in SCHEMES:
-        meant = with_own_scheme(text)
-        raise invalid(
-            f"`{parts.scheme}://` is not one of {', '.join(SCHEMES)}",
-            f"write `{meant}`" if meant else instead_of(parts.scheme),
-        )
+        from backstay.blobs.hints import unknown_scheme
+
+        raise unknown_scheme(text, parts.scheme, SCHEMES)
     if parts.password is not None:
         raise invalid(
             "it contains a password, which other users of this host could read: use a variable, such as BACKSTAY_SFTP_PASSWORD"
@@ -145,9 +111,9 @@ def _parsed(text: str) -> Location:
     path = unquote(parts.path)
     known: set[str] = _PARAMETERS.get(parts.scheme, set())
     if unknown := sorted(set(parameters) - known):
-        raise invalid(
-            f"`{unknown[0]}` is not a parameter of {parts.scheme} locations", _instead_of_parameter(unknown[0], known)
-        )
+        from backstay.blobs.hints import unknown_parameter
+
+        raise unknown_parameter(unknown[0], parts.scheme, known)
     if parts.scheme == "file":
         if host not in ("", "localhost") or not path.startswith("/"):
             raise invalid("a file location must be `file:///` and an absolute path")
@@ -159,8 +125,10 @@ def _parsed(text: str) -> Location:
         if not path.strip("/"):
             raise invalid("the directory is missing: `sftp://host/srv/backups`")
         return Location("sftp", path, host, port, unquote(parts.username or ""))
-    if parts.scheme == "s3" and (meant := with_own_scheme(text)):
-        raise invalid("it has the address of the server in place of the bucket", f"write `{meant}`")
+    if parts.scheme == "s3" and "." in parts.netloc:
+        from backstay.blobs.hints import refuse_server_as_bucket
+
+        refuse_server_as_bucket(text)
     if port is not None or parts.username is not None:
         container = _CONTAINERS[parts.scheme]
         is_server = parts.scheme == "s3" and parts.username is None and path.strip("/")
@@ -173,13 +141,6 @@ def _parsed(text: str) -> Location:
         check_name(prefix)
     # urlsplit converts a host name to lower case, but the name of a bucket must stay as the user wrote it.
     return Location(parts.scheme, prefix, parts.netloc, parameters=parameters)
-
-
-def _instead_of_parameter(name: str, known: set[str]) -> str:
-    """The next step for an unknown parameter of a location."""
-    if "ca" in known and re.search("verify|insecure", name, re.IGNORECASE):
-        return "backstay always verifies the server: give its certificate, or that of its CA, with `ca=/path/of/ca.pem`"
-    return f"use only these parameters: {', '.join(sorted(known))}" if known else "remove all from the `?` on"
 
 
 def open_store(location: str | Location, environment: Mapping[str, str]) -> BlobStore:
@@ -209,6 +170,8 @@ def _open_s3(where: Location, environment: Mapping[str, str]) -> BlobStore:
         from backstay.blobs.s3.store import S3BlobStore, S3Options
         from backstay.https.aws_credentials import AwsCredentials
     except ImportError as problem:
+        from backstay.blobs.hints import missing_driver
+
         raise missing_driver("s3", "obstore", problem) from problem
     parameters = where.parameters
     endpoint = parameters.get("endpoint") or first_of(environment, "AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL")
@@ -257,6 +220,8 @@ def _open_azure(where: Location, environment: Mapping[str, str]) -> BlobStore:
     try:
         from backstay.blobs.azure import AzureBlobStore, azure_options
     except ImportError as problem:
+        from backstay.blobs.hints import missing_driver
+
         raise missing_driver("az", "obstore", problem) from problem
     return AzureBlobStore(azure_options(where.host, where.path, where.parameters, environment))
 
@@ -265,6 +230,8 @@ def _open_gcs(where: Location, environment: Mapping[str, str]) -> BlobStore:
     try:
         from backstay.blobs.gcs import GcsBlobStore, gcs_options
     except ImportError as problem:
+        from backstay.blobs.hints import missing_driver
+
         raise missing_driver("gs", "obstore", problem) from problem
     return GcsBlobStore(gcs_options(where.host, where.path, where.parameters, environment))
 
@@ -291,6 +258,8 @@ def _open_sftp(where: Location, environment: Mapping[str, str], *, creates: bool
         from backstay.blobs.sftp.connection import SftpOptions
         from backstay.blobs.sftp.store import SftpStore
     except ImportError as problem:
+        from backstay.blobs.hints import missing_driver
+
         raise missing_driver("sftp", "asyncssh", problem) from problem
     user = where.user or environment.get("USER") or _account().pw_name
     home = Path(environment.get("HOME") or _account().pw_dir)

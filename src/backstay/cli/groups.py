@@ -7,7 +7,6 @@ particular command appears here.
 
 from __future__ import annotations
 
-import difflib
 import importlib
 import inspect
 import os
@@ -19,11 +18,11 @@ from click.shell_completion import CompletionItem
 
 from backstay import errors
 from backstay.assembly.connection_settings import FALSE_WORDS, TRUE_WORDS
+from backstay.cli.arguments import check_arguments
 from backstay.cli.commands import ALONE, CommandRow, Section
 from backstay.cli.invocation import Invocation
 from backstay.cli.options import given
 from backstay.cli.options.given import CommandBody
-from backstay.cli.slips import explain_source, explained, refuse_slips
 from backstay.cli.statuses import ExitStatuses, etcd_statuses
 
 CONTEXT_SETTINGS: Mapping[str, Any] = {"help_option_names": ["-h", "--help"], "max_content_width": 100}
@@ -126,19 +125,15 @@ class Command(click.Command):
         try:
             parameters = self.get_params(ctx)
             if not ctx.resilient_parsing:
-                if ctx.info_name in ("backup", "restore"):
-                    from backstay.cli.other_tools import refuse_velero
-
-                    refuse_velero(ctx, args)
-                refuse_slips(parameters, args)
+                check_arguments(ctx, parameters, args)
             return super().parse_args(ctx, spell_out_switches(parameters, expand_home(parameters, args)))
         except click.UsageError as problem:
             problem.ctx = problem.ctx or ctx  # click does not name the command if an option has no value
-            if isinstance(problem, click.NoSuchOption):
-                from backstay.cli.other_tools import unknown_option
+            from backstay.cli.hints import extra_argument, unknown_option
 
+            if isinstance(problem, click.NoSuchOption):
                 raise unknown_option(problem, self, ctx.command_path) from None
-            raise explained(problem, self) from None
+            raise extra_argument(problem, self) from None
 
     def invoke(self, ctx: click.Context) -> Any:
         try:
@@ -146,6 +141,8 @@ class Command(click.Command):
             ctx.params = given.made(self.callback, ctx.params)
             return super().invoke(ctx)
         except errors.BackstayError as problem:
+            from backstay.cli.hints import explain_source
+
             explain_source(problem, ctx.command_path)
             if problem.next_step == errors.USAGE.next_step:  # the error has no more specific next step
                 problem.next_step = f"see `{ctx.command_path} --help`"
@@ -255,29 +252,19 @@ class LazyGroup(click.Group):
         if command is None:
             if ctx.resilient_parsing:
                 return None, None, args[1:]
-            ctx.fail(f"No such command {name!r}.{self._hint(ctx, name)}")
+            from backstay.cli.hints import unknown_command
+
+            ctx.fail(f"No such command {name!r}. {unknown_command(ctx, self.path, name, self.below())}".rstrip())
         if (invocation := ctx.find_object(Invocation)) is not None:
             invocation.command = command
         return name, command, args[1:]
-
-    def _hint(self, ctx: click.Context, name: str) -> str:
-        """A hint for the unknown command `name`: a similar command, or our command for what `name` does in another tool."""
-        from backstay.cli.other_tools import command_for, swallowed_command
-
-        if swallowed := swallowed_command(ctx, self.list_commands(ctx)):
-            return f" {swallowed}"
-        of_etcdctl = (path.split()[1] for path in self.below() if path.startswith("ctl ")) if not self.path else ()
-        if meant := command_for(f"{self.path} {name}".lstrip(), of_etcdctl):
-            return f" Did you mean `{meant}`?"
-        near = difflib.get_close_matches(name, self.list_commands(ctx), n=1)
-        return f" Did you mean {near[0]!r}?" if near else ""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         parameters = self.get_params(ctx)
         try:
             return super().parse_args(ctx, spell_out_switches(parameters, expand_home(parameters, args)))
         except click.NoSuchOption as problem:
-            from backstay.cli.other_tools import early_option, early_repository
+            from backstay.cli.hints import early_option, early_repository
 
             paths = [path for path in self.below() if f" {path} " in f" {' '.join(args)} "]
             if not paths:

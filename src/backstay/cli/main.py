@@ -15,7 +15,7 @@ import click
 
 import backstay
 from backstay.cli import commands, failure, groups, statuses
-from backstay.cli.environment import remarks, tidy
+from backstay.cli.environment import tidy
 from backstay.cli.invocation import Invocation
 from backstay.cli.options import shared as options
 from backstay.cli.reporting import for_terminal
@@ -129,6 +129,8 @@ def _report(caught: BaseException, arguments: Sequence[str], invocation: Invocat
         with_details="--debug" in arguments or any(map(invocation.environment.get, _DEBUG_VARIABLES)),
     )
     if not as_json and not isinstance(caught, failure.EtcdctlFailure):
+        from backstay.cli.hints import remarks
+
         kind = failure.describe(caught).kind
         text = "\n".join((text, *(f"  note: {each}" for each in remarks(invocation.environment, kind))))
     try:

@@ -21,9 +21,8 @@ from backstay.blobs.location import parse_location
 from backstay.config import values
 from backstay.config.configuration import Cluster, Configuration, Form, RepositoryEntry
 from backstay.config.lines import line_of
-from backstay.config.mistakes import KeyPath, Mistake, Wrong, Wrongs, element, one_of, shown
+from backstay.config.mistakes import PAGE, KeyPath, Mistake, Wrong, Wrongs, element, one_of, shown
 from backstay.config.tables import divided, not_a_table, whole_name, without_name
-from backstay.config.unknown_keys import PAGE, instead_of
 from backstay.policy.retention.periods import Period
 from backstay.policy.tiers import BUILT_IN, SHORTEST_RPO, Tier
 
@@ -258,6 +257,8 @@ class DocumentReader:
         meant: set[str] = set()
         for key in table:
             if key not in known:
+                from backstay.config.hints import instead_of
+
                 instead = instead_of(path, key, table, _KEYS)
                 meant.add(instead.meant)
                 self.note((*path, key), Wrong("unknown key", one_of(known), instead.hint))

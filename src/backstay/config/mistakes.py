@@ -7,6 +7,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from itertools import islice
 
+PAGE = "docs/reference/configuration.md"
 MOST_LISTED = 12
 MOST_COMPARED = 1000
 """At most this many words are compared to find a suggestion, because a malicious file could make the search take minutes."""

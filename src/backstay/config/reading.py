@@ -7,7 +7,6 @@ the text after this mistake cannot be read.
 from __future__ import annotations
 
 import functools
-import re
 import tomllib
 from dataclasses import dataclass
 from pathlib import Path
@@ -16,38 +15,14 @@ from backstay import errors
 from backstay.config.configuration import Configuration
 from backstay.config.document import DocumentReader
 from backstay.config.lines import lines_of_keys
-from backstay.config.mistakes import Mistake
-from backstay.config.unknown_keys import PAGE
+from backstay.config.mistakes import PAGE, Mistake
 from backstay.policy.tiers import BUILT_IN
-from backstay.text.encoding import decode_text, line_at, odd_character
+from backstay.text.encoding import decode_text, line_at
 from backstay.text.plural import counted
 
 LARGEST_FILE = 256 * 1024
 LONGEST_LINE = 2048
 """Lines have a limit, because the time that tomllib needs grows with the square of a dotted key's length."""
-
-_SYNTAX_HINTS = (
-    ("Cannot overwrite", "remove one of the two"),
-    ("Cannot declare", "put the keys of both under one header, or give one of them another name"),
-    ("Expected '=' after a key", 'write key = "value"'),
-    ("Invalid statement", 'write key = "value", or a line such as [clusters.etcd]'),
-    ("Invalid value", 'write text in quotes: key = "value"'),
-    ("Unclosed array", "close the list with ]"),
-    ("Unclosed inline table", "close it with }"),
-    ("at the end of a table declaration", "close the header with ]"),
-    ("Unterminated string", "close the text with its quote"),
-    ("Illegal character", "close the text with its quote, on the same line"),
-    ("Expected newline", "write one key on each line, and text in quotes"),
-    ("escaped", "write \\\\ for a backslash"),
-)
-_OTHER_FORMATS = (
-    (re.compile(r"\s*(?:- )?[\w.-]+:(?:\s|$)|---"), "YAML"),
-    (re.compile(r"\s*\{"), "JSON"),
-    (re.compile(r"\s*;"), "INI"),
-)
-"""How lines of other formats begin. TOML has no such lines."""
-_TWICE = re.compile(r"Cannot declare \((.*?),?\) twice")
-_PLACE = re.compile(r" \(at (?:line (\d+), column \d+|end of document)\)$")
 
 
 @dataclass(frozen=True, slots=True)
@@ -114,7 +89,9 @@ def read(content: bytes) -> Reading:
     except RecursionError:
         return _unreadable(1, "its values are nested too deeply", f"see {PAGE}")
     except ValueError as problem:
-        return _no_toml(text, str(problem))
+        from backstay.config.hints import syntax_mistake
+
+        return _unreadable(*syntax_mistake(text, str(problem)))
     reader = DocumentReader(lines)
     configuration = reader.configuration(document)
     mistakes = tuple(sorted(reader.mistakes))
@@ -123,18 +100,3 @@ def read(content: bytes) -> Reading:
 
 def _unreadable(line: int, problem: str, suggestion: str) -> Reading:
     return Reading(None, (Mistake(line, "", problem, "a TOML document", suggestion),))
-
-
-def _no_toml(text: str, problem: str) -> Reading:
-    place = _PLACE.search(problem)
-    line = int(place[1]) if place and place[1] else max(1, text.rstrip().count("\n") + 1)
-    hint = next((hint for words, hint in _SYNTAX_HINTS if words in problem), f"see {PAGE}")
-    written = text.split("\n")[line - 1]
-    what, next_step = odd_character(written)
-    other = next((name for start, name in _OTHER_FORMATS if start.match(written)), "")
-    if other and not what:
-        return _unreadable(line, f"this line is {other}", 'write key = "value" below a line such as [clusters.etcd]')
-    if found := _TWICE.match(problem):
-        table = ".".join(part.strip(" '\"") for part in found[1].split(","))
-        return _unreadable(line, f"the table [{table}] appears twice", next_step or hint)
-    return _unreadable(line, _PLACE.sub("", problem) + (f": the line has {what}" if what else ""), next_step or hint)

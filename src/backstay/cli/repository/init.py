@@ -13,7 +13,6 @@ import click
 
 from backstay import errors
 from backstay.assembly.repositories import Access, opened_store, state_of
-from backstay.blobs.directories import not_mounted
 from backstay.blobs.location import create_sftp_directory, parse_location
 from backstay.cli.options.repository import RepositoryCall, repository_command
 from backstay.cli.options.shared import Format, switch_option
@@ -73,6 +72,8 @@ def _make_place(location: str, access: Access, reporting: Reporting) -> None:
         reporting.note(f"created the directory {place}")
     path = Path(place.path)
     if place.scheme == "file" and (point := unmounted(path)):
+        from backstay.blobs.hints import not_mounted
+
         why, step = not_mounted(point)
         raise errors.STORAGE_ABSENT.error(
             f"the repository would be on the system disk, not on `{point}`", where=location, why=why, next_step=step

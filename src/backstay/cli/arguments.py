@@ -1,29 +1,51 @@
-"""Recognises common mistakes in a command line for which click has no error, or a misleading error.
+"""Refuses mistakes in a command line that click would accept, before click parses it. `hints.py` explains click's own errors.
 
 --reason $REASON --dry-run        the variable is not set, so click would take `--dry-run` as the reason
 –endpoints=http://...             a long dash, copied from a web page: click would take the word as a file name
+backup create                     a command of velero: click would take the verb as a repository
 --cluster eu --cluster us         only the last cluster counts: a warning, because scripts replace an option in this way
-restore near latest               the backup must follow an option: --at latest
-kube get pods                     the source is missing
 """
 
 from __future__ import annotations
 
+import os
 import re
 from collections.abc import Sequence
 from itertools import pairwise
 
 import click
 
-from backstay import errors
-from backstay.errors import BackstayError
-from backstay.suggest import suggest
-
 _OTHER_DASHES = re.compile(r"[\u2010-\u2015\u2212]+([A-Za-z][\w-]*)")
-_EXTRA = re.compile(r"Got unexpected extra arguments? \((.*)\)")
+_VELERO = {
+    "backup": {
+        "now": "backstay run --now", "start": "backstay run --now", "all": "backstay run --now",
+        "create": "backstay backup REPO --tag NAME", "list": "backstay list", "get": "backstay list",
+        "describe": "backstay show REPO --at NAME", "logs": "backstay status", "status": "backstay status",
+        "delete": "backstay retention plan REPO", "download": "backstay restore REPO --to FILE",
+        "restore": "backstay restore REPO --to FILE",
+    },
+    "restore": {
+        "create": "backstay restore REPO --at NAME --to DIR/", "list": "backstay list", "get": "backstay status",
+        "describe": "backstay status",
+    },
+}  # fmt: skip
+"""Velero has a verb behind the noun, and others have a word such as `now`. backstay would take it as the name of a repository."""
 
 
-def refuse_slips(parameters: Sequence[click.Parameter], arguments: Sequence[str]) -> None:
+def check_arguments(ctx: click.Context, parameters: Sequence[click.Parameter], arguments: Sequence[str]) -> None:
+    """Raise `click.UsageError` for a mistake that click would accept."""
+    _refuse_velero(ctx, arguments)
+    _check_options(parameters, arguments)
+
+
+def _refuse_velero(ctx: click.Context, arguments: Sequence[str]) -> None:
+    """Refuse `backup get` and similar commands of velero, unless a file has the name of the verb. Raises `click.UsageError`."""
+    verb = arguments[0] if arguments else ""
+    if (meant := _VELERO.get(ctx.info_name or "", {}).get(verb)) and not os.path.lexists(verb):
+        raise click.UsageError(f"{verb!r} is not a repository. Did you mean `{meant}`?", ctx)
+
+
+def _check_options(parameters: Sequence[click.Parameter], arguments: Sequence[str]) -> None:
     """Refuse an option whose value is the next option, and options that begin with a long dash. Raises `click.UsageError`."""
     options = [each for each in parameters if isinstance(each, click.Option)]
     valued = {name for each in options if not each.is_flag and each.type.name != "bool" for name in each.opts}
@@ -56,30 +78,3 @@ def _warn_of_two_clusters(arguments: Sequence[str]) -> None:
 
 def _option(name: str, known: set[str]) -> str:
     return next((each for each in (f"--{name}", f"-{name}") if each in known), "")
-
-
-def explained(problem: click.UsageError, command: click.Command) -> click.UsageError:
-    """Returns an error that names the missing option if `problem` is an extra argument: --at for a backup, or --to for a file.
-
-    Returns any other `problem` unchanged.
-    """
-    found = _EXTRA.match(problem.message)
-    if not found or " " in found[1]:
-        return problem
-    options = {name for each in command.params for name in each.opts}
-    is_path = "/" in found[1] or "." in found[1]
-    meanings = (("a file", "--to"),) if is_path else (("a backup", "--at"), ("a cluster", "--cluster"))
-    what, option = next((each for each in meanings if each[1] in options), ("", ""))
-    if not option:
-        return problem
-    hint = suggest(f"{option} {{}}", found[1])
-    return click.UsageError(
-        f"Got unexpected extra argument ({found[1]}). If this argument is {what}, write `{hint}`", problem.ctx
-    )
-
-
-def explain_source(problem: BackstayError, path: str) -> None:
-    """Add a hint for users of kubectl, who type `kube get pods`: backstay needs the source before the kind."""
-    if problem.kind is errors.SOURCE_NOT_FOUND and " kube " in path and re.fullmatch(r"[a-z]+", problem.where):
-        living, file = (suggest(f"{path} {{}} {{}}", source, problem.where) for source in ("live", "backup.db"))
-        problem.next_step = f"name the source first: `{living}` reads the running etcd, `{file}` a snapshot file"

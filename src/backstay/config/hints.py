@@ -1,7 +1,7 @@
-"""What to write instead of a key that backstay.toml does not have.
+"""Hints for a backstay.toml that is not TOML, or has an unknown key. This module is imported only after such a mistake.
 
-Most such keys come from the files of other tools: restic, borgmatic, autorestic, velero, pgBackRest, cron. A key may have another
-name here, belong to another table, be a part of a location, or be a secret. Many are not needed at all.
+Most unknown keys come from the files of other tools: restic, borgmatic, autorestic, velero, pgBackRest, cron. A key may have
+another name here, belong to another table, be a part of a location, or be a secret. Many are not needed at all.
 """
 
 from __future__ import annotations
@@ -10,10 +10,32 @@ import re
 from collections.abc import Collection, Mapping
 from typing import Any, NamedTuple
 
-from backstay.config.mistakes import KeyPath, nearest
+from backstay.config.mistakes import PAGE, KeyPath, nearest
 from backstay.formats.schedules import interval_of, is_time_of_day
+from backstay.text.encoding import odd_character
 
-PAGE = "docs/reference/configuration.md"
+_SYNTAX_HINTS = (
+    ("Cannot overwrite", "remove one of the two"),
+    ("Cannot declare", "put the keys of both under one header, or give one of them another name"),
+    ("Expected '=' after a key", 'write key = "value"'),
+    ("Invalid statement", 'write key = "value", or a line such as [clusters.etcd]'),
+    ("Invalid value", 'write text in quotes: key = "value"'),
+    ("Unclosed array", "close the list with ]"),
+    ("Unclosed inline table", "close it with }"),
+    ("at the end of a table declaration", "close the header with ]"),
+    ("Unterminated string", "close the text with its quote"),
+    ("Illegal character", "close the text with its quote, on the same line"),
+    ("Expected newline", "write one key on each line, and text in quotes"),
+    ("escaped", "write \\\\ for a backslash"),
+)
+_OTHER_FORMATS = (
+    (re.compile(r"\s*(?:- )?[\w.-]+:(?:\s|$)|---"), "YAML"),
+    (re.compile(r"\s*\{"), "JSON"),
+    (re.compile(r"\s*;"), "INI"),
+)
+"""How lines of other formats begin. TOML has no such lines."""
+_TWICE = re.compile(r"Cannot declare \((.*?),?\) twice")
+_PLACE = re.compile(r" \(at (?:line (\d+), column \d+|end of document)\)$")
 
 _OTHER_WORDS = {
     "url": "location", "path": "location", "bucket": "location", "kind": "form", "type": "form", "ca": "cacert",
@@ -46,18 +68,8 @@ _UNITS = (
 """Parts of such keys, the units of `keep`, and their hours."""
 _SECRET = re.compile(r"password|passphrase|secret|token|(?:access|account|api)_key")
 _PARTS = (
-    "bucket",
-    "container",
-    "prefix",
-    "region",
-    "endpoint",
-    "endpoint_url",
-    "account",
-    "path_style",
-    "ca",
-    "ca_file",
-    "cacert",
-)
+    "bucket", "container", "prefix", "region", "endpoint", "endpoint_url", "account", "path_style", "ca", "ca_file", "cacert",
+)  # fmt: skip
 _PLAIN_PART = re.compile(r"[\w.:/-]+", re.ASCII)
 _NO_HOUR = 'backups have no fixed hour, and with every = "1d" in a tier, one is made each day'
 _NOT_NEEDED = {
@@ -79,6 +91,22 @@ _NOT_NEEDED = {
     "kubeconfig context": "backups come from etcd itself, at its `endpoints`",
 }  # fmt: skip
 """Keys of other tools that backstay.toml does not need, and why."""
+
+
+def syntax_mistake(text: str, problem: str) -> tuple[int, str, str]:
+    """For the message `problem` of tomllib about `text`: the line, what is wrong, and what to write instead."""
+    place = _PLACE.search(problem)
+    line = int(place[1]) if place and place[1] else max(1, text.rstrip().count("\n") + 1)
+    hint = next((hint for words, hint in _SYNTAX_HINTS if words in problem), f"see {PAGE}")
+    written = text.split("\n")[line - 1]
+    what, next_step = odd_character(written)
+    other = next((name for start, name in _OTHER_FORMATS if start.match(written)), "")
+    if other and not what:
+        return line, f"this line is {other}", 'write key = "value" below a line such as [clusters.etcd]'
+    if found := _TWICE.match(problem):
+        table = ".".join(part.strip(" '\"") for part in found[1].split(","))
+        return line, f"the table [{table}] appears twice", next_step or hint
+    return line, _PLACE.sub("", problem) + (f": the line has {what}" if what else ""), next_step or hint
 
 
 class Instead(NamedTuple):

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from backstay.blobs import parse_location
-from backstay.blobs.spelling import translated
+from backstay.blobs.hints import translated
 from backstay.errors import BackstayError
 
 

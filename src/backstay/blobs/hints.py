@@ -1,0 +1,246 @@
+"""Hints for a location that does not work: the syntax of another program, a missing directory, or a missing driver.
+
+    backup@nas:etcd               sftp://backup@nas/~/etcd
+    sftp:backup@nas:/srv/etcd     sftp://backup@nas/srv/etcd
+    s3:s3.example.org/bucket/etcd s3://bucket/etcd?endpoint=https://s3.example.org
+    gs:bucket:/etcd               gs://bucket/etcd
+    b2:bucket:etcd                s3://bucket/etcd?endpoint=https://s3.REGION.backblazeb2.com
+    arn:aws:s3:::bucket/etcd      s3://bucket/etcd
+
+Without the hint, backstay would take each text on the left for a local directory, and backups would never leave the host. This
+module is imported only after a failure, or for a location that looks like one of these.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import sys
+from collections.abc import Callable, Collection
+from pathlib import Path
+
+from backstay import errors
+from backstay.blobs.endpoint import invalid
+from backstay.durable.mounts import unmounted
+from backstay.suggest import Command, suggest
+
+_SCHEMES = {"s3": "s3", "gs": "gs", "gcs": "gs", "azure": "az", "az": "az", "azureblob": "az"}
+_REMOTE = re.compile(r"(?:(?P<user>[^@/:\s]+)@)?(?P<host>[A-Za-z0-9][A-Za-z0-9.-]*):(?P<path>.*)", re.DOTALL)
+_AWS = "s3.amazonaws.com"
+_B2 = "https://s3.REGION.backblazeb2.com"
+_OF_NFS = re.compile(r"[A-Za-z0-9.-]+:/(?!/)")
+_OF_WINDOWS = re.compile(r"[A-Za-z]:[\\/]|\\\\")
+"""Paths such as `C:\\backups` or `\\\\nas\\share`."""
+_UNSUPPORTED = (
+    "rest", "rclone", "swift", "ftp", "webdav", "dav", "http", "https", "smb", "nfs", "dropbox", "onedrive", "drive",
+)  # fmt: skip
+"""Storages of other programs that backstay cannot write to."""
+_SHARES = ("smb", "cifs", "nfs", "afp")
+_MOUNT_SHARE = "mount the share on this host, and write the directory where it is mounted, such as /mnt/nas/etcd"
+_RCLONE = "name a directory of this host, and copy it after each backup with `rclone copy DIR REMOTE:`"
+"""Not `rclone mount`: it uploads later, and reports no errors, so backstay would verify a backup that never left the host."""
+_BY_RCLONE = (
+    "rclone", "swift", "ftp", "ftps", "webdav", "webdavs", "dav", "davs", "dropbox", "onedrive", "drive", "gdrive",
+)  # fmt: skip
+_ARN = re.compile(r"(?:s3://)?arn:aws[a-z-]*:s3:::([^\s?]+?)(?:/?\*|/)?")
+_LIKE_S3 = ("minio", "r2", "oss", "cos", "obs", "wasabi", "spaces", "ceph")
+_OTHER_SCHEMES = {
+    "ssh": "sftp", "scp": "sftp", "s3a": "s3", "s3n": "s3", "gcs": "gs", "azure": "az", "abfs": "az", "wasb": "az",
+}  # fmt: skip
+_OF_CLOUDS = (
+    (r"([^/.]+)\.s3[.-]([a-z0-9-]+)\.amazonaws\.com(/.*)?", r"s3://\1\3?region=\2"),
+    (r"([^/.]+)\.s3\.amazonaws\.com(/.*)?", r"s3://\1\2"),
+    (r"s3[.-]([a-z0-9-]+)\.amazonaws\.com/(.+)", r"s3://\2?region=\1"),
+    (r"([a-z0-9]+)\.blob\.core\.windows\.net/(.+)", r"az://\2?account=\1"),
+    (r"storage\.googleapis\.com/(.+)", r"gs://\1"),
+)
+"""Addresses of buckets in a browser, and their locations."""
+_OF_PROVIDERS = re.compile(
+    r"(?:(?P<bucket>[^/]+?)\.)?(?P<server>"
+    r"s3\.(?P<region>[a-z0-9-]+)\.(?:backblazeb2\.com|wasabisys\.com|scw\.cloud|io\.cloud\.ovh\.[a-z]+)"
+    r"|(?P<place>[a-z0-9-]+)\.(?:digitaloceanspaces|your-objectstorage|linodeobjects)\.com"
+    r")(?:/(?P<path>.*))?"
+)
+"""The servers of other providers. Their web consoles show the bucket in front of the server."""
+
+
+def refuse_arn(text: str) -> None:
+    """Raise `LOCATION_INVALID` for the ARN of a bucket, as AWS' console shows it."""
+    if found := _ARN.fullmatch(text):
+        raise invalid("it is the ARN of a bucket", f"write `s3://{found[1]}`")
+
+
+def refuse_other_syntax(text: str, parse: Callable[[str], object]) -> None:
+    """Raise `LOCATION_INVALID` for a location in the syntax of another program, unless a file has this name."""
+    if os.path.lexists(text):
+        return
+    if (kind := text.partition(":")[0]) in _UNSUPPORTED and kind != text:
+        why = f"backstay cannot write to `{kind}:`; begin with `./` if it is a directory on this host"
+        raise invalid(why, _instead_of(kind))
+    if _OF_WINDOWS.match(text):
+        raise invalid("it is a path of Windows", _MOUNT_SHARE)
+    place, is_of_borg, backup = text.partition("::")
+    if is_of_borg and not place:
+        raise invalid(
+            "the repository before `::` is missing, and backstay names backups itself",
+            "write only the repository, for example /mnt/backups",
+        )
+    if is_of_borg and place and backup:
+        raise invalid(
+            "`::` does not choose a backup here, as it does in borg",
+            f"write `{suggest('{} --at {}', place, backup)}`",
+        )
+    if meant := translated(text):
+        parse(meant)  # raises the error for a part that is missing
+        raise invalid(
+            "backstay would take it for a directory on this host",
+            f"write `{meant}`; if you mean a directory, begin its name with `./`"
+            + (f"; if it is an NFS share, {_MOUNT_SHARE}" if _OF_NFS.match(text) else ""),
+        )
+
+
+def refuse_server_as_bucket(text: str) -> None:
+    """Raise `LOCATION_INVALID` for a location such as `s3://s3.eu-west-1.amazonaws.com/bucket`."""
+    if meant := _with_own_scheme(text):
+        raise invalid("it has the address of the server in place of the bucket", f"write `{meant}`")
+
+
+def unknown_scheme(text: str, scheme: str, known: Collection[str]) -> errors.BackstayError:
+    """The error for a location whose scheme is not one of `known`."""
+    if scheme in _SHARES:
+        return invalid(f"backstay does not connect to `{scheme}://` itself", _MOUNT_SHARE)
+    meant = _with_own_scheme(text)
+    return invalid(
+        f"`{scheme}://` is not one of {', '.join(known)}", f"write `{meant}`" if meant else _instead_of(scheme)
+    )
+
+
+def unknown_parameter(name: str, scheme: str, known: Collection[str]) -> errors.BackstayError:
+    """The error for a parameter that is not one of `known`."""
+    if "ca" in known and re.search("verify|insecure", name, re.IGNORECASE):
+        step = "backstay always verifies the server: give its certificate, or that of its CA, with `ca=/path/of/ca.pem`"
+    else:
+        step = f"use only these parameters: {', '.join(sorted(known))}" if known else "remove all from the `?` on"
+    return invalid(f"`{name}` is not a parameter of {scheme} locations", step)
+
+
+def _instead_of(kind: str) -> str:
+    """The next step for a storage that backstay does not support; empty if there is none."""
+    if kind in _SHARES:
+        return _MOUNT_SHARE
+    return _RCLONE if kind in _BY_RCLONE else ""
+
+
+def _with_own_scheme(text: str) -> str:
+    """The location for an address such as `ssh://nas/srv/etcd` or `https://minio:9000/bucket/etcd`; empty if there is none."""
+    scheme, _, rest = text.partition("://")
+    if scheme in ("http", "https", "s3"):
+        plain = rest.partition("?")[0]  # behind the `?` may be a signature, which no message may show
+        for pattern, location in _OF_CLOUDS:
+            if found := re.fullmatch(pattern, plain):
+                return found.expand(location)
+        if found := _OF_PROVIDERS.fullmatch(plain):
+            inside = "/".join(filter(None, (found["bucket"], (found["path"] or "").strip("/"))))
+            region = found["region"] or found["place"]
+            return f"s3://{inside}?endpoint=https://{found['server']}&region={region}" if inside else ""
+    if scheme in ("http", "https"):
+        server, _, place = rest.partition("/")
+        return f"s3://{place}?endpoint={scheme}://{server}" if place.strip("/") and "@" not in server else ""
+    if scheme in ("b2", *_LIKE_S3) and "@" not in rest:
+        return f"s3://{rest.partition('?')[0]}?endpoint={_B2 if scheme == 'b2' else 'https://SERVER'}"
+    own = _OTHER_SCHEMES.get(scheme.lower(), "")
+    return f"{own}://{rest}" if own and ":" not in rest.rpartition("@")[0] else ""
+
+
+def translated(text: str) -> str:
+    """The location for `text` in the syntax of another program; empty for the path of a directory."""
+    kind, colon, rest = text.partition(":")
+    if not colon or "/" in kind:
+        return ""
+    if kind == "sftp":
+        return _over_ssh(rest) or f"sftp://{rest.lstrip('/')}"
+    if kind in _SCHEMES:
+        return _in_a_bucket(_SCHEMES[kind], rest)
+    if kind == "b2":
+        return f"s3://{rest.replace(':', '/', 1).replace('//', '/')}?endpoint={_B2}"
+    if kind in _UNSUPPORTED:
+        return "s3://BUCKET/PREFIX"
+    return _over_ssh(text)
+
+
+def _over_ssh(text: str) -> str:
+    found = _REMOTE.fullmatch(text)
+    if found is None:
+        return ""
+    user, path = f"{found['user']}@" if found["user"] else "", found["path"]
+    if port := re.match(r"(\d{2,5})(?=/)", path):  # borg and curl write the port there
+        return f"sftp://{user}{found['host']}:{port[1]}{path[port.end() :]}"
+    if "@" in path:
+        return "sftp://USER@HOST/DIR"  # the part before the `@` may be a password, which no message may show
+    return f"sftp://{user}{found['host']}/{path.lstrip('/') if path.startswith('/') else f'~/{path}'}"
+
+
+def _in_a_bucket(scheme: str, rest: str) -> str:
+    """The location for `bucket/prefix`, or for restic's `bucket:/prefix` or `HOST/bucket/prefix`."""
+    server, is_url, place = rest.partition("://")
+    if is_url:
+        host, _, place = place.partition("/")
+        return f"{scheme}://{place}?endpoint={server}://{host}"
+    first, _, inside = rest.partition("/")
+    if scheme == "s3" and "." in first and inside:
+        return f"s3://{inside}" if first == _AWS else f"s3://{inside}?endpoint=https://{first}"
+    bucket, _, prefix = rest.partition(":/") if ":/" in rest else (rest, "", "")
+    return f"{scheme}://{bucket.strip('/')}{f'/{prefix}' if prefix else ''}"
+
+
+def missing_directory(root: Path) -> errors.BackstayError:
+    """The error for the missing directory `root`."""
+    location = str(root)
+    here = "" if root.is_absolute() else f" in {Path.cwd()}"
+    what, why, step = f"the directory `{root}` does not exist{here}", "", ""
+    if root.is_file():
+        what = f"`{root}` is a file, not a repository"
+        step = "for a snapshot file use `backstay snapshot restore`, `snapshot verify` or `snapshot status`"
+    elif "$" in location:
+        step = "the shell has not replaced the variable in this path: write the path without single quotes"
+    elif location.startswith("~"):
+        step = "the shell has not replaced the `~` in this path: write the path without quotation marks"
+    elif point := unmounted(root):
+        why, step = not_mounted(point)
+    elif root.name == location:
+        step = f"{errors.STORAGE_ABSENT.next_step}; if this is a name from a backstay.toml, add --config FILE"
+    return errors.STORAGE_ABSENT.error(what, where=location, why=why, next_step=step)
+
+
+def not_mounted(point: str) -> tuple[str, str]:
+    """The reason and the next step for a mount point at which nothing is mounted."""
+    why = f"/etc/fstab has a disk or share for `{point}`, but it is not mounted"
+    return why, f"mount it first: `{suggest('mount {}', point)}`"
+
+
+def missing_driver(scheme: str, requirement: str, problem: ImportError) -> errors.BackstayError:
+    """The error for a location that begins with `scheme`. `requirement` is the package on PyPI."""
+    return errors.STORAGE_DRIVER_MISSING.error(
+        f"this host cannot use locations that begin with {scheme}://",
+        why=f"the Python package `{problem.name}` is not installed",
+        next_step=f"install the package: `{_install(requirement)}`",
+    )
+
+
+def _install(requirement: str) -> Command:
+    """The command that adds a package to this installation.
+
+    Debian refuses `pip install` outside of a virtual environment. The .deb, the .rpm and the archive have no pip of their own.
+    """
+    from importlib.util import find_spec
+
+    prefix = Path(sys.prefix)
+    if (prefix / "pipx_metadata.json").exists():
+        template = "env PIPX_HOME={} pipx inject {} {}"
+        by = "sudo " if prefix.stat().st_uid == 0 else ""
+        return suggest(by + template, prefix.parent.parent, prefix.name, requirement)
+    if (prefix / "uv-receipt.toml").exists():
+        return suggest("uv pip install --python {} {}", sys.executable, requirement)
+    if find_spec("pip") is None:
+        return suggest("pip install --no-deps --target {} {}", Path(__file__).parents[2], requirement)
+    return suggest("{} -m pip install {}", sys.executable, requirement)

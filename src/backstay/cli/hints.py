@@ -1,0 +1,314 @@
+"""Hints for a command line that has failed: a wrong spelling, an option in the wrong place, or the words of another tool.
+
+The tables know restic, borg, pgBackRest, velero and etcdctl. This module is imported only after a failure.
+"""
+
+from __future__ import annotations
+
+import difflib
+import re
+from collections.abc import Collection, Iterable, Iterator, Mapping
+
+import click
+
+from backstay import errors
+from backstay.cli.options.given import given_flags
+from backstay.suggest import Command, suggest
+
+_COMMANDS = {
+    "backstay list": "snapshots, archives, ls, rlist, repo-list, snapshot list, snapshot ls",
+    "backstay backup": "create",
+    "backstay restore": "extract, download",
+    "backstay show": "info, cat, rinfo, repo-info",
+    "backstay retention plan": "forget, delete, repo-delete, rdelete, purge, remove, rm, expire, snapshot delete",
+    "backstay retention sweep": "prune, compact",
+    "backstay retention break-lease": "unlock, break-lock",
+    "backstay estimate": "stats, size, df",
+    "backstay recipient list": "key, keys-list",
+    "backstay recipient add": "passwd, keygen, recipient create, recipient new",
+    "backstay serve --from": "mount",
+    "backstay config init": "setup, configure, init-config, generate-config, config generate, config create",
+    "backstay config check": "validate, check-config, config validate, config test, "
+    "config edit, config set, config add, config migrate, config upgrade",
+    "backstay config check --test-alert": "alert, notify",
+    "backstay deploy systemd --start": "schedule, cron, timer, start, enable, restart, resume, service, "
+    "deploy crontab, deploy service, deploy timer",
+    "backstay deploy": "install",
+    "backstay run": "daemon, agent, deploy docker, deploy compose",
+    "backstay run --now": "now, backup-now",
+    "backstay run --test": "test",
+    "backstay init": "repo-create, rcreate, repo, stanza-create",
+    "backstay copy": "transfer, upload, sync, replicate, clone",
+    "backstay hold add": "protect, lock",
+    "backstay status": "logs, report, summary, monitor, health, healthcheck, jobs, next",
+    "backstay kube dump": "dump",
+    "backstay kube diff": "diff",
+    "backstay kube get": "describe",
+    "backstay kube export": "export",
+    "backstay kube restore": "undelete, undo, rollback",
+    "backstay kube history": "history, timeline",
+    "backstay kube search": "search, find",
+    "backstay snapshot save": "save, etcd-snapshot, snapshot-save, snapshot create",
+    "backstay snapshot rotate": "rotate, snapshot prune",
+    "backstay snapshot salvage": "repair",
+    "backstay cluster up": "up",
+    "sudo systemctl disable --now backstay-CLUSTER.timer": "stop, disable, pause, suspend",
+    "backstay --help": "help",
+    "backstay config explain": "config list, config get, config print, config show, config view",
+    "backstay snapshot verify": "snapshot check",
+    "backstay snapshot status": "snapshot info, snapshot inspect, snapshot hash",
+    "backstay deploy cronjob": "deploy kubernetes, deploy k8s",
+}
+"""Commands of backstay, and the commands of other tools that do the same."""
+
+_RETENTION = (
+    "--keep --keep-daily --keep-last --keep-hourly --keep-weekly --keep-monthly --keep-yearly --keep-within "
+    "--retention --retention-days --ttl"
+)
+_SAME_OPTIONS = {
+    "--from-backup --snapshot --archive --before --date --time --timestamp --snapshot-time --as-of --previous --type --set "
+    "--latest --last --version --rev --revision --point --id --tag":
+        "--at",
+    "--target --output-file --output-dir --backup-dir --dest --destination --to --path --dir --directory --place --location --repo "
+    "--repository -r": "--to --data-dir",
+    "--data-dir": "--from --to",
+    "--insecure -k --insecure-tls": "--insecure-skip-tls-verify",
+    "--ca-file --trusted-ca-file --ca": "--cacert",
+    "--cert-file": "--cert",
+    "--key-file": "--key",
+    "--endpoint --peers --host --hosts": "--endpoints",
+    "--username": "--user",
+    "--identity-file --private-key": "--identity",
+    "--keep-last": "--minimum-points --keep",
+    _RETENTION: "--keep --tier",
+    "--name --snapshot-name --label --comment --description": "--tag --writer --cluster",
+    "--stanza --cluster-name": "--cluster",
+    "--include-namespaces": "--namespace",
+    "--force --overwrite --delta": "--replace --now",
+    "--enable --install --now": "--start",
+    "--cron --schedule --every --interval --frequency": "--schedule --tier",
+    "--notify --mail --email --webhook --on-failure": "--alert",
+    "--full --deep --read-data": "--level",
+    "-n": "--namespace",
+    "-c --config-file": "--config",
+}  # fmt: skip
+"""Options of other tools, and the options of backstay that do the same. The first one that the command has is the answer."""
+
+_BUCKET = "--s3 --s3-bucket --bucket --s3-endpoint --s3-region --region --access-key --secret-key --s3-access-key --s3-secret-key"
+_MISSING_OPTIONS = {
+    "--schedule --cron --every --interval --frequency --hourly --daily --timer --daemon":
+        "`sudo backstay deploy systemd --start` starts backups on a schedule, and the tier in backstay.toml says how often",
+    f"{_RETENTION} --prune":
+        "The tier in backstay.toml says how long backups are kept; `backstay retention plan REPO` shows what can be deleted",
+    "--encrypt --encryption -e --no-encryption --gpg-recipient":
+        "Every repository is encrypted, unless `backstay init` gets --plaintext",
+    "--password-file --passphrase-file --password-command":
+        'Use --passphrase, and in a script set the variable: export BACKSTAY_PASSPHRASE="$(cat FILE)"',
+    "--compress --compression -z --zstd --gzip":
+        "Every backup is compressed",
+    "--exclude --include --iexclude --prefix":
+        "A backup always has all keys; `backstay kube restore` and `backstay restore-keys` bring back a part",
+    "--verbose -v -vv --verbosity --log-level --debug-level":
+        "Without --quiet, a command already prints everything; --version shows the release",
+    _BUCKET:
+        "A bucket is a place such as s3://bucket/etcd?endpoint=https://minio:9000, with its keys in AWS_ACCESS_KEY_ID and "
+        "AWS_SECRET_ACCESS_KEY",
+    "--notify --mail --email --alert --webhook --on-failure":
+        '`alert = "ops@example.org"` in backstay.toml names who is told',
+    "--endpoints --endpoint --cacert --cert":
+        "This command takes no --endpoints, --cacert, --cert and --key. A restore only writes new files, and "
+        "`sudo backstay recover --from FILE` puts a backup into the running cluster of this host",
+    "--yes -y":
+        "This command asks no question: leave out the option",
+    "--json":
+        "Write `-o json`",
+    "--stats":
+        "The output always has the size, and `backstay estimate REPO` computes what the backups need",
+    "--force --overwrite --delta -f":
+        "backstay never replaces existing data: name a new place",
+    "--apply --start":
+        "The command prints manifests: send them to `kubectl apply -f -`",
+    "--stop --remove --uninstall --disable":
+        "`sudo systemctl disable --now backstay-CLUSTER.timer` ends the backups",
+    "--all -a":
+        "A run saves one cluster to all its places: start one for each cluster. Commands that list something show all of it",
+    "--log-file --logfile --syslog":
+        "Messages go to the standard error, and systemd keeps them: `journalctl -u backstay-CLUSTER`",
+    "--background --foreground --detach":
+        "`backstay run` stays in the foreground, and `sudo backstay deploy systemd --start` lets systemd start it",
+    "--metrics-port --metrics-addr --metrics-address":
+        "`backstay run` writes metrics to a file with --metrics-file, or sends them with --push-to",
+    "--node-selector --affinity --storage-class --labels --annotations":
+        "Change the manifests that the command prints, or use the Helm chart",
+}  # fmt: skip
+"""Options of other tools without a counterpart, and what backstay does instead."""
+
+_PLACES = ("--to", "--target", "--dest", "--destination", "--dir", "--directory", "--path", "--file", "--output-file")
+_ALIKE = 0.75
+"""Options with a lower similarity are not suggested: `--schedule` is not a wrong spelling of `--help`."""
+_REPOSITORY = ("-r", "--repo", "--repository", "--repository-file")
+_OF_COMMANDS = ("--config", "-c", "--cluster", "--once", "--dry-run", "--identity", "-i", "--state-dir")
+"""Options that many commands have, but not `backstay` itself."""
+_EXTRA = re.compile(r"Got unexpected extra arguments? \((.*)\)")
+
+_VARIABLES = re.compile(
+    "ALERT|CACHE_DIR|CONFIG|DEBUG|HEX|HOST_ROOT|IDENTITY|LAB|LAB_PROCESS|LOG_FORMAT|NATIVE|OUTPUT|PASSPHRASE|PUSH_TO|SFTP_KEY|"
+    "SFTP_KEY_PASSPHRASE|SFTP_KNOWN_HOSTS|SFTP_PASSWORD|SIGNING_KEY|SMTP_PASSWORD|SMTP_USER|STATE_DIR|ENDPOINTS|CACERT|CERT|KEY|"
+    "USER|PASSWORD|AUTH_JWT_TOKEN|INSECURE_SKIP_TLS_VERIFY|INSECURE_TRANSPORT|DIAL_TIMEOUT|COMMAND_TIMEOUT|KEEPALIVE_TIME|"
+    "KEEPALIVE_TIMEOUT|DISCOVERY_SRV|DISCOVERY_SRV_NAME|INSECURE_DISCOVERY"
+)
+"""The variables of backstay, without `BACKSTAY_`."""
+_OF_SERVICES = re.compile(r"SERVICE_|PORT")
+"""Kubernetes sets variables such as BACKSTAY_SERVICE_HOST in every pod if a Service has the name `backstay`."""
+_NEEDS_VARIABLES = (errors.STORAGE_DENIED, errors.KEY_UNAVAILABLE)
+
+
+def unknown_command(ctx: click.Context, group: str, name: str, paths: Collection[str]) -> str:
+    """A similar command, or our command for what `name` does in another tool; else empty. `paths` are the commands in `group`."""
+    commands = list(dict.fromkeys(path.split()[0] for path in paths))
+    if swallowed := _swallowed_command(ctx, commands):
+        return swallowed
+    if not group and any(path.split()[:2] == ["ctl", name] for path in paths):
+        return f"Did you mean `{suggest('backstay ctl {}', name)}`?"
+    if meant := _same_command(f"{group} {name}".lstrip()):
+        return f"Did you mean `{meant}`?"
+    near = difflib.get_close_matches(name, commands, n=1)
+    return f"Did you mean {near[0]!r}?" if near else ""
+
+
+def _same_command(typed: str) -> str:
+    return next((command for command, names in _COMMANDS.items() if typed in names.split(", ")), "")
+
+
+def _swallowed_command(ctx: click.Context, commands: Iterable[str]) -> str:
+    """A hint if click read the command as the value of an option.
+
+    Example: `--endpoints $ENDPOINT snapshot save` while ENDPOINT is not set.
+    """
+    known = set(commands)
+    for name, values in given_flags(ctx).items():
+        if values[-1] in known:
+            option = f"--{name.replace('_', '-')}"
+            return f"`{values[-1]}` was read as the value of {option}. Is a variable behind {option} not set?"
+    return ""
+
+
+def unknown_option(problem: click.NoSuchOption, command: click.Command, path: str) -> click.NoSuchOption:
+    """The error with a hint: the matching option of backstay, what backstay does instead, or that a place is an argument."""
+    name, own = problem.option_name, _options(command)
+    arguments = [each for each in command.params if isinstance(each, click.Argument)]
+    if name in _REPOSITORY and any(each.name == "repository" for each in arguments):
+        return _with_hint(problem, f"The repository is an argument, not an option: `{path} REPO`")
+    if meant := _same_option(name, own) or (name in _PLACES and _required_place(command)):
+        return _with_hint(problem, f"Did you mean `{meant}`?{_described(command, meant)}")
+    if any(name == f"--{each.name}" for each in arguments):
+        return _with_hint(problem, "Write the value without the option")
+    if name in _PLACES and arguments:
+        example = suggest("{} {}", Command(path), Command(arguments[0].make_metavar(_context(command))))
+        return _with_hint(problem, f"Write the place without an option: `{example}`")
+    if instead := _row_for(_MISSING_OPTIONS, name):
+        return _with_hint(problem, instead)
+    return click.NoSuchOption(name, None, _similar_options(name, own), problem.ctx)
+
+
+def _required_place(command: click.Command) -> str:
+    """The required option of `command` that takes a directory or a file; empty if it has none."""
+    options = (each for each in command.params if isinstance(each, click.Option) and each.required)
+    return next((max(each.opts, key=len) for each in options if (each.metavar or "").startswith(("DIR", "FILE"))), "")
+
+
+def _described(command: click.Command, name: str) -> str:
+    """The help of the option `name`, because its value often has another form than in the other tool."""
+    option = next(each for each in command.params if isinstance(each, click.Option) and name in each.opts)
+    return (f" It takes {option.metavar}." if option.metavar else "") + (f" {option.help}" if option.help else "")
+
+
+def _context(command: click.Command) -> click.Context:
+    return click.Context(command, resilient_parsing=True)
+
+
+def early_option(problem: click.NoSuchOption, path: str, command: click.Command) -> click.NoSuchOption:
+    """The error for an option before the command that it belongs to."""
+    if problem.option_name in {name for each in command.params for name in each.opts}:
+        return _with_hint(problem, f"Write it after the command: `{path} {problem.option_name}`")
+    return unknown_option(problem, command, path)
+
+
+def early_repository(problem: click.NoSuchOption, words: Iterable[str]) -> click.NoSuchOption:
+    """The error for an option without a known command: `-r REPO snapshots`, `--ca-file FILE`, or `--config FILE` alone."""
+    meant = next(filter(None, map(_same_command, words)), "")
+    name, own = problem.option_name, [] if problem.ctx is None else _options(problem.ctx.command)
+    if same := _same_option(name, own):
+        return _with_hint(problem, f"Did you mean `{same}`?")
+    if name in _REPOSITORY and meant:
+        return _with_hint(problem, f"Did you mean `{meant} REPO`?")
+    if name in _OF_COMMANDS:
+        example = suggest("backstay run --once {}", Command(name))
+        return _with_hint(problem, f"The command is missing. Write it first, for example `{example}`")
+    if instead := _row_for(_MISSING_OPTIONS, name):
+        return _with_hint(problem, instead)
+    return click.NoSuchOption(name, None, _similar_options(name, own), problem.ctx)
+
+
+def _options(command: click.Command) -> list[str]:
+    return [name for each in command.params if isinstance(each, click.Option) for name in each.opts]
+
+
+def _with_hint(problem: click.NoSuchOption, hint: str) -> click.NoSuchOption:
+    return click.NoSuchOption(problem.option_name, f"No such option {problem.option_name!r}. {hint}", ctx=problem.ctx)
+
+
+def _same_option(name: str, own: Collection[str]) -> str:
+    """The option in `own` that does what `name` does in another tool; empty if there is none."""
+    return next((each for each in _row_for(_SAME_OPTIONS, name).split() if each in own and each != name), "")
+
+
+def _similar_options(name: str, own: Collection[str]) -> list[str]:
+    """The options that `name` is probably a wrong spelling of."""
+    begun = [each for each in own if len(name) > len("--xx") and each.startswith(name)]
+    return begun[:3] or difflib.get_close_matches(name, own, cutoff=_ALIKE)
+
+
+def _row_for(table: dict[str, str], name: str) -> str:
+    return next((answer for names, answer in table.items() if name in names.split()), "")
+
+
+def extra_argument(problem: click.UsageError, command: click.Command) -> click.UsageError:
+    """Returns an error that names the missing option if `problem` is an extra argument: --at for a backup, or --to for a file.
+
+    Returns any other `problem` unchanged.
+    """
+    found = _EXTRA.match(problem.message)
+    if not found or " " in found[1]:
+        return problem
+    options = {name for each in command.params for name in each.opts}
+    is_path = "/" in found[1] or "." in found[1]
+    meanings = (("a file", "--to"),) if is_path else (("a backup", "--at"), ("a cluster", "--cluster"))
+    what, option = next((each for each in meanings if each[1] in options), ("", ""))
+    if not option:
+        return problem
+    hint = suggest(f"{option} {{}}", found[1])
+    return click.UsageError(
+        f"Got unexpected extra argument ({found[1]}). If this argument is {what}, write `{hint}`", problem.ctx
+    )
+
+
+def explain_source(problem: errors.BackstayError, path: str) -> None:
+    """Add a hint for users of kubectl, who type `kube get pods`: backstay needs the source before the kind."""
+    if problem.kind is errors.SOURCE_NOT_FOUND and " kube " in path and re.fullmatch(r"[a-z]+", problem.where):
+        living, file = (suggest(f"{path} {{}} {{}}", source, problem.where) for source in ("live", "backup.db"))
+        problem.next_step = f"name the source first: `{living}` reads the running etcd, `{file}` a snapshot file"
+
+
+def remarks(environment: Mapping[str, str], kind: errors.ErrorKind) -> Iterator[str]:
+    """What the environment may have to do with an error: variables that backstay does not have, and those that `sudo` removed."""
+    for name in sorted(environment):
+        own = name.removeprefix("BACKSTAY_")
+        if own == name or _VARIABLES.fullmatch(own) or _OF_SERVICES.match(own):
+            continue
+        near = difflib.get_close_matches(own, _VARIABLES.pattern.split("|"), n=1)
+        meant = "write the repository behind the command" if own.startswith("REPO") else ""
+        meant = meant or (f"did you mean BACKSTAY_{near[0]}?" if near else "")
+        yield f"the variable {name} has no effect{f': {meant}' if meant else ''}"
+    if environment.get("SUDO_USER") and kind in _NEEDS_VARIABLES:
+        yield "`sudo` does not pass on the variables of your shell, unless you write `sudo --preserve-env=NAME,NAME`"
