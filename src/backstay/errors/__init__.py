@@ -6,8 +6,7 @@ declared in the module of its part (`files`, `cluster`, `storage`, ...) and reac
 is stable API; its text may improve. A function never returns `False` for an integrity problem: it raises an error, or returns a
 finding.
 
-A handler names the kind's class: `except errors.SomeKind`. These classes are only for catching. They are made on first use, and
-the generated `classes.pyi` declares them for type checkers.
+A handler names the kind's class: `except errors.SomeKind`. These classes are only for catching.
 
 The statuses here are backstay's own (docs/reference/exit-codes.md). Some commands exit with etcd's statuses instead (`snapshot
 save|status|restore`, `hashkv`); the command line translates them.
@@ -29,7 +28,6 @@ from backstay.errors.kinds import ErrorKind as ErrorKind
 from backstay.errors.kinds import ExitStatus as ExitStatus
 from backstay.errors.kinds import Side as Side
 from backstay.errors.kinds import catalogue as catalogue
-from backstay.errors.kinds import class_named as _class_named
 from backstay.errors.kubernetes import *
 from backstay.errors.labs import *
 from backstay.errors.recovery import *
@@ -40,10 +38,4 @@ from backstay.errors.storage import *
 if TYPE_CHECKING:
     from backstay.errors.classes import *
 else:
-
-    def __getattr__(name: str) -> type[BackstayError]:
-        found = _class_named(name)
-        if found is None:
-            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-        globals()[name] = found
-        return found
+    from backstay.errors.classes import __getattr__ as __getattr__

@@ -70,7 +70,7 @@ class BackstayError(Exception):
         self, kind: ErrorKind, what: str, *, where: str = "", why: str = "", next_step: str = "", details: str = ""
     ) -> None:
         super().__init__(what)
-        self.__class__ = _class_of(kind, type(self))
+        self.__class__ = class_of(kind, type(self))
         self.kind = kind
         self.what = what
         self.where = where
@@ -91,7 +91,7 @@ _catalogue: dict[str, ErrorKind] = {}
 _classes: dict[tuple[str, type[BackstayError]], type[BackstayError]] = {}
 
 
-def _class_of(kind: ErrorKind, base: type[BackstayError] = BackstayError) -> type[BackstayError]:
+def class_of(kind: ErrorKind, base: type[BackstayError] = BackstayError) -> type[BackstayError]:
     """The class of this kind's errors; for a `base` such as `FormatError`, a class that derives from both.
 
     Classes are made on first use, because making all of them would slow the start of every command.
@@ -100,18 +100,11 @@ def _class_of(kind: ErrorKind, base: type[BackstayError] = BackstayError) -> typ
         return known
     if base is BackstayError:
         made = type(kind.class_name, (base,), {"__module__": "backstay.errors", "__doc__": kind.meaning})
-    elif issubclass(base, _class_of(kind)):
+    elif issubclass(base, class_of(kind)):
         made = base
     else:
-        made = type(base.__name__, (base, _class_of(kind)), {"__module__": base.__module__, "__doc__": base.__doc__})
+        made = type(base.__name__, (base, class_of(kind)), {"__module__": base.__module__, "__doc__": base.__doc__})
     return _classes.setdefault((kind.code, base), made)  # of two threads, both get the first one's class
-
-
-def class_named(name: str) -> type[BackstayError] | None:
-    """The class of the declared error whose `class_name` is `name`, if there is one."""
-    code = "".join(f"-{letter.lower()}" if letter.isupper() else letter for letter in name).removeprefix("-")
-    kind = _catalogue.get(code)
-    return _class_of(kind) if kind is not None and kind.class_name == name else None
 
 
 def declare(
