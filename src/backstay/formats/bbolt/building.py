@@ -20,9 +20,9 @@ from backstay import native
 from backstay.errors import FormatError
 from backstay.formats.bbolt import layout
 from backstay.formats.bbolt.grown import Grown
-from backstay.formats.bbolt.layout import Meta
+from backstay.formats.bbolt.layout import Item, Meta
 from backstay.formats.bbolt.native_writer import NativeWriter
-from backstay.formats.bbolt.page_writer import Item, PageWriter, Sink, check_order, leaf_image
+from backstay.formats.bbolt.page_writer import PageWriter, Sink, check_order, leaf_image
 from backstay.formats.crc32c import extend as extend_checksum
 from backstay.quick_dataclass import dataclass
 

@@ -14,8 +14,8 @@ from typing import TypeAlias
 
 from backstay.formats.bbolt import layout
 from backstay.formats.bbolt.building import write_bucket, write_root
-from backstay.formats.bbolt.layout import Meta
-from backstay.formats.bbolt.page_writer import Item, PagePlace, PageWriter, Sink
+from backstay.formats.bbolt.layout import Item, Meta
+from backstay.formats.bbolt.page_writer import PagePlace, PageWriter, Sink
 from backstay.formats.bbolt.pages import decode_branch
 from backstay.formats.bbolt.reader import MAX_DEPTH, Bucket, Database
 from backstay.quick_dataclass import dataclass

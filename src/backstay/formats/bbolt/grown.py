@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable, Iterator
 from itertools import accumulate, chain, islice
 
 from backstay.formats.bbolt import layout
-from backstay.formats.bbolt.page_writer import Item
+from backstay.formats.bbolt.layout import Item
 from backstay.formats.bbolt.pages import Leaf
 from backstay.formats.bbolt.reader import Bucket, Database
 from backstay.quick_dataclass import dataclass

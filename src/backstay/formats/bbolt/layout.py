@@ -40,6 +40,8 @@ from backstay.quick_dataclass import dataclass
 
 Buffer = bytes | mmap.mmap
 """A whole file. Slices of either type are `bytes`; a mapping loads only the pages that are read."""
+Item = tuple[bytes, bytes]
+"""A key and its value."""
 
 MAGIC = 0xED0CDAED
 MAGIC_BIG_ENDIAN = 0xEDDA0CED

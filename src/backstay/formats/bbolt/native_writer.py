@@ -9,7 +9,8 @@ from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
 from backstay import native
-from backstay.formats.bbolt.page_writer import BATCH_BYTES, Item, Sink, refused
+from backstay.formats.bbolt.layout import Item
+from backstay.formats.bbolt.page_writer import BATCH_BYTES, Sink, refused
 
 if TYPE_CHECKING:
     from backstay.formats.bbolt.grown import Grown, OldLeaves

@@ -12,11 +12,11 @@ from typing import TYPE_CHECKING, TypeAlias
 from backstay.errors import FormatError
 from backstay.formats import crc32c
 from backstay.formats.bbolt import layout
+from backstay.formats.bbolt.layout import Item
 
 if TYPE_CHECKING:
     from backstay.formats.bbolt.grown import Grown, OldLeaves
 
-Item = tuple[bytes, bytes]
 Sink = Callable[[list[bytes]], None]
 """Takes the next bytes of the file, starting with page 2."""
 

@@ -15,13 +15,13 @@ from typing import TYPE_CHECKING, NamedTuple
 from backstay import errors
 from backstay.closing import Closing
 from backstay.formats.mvcc import KeyValue, Record
+from backstay.kube.census import directories
 from backstay.kube.conversion import Converter
 from backstay.kube.crds import resources_of
 from backstay.kube.decode import ObjectDecoder
 from backstay.kube.keys import PREFIXES, Layout
 from backstay.kube.objects import sampling as evidence
 from backstay.kube.objects.inventory import inventory
-from backstay.kube.objects.undefined import undefined_resources
 from backstay.kube.release import OLDEST, Release
 from backstay.kube.resources import Resource, Resources
 from backstay.kube.values import Head, Identity, JsonObject, KubernetesObject, Problem
@@ -144,7 +144,7 @@ class Objects(Closing):
     @functools.cached_property
     def undefined(self) -> tuple[Resource, ...]:
         """Resources of stored objects that neither backstay nor a CustomResourceDefinition defines."""
-        return tuple(undefined_resources(self))
+        return tuple(_undefined_resources(self))
 
     def learn(self, resources: Iterable[Resource]) -> None:
         """Add resources that this source does not define itself, so that their stored objects get names."""
@@ -336,3 +336,35 @@ def open_objects(source: Source, settings: Settings | None = None) -> Objects:
     Reads some records to detect the prefixes and the release. Raises the errors of reading the source.
     """
     return Objects(source, settings or Settings())
+
+
+def _undefined_resources(objects: Objects) -> Iterator[Resource]:
+    """Resources with objects but no definition, sorted by key: those of OpenShift, another API server or a deleted CRD.
+
+        /openshift.io/routes/shop/web     routes.route.openshift.io, Route
+
+    The key gives the plural (`routes`) and where the objects are stored; a value gives the group (`route.openshift.io`) and the
+    kind (`Route`).
+    """
+    seen: set[str] = set()
+    # The walk over the keys must end before values can be read; it is short.
+    for directory in list(directories(objects.source.keys(Selection(), objects.settings.at))):
+        identity = objects.layout.identify(directory.example)
+        if identity is None or identity.kind or not identity.resource:
+            continue
+        place = f"{identity.group}/{identity.resource}" if identity.group else identity.resource
+        if place in seen or objects.resources.stored_at(place) is not None:
+            continue
+        seen.add(place)
+        stored = objects.read(directory.example)
+        kind = stored.identity.kind if stored is not None else ""
+        group, slash, _ = (stored.stored_api_version if stored is not None else "").rpartition("/")
+        yield Resource(
+            group if slash and not identity.group else identity.group,
+            identity.resource,
+            kind,
+            bool(identity.namespace),
+            place,
+            singular=kind.lower() or identity.resource.removesuffix("s"),
+            is_custom=True,
+        )

@@ -9,13 +9,15 @@ replay       applies the log as a server would
 log_revisions  finds the revisions of writes in the log, to recover lost records (`log_records`)
 from_log     decides how a salvage uses the log
 missing      lists lost records, by key or by revision
-salvage      combines all of this
+salvage      holds the result
+examination  combines all of this
 writing      writes the snapshot
 """
 
+from backstay.snapshot.salvage.examination import examine
 from backstay.snapshot.salvage.missing import Missing
 from backstay.snapshot.salvage.pages import Origin
-from backstay.snapshot.salvage.salvage import Salvage, examine
+from backstay.snapshot.salvage.salvage import Salvage
 from backstay.snapshot.salvage.source import open_damaged
 from backstay.snapshot.salvage.writing import write
 

@@ -1,0 +1,89 @@
+"""Salvages a damaged store: collects all readable data for a snapshot, and lists what is lost.
+
+    with open_damaged(path, unpacking) as damaged:
+        salvage = examine(damaged, progress)       reads everything and writes nothing
+        write(salvage, target, ...)                writes the snapshot
+
+If any record is missing, the whole history is marked as compacted, so that clients cannot watch from an old revision and miss
+events. They must list all keys again. The result may be incomplete, so it is marked as salvaged, and `snapshot verify` reports
+this.
+"""
+
+from __future__ import annotations
+
+from backstay import errors
+from backstay.findings import Severity
+from backstay.formats import schema
+from backstay.formats.survey import compact_revision_from
+from backstay.snapshot.contents import Contents
+from backstay.snapshot.salvage.from_log import apply_log
+from backstay.snapshot.salvage.missing import Missing, Tally, count
+from backstay.snapshot.salvage.pages import Origin, PageRecords
+from backstay.snapshot.salvage.roots import Roots, find_roots, read_bucket
+from backstay.snapshot.salvage.salvage import MissingEntry, Salvage
+from backstay.snapshot.salvage.source import DamagedStore
+from backstay.telemetry import Progress
+
+
+def examine(damaged: DamagedStore, progress: Progress, *, without_doubtful: bool = False) -> Salvage:
+    """Read everything. Raises `NoSnapshot` if there is nothing to save."""
+    database, log = damaged.database, damaged.log
+    roots = find_roots(database)
+    entries, missing_entries = _other_buckets(damaged, roots)
+    meta = entries.get(schema.META, {})
+    markers = [meta[name] for name in (schema.SCHEDULED_COMPACT, schema.FINISHED_COMPACT) if name in meta]
+    compact = compact_revision_from(markers)
+    pages = PageRecords(database, roots, compact, progress)
+    salvage = Salvage(damaged, pages, entries, Tally(), compact, roots.found_by, notes=damaged.notes)
+    salvage.missing_entries = missing_entries
+    apply_log(salvage, log, progress)
+    named = salvage.replayed.lost if salvage.replayed is not None else {}
+    holes, unusable = (pages.holes, pages.damaged) if not salvage.log_is_whole else ([], {})
+
+    def counted() -> Tally:
+        return count(
+            salvage.items(), salvage.compact_revision,
+            holes=holes, damaged=unusable, named=named, explained=salvage.explained,
+        )  # fmt: skip
+
+    salvage.tally = counted()
+    if without_doubtful and salvage.tally.doubtful:
+        salvage.left_out = frozenset(salvage.tally.doubtful)
+        salvage.tally = counted()
+    if salvage.unknown_until:
+        salvage.tally.missing.insert(0, Missing(1, salvage.unknown_until))
+    if not pages.reaches_the_end and salvage.replayed is None and all(each.last for each in salvage.missing):
+        # Only the log could show how many of the newest records are lost. If the file was truncated, some are certainly lost.
+        found = 0 if damaged.database.missing_bytes else salvage.tally.counts[Origin.STRAY]
+        salvage.tally.missing.append(Missing(salvage.revision + 1, 0, found=found))
+    salvage.keeps_history = not salvage.tally.missing
+    if not salvage.tally.record_count and not any(salvage.entries.values()):
+        raise errors.NoSnapshot(
+            f"no data can be read from `{damaged.path.name}`",
+            where=str(damaged.path),
+            why=roots.found_by,
+            next_step="restore the newest backup that passes `backstay snapshot verify FILE`",
+        )
+    return salvage
+
+
+def _other_buckets(
+    damaged: DamagedStore, roots: Roots
+) -> tuple[dict[bytes, dict[bytes, bytes]], tuple[MissingEntry, ...]]:
+    entries: dict[bytes, dict[bytes, bytes]] = {}
+    missing = []
+    for name, header in sorted(roots.headers.items()):
+        if name == schema.KEY:
+            continue
+        items, holes = read_bucket(damaged.database, header)
+        entries[name] = {key: value for key, value in items.items() if _is_sound(name, key, value)}
+        lost = [*(hole.lower for hole in holes), *(items.keys() - entries[name].keys())]
+        missing += [MissingEntry(name.decode("utf-8", "backslashreplace"), key) for key in sorted(lost)]
+    absent = [each for each in schema.BUCKETS if each not in roots.headers and each != schema.KEY]
+    return entries, (*missing, *(MissingEntry(name.decode(), b"") for name in absent))
+
+
+def _is_sound(bucket: bytes, key: bytes, value: bytes) -> bool:
+    contents = Contents()
+    contents.take(bucket, key, value)
+    return not any(each.severity is Severity.ERROR for each in contents.findings)
