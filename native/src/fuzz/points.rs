@@ -8,7 +8,8 @@ use super::{Chance, nameless_file, repeat};
 use crate::records::digests::{self, DigestSum};
 use crate::records::merging::{Merger, Rules};
 use crate::records::rows::{Row, RowWriter};
-use crate::records::sorting::{Order, Sorter};
+use crate::records::sort_entry::Order;
+use crate::records::sorting::Sorter;
 use crate::two_digests::TwoDigests;
 
 /// Records by key and revision. A value has two parts; a tombstone has only the first one, which is its key.

@@ -10,8 +10,9 @@ use crate::bbolt::Unusual;
 use crate::bbolt::page::{self, Element, LEAF};
 use crate::records::record;
 use crate::records::rows::{Row, RowWriter};
+use crate::records::sort_entry::Order;
 use crate::records::sorted::Sorted;
-use crate::records::sorting::{Order, Sorter};
+use crate::records::sorting::Sorter;
 
 /// A flag of a record in the sorter: instead of its value, only the value's position in the file is stored.
 const PLACED: u8 = 2;

@@ -51,7 +51,7 @@ impl Callbacks {
 /// The reason why a journal has failed, converted once by Python's `explain`.
 pub struct Failure {
     explain: Py<PyAny>,
-    said: PyOnceLock<Py<PyAny>>,
+    exception: PyOnceLock<Py<PyAny>>,
 }
 
 impl Failure {
@@ -59,7 +59,7 @@ impl Failure {
     pub fn new(explain: Py<PyAny>) -> Self {
         Self {
             explain,
-            said: PyOnceLock::new(),
+            exception: PyOnceLock::new(),
         }
     }
 
@@ -68,10 +68,10 @@ impl Failure {
         let Some(problem) = gate.failure() else {
             return Ok(None);
         };
-        let said = self
-            .said
+        let exception = self
+            .exception
             .get_or_try_init(py, || self.explain.call1(py, (exception(py, problem),)))?;
-        Ok(Some(said.clone_ref(py)))
+        Ok(Some(exception.clone_ref(py)))
     }
 }
 

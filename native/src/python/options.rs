@@ -47,7 +47,7 @@ pub fn read_options(given: &Bound<'_, PyDict>) -> PyResult<Options> {
         unread_bytes: size("unread_bytes")?,
         undelivered_bytes: size("undelivered_bytes")?,
         handshake: seconds("handshake_seconds")?.unwrap_or_default(),
-        silence: seconds("silence_seconds")?.unwrap_or_default(),
+        first_byte_timeout: seconds("silence_seconds")?.unwrap_or_default(),
         keepalive: seconds("keepalive_seconds")?,
         keepalive_answer: seconds("keepalive_answer_seconds")?
             .unwrap_or(Duration::from_secs(u32::MAX.into())),

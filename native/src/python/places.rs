@@ -106,9 +106,16 @@ impl NewestRecords {
         some.map(|place| {
             let key = PyBytes::new(py, place.key(file));
             match read_head(place.bytes(file)) {
-                Ok((said, lease, size)) => {
-                    let said = (key, said.create, said.modified, said.version, lease, size);
-                    said.into_pyobject(py)
+                Ok((numbers, lease, size)) => {
+                    let row = (
+                        key,
+                        numbers.create,
+                        numbers.modified,
+                        numbers.version,
+                        lease,
+                        size,
+                    );
+                    row.into_pyobject(py)
                 }
                 Err(Unusual) => (key, number(place)).into_pyobject(py),
             }

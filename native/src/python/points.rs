@@ -11,8 +11,8 @@ use super::spilling;
 use crate::checksum;
 use crate::records::digests::revision_key;
 use crate::records::merging::{Merger, Problem, REPLACED, Rules};
+use crate::records::sort_entry::{Facts, Order};
 use crate::records::sorted::Sorted;
-use crate::records::sorting::{Facts, Order};
 
 /// Merges the runs of a point.
 #[pyclass]

@@ -140,7 +140,7 @@ impl Wire {
     /// The number of calls that are in progress.
     #[getter]
     fn under_way(&self) -> usize {
-        self.shared.inbox.under_way()
+        self.shared.inbox.in_flight()
     }
 
     // --- lists ---

@@ -7,6 +7,7 @@ pub mod merging;
 pub mod newest;
 pub mod record;
 pub mod rows;
+pub mod sort_entry;
 pub mod sorted;
 pub mod sorting;
 pub mod spill;

@@ -5,7 +5,7 @@ use std::collections::BinaryHeap;
 use std::collections::binary_heap::PeekMut;
 use std::io::Result;
 
-use super::sorting::{FACTS, Facts, Order};
+use super::sort_entry::{FACTS, Facts, Order};
 use super::spill::{Frame, Spill};
 
 /// Sorted records.

@@ -1,6 +1,6 @@
 //! Messages that clients compress with gzip, as etcd accepts them since 3.5. gRPC lets the server answer uncompressed.
 
-use super::framing::Unreadable;
+use super::status::Unreadable;
 use bytes::Bytes;
 use flate2::bufread::GzDecoder;
 use std::io::Read;

@@ -1,7 +1,7 @@
 //! gRPC's length-prefixed messages: one byte for compression, four bytes for the length, then the message.
 
 use super::compression::decompress;
-use super::status::Status;
+use super::status::Unreadable;
 use bytes::{Buf, Bytes, BytesMut};
 
 /// The length of the prefix.
@@ -20,37 +20,6 @@ pub fn framed(body: &[u8]) -> Bytes {
     whole.extend_from_slice(&prefix(body.len()));
     whole.extend_from_slice(body);
     whole.into()
-}
-
-/// Why a message cannot be read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Unreadable {
-    /// It has this length, which is over the limit.
-    TooLarge(usize),
-    /// It is compressed, but the headers name no encoding.
-    Compressed,
-    /// It cannot be decompressed.
-    Damaged,
-    /// It is over the limit after decompression.
-    DecompressesTooLarge,
-    /// The request ended before the message was complete.
-    Incomplete,
-    /// A call that takes one message had several.
-    Several,
-}
-
-impl Unreadable {
-    /// The status for the client. `limit` is the largest allowed message.
-    pub fn status(self, limit: usize) -> Status {
-        match self {
-            Unreadable::TooLarge(length) => Status::too_large(length, limit),
-            Unreadable::Compressed => Status::COMPRESSED,
-            Unreadable::Damaged => Status::DAMAGED,
-            Unreadable::DecompressesTooLarge => Status::decompresses_too_large(limit),
-            Unreadable::Incomplete => Status::NO_MESSAGE,
-            Unreadable::Several => Status::SEVERAL_MESSAGES,
-        }
-    }
 }
 
 /// Puts messages together from pieces. It allocates no more than has arrived, whatever length a prefix announces.
@@ -92,7 +61,7 @@ impl Deframer {
     }
 
     /// The length of the next message. None if its prefix is incomplete.
-    pub fn look(&self) -> Result<Option<usize>, Unreadable> {
+    pub fn peek_length(&self) -> Result<Option<usize>, Unreadable> {
         let Some(head) = self.parts.first_chunk::<PREFIX>() else {
             return Ok(None);
         };
@@ -108,7 +77,7 @@ impl Deframer {
 
     /// The next message. None if it is incomplete.
     pub fn next_message(&mut self) -> Result<Option<Bytes>, Unreadable> {
-        let Some(length) = self.look()? else {
+        let Some(length) = self.peek_length()? else {
             return Ok(None);
         };
         if self.parts.len() < PREFIX + length {

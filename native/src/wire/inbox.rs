@@ -161,7 +161,7 @@ impl Inbox {
     }
 
     /// How many requests and messages wait for the store.
-    pub fn under_way(&self) -> usize {
+    pub fn in_flight(&self) -> usize {
         self.calls.load(Ordering::Relaxed)
     }
 
@@ -173,6 +173,6 @@ impl Inbox {
 
     /// Whether a limit is reached: calls are refused then, and messages of streams are not read.
     pub fn is_full(&self) -> bool {
-        self.under_way() >= self.limits.0 || self.bytes.load(Ordering::Relaxed) >= self.limits.1
+        self.in_flight() >= self.limits.0 || self.bytes.load(Ordering::Relaxed) >= self.limits.1
     }
 }

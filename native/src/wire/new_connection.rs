@@ -114,10 +114,10 @@ async fn first_bytes(shared: &Shared, mut socket: Socket) -> Option<(Socket, boo
         return Some((socket, true));
     }
     let mut first = BytesMut::with_capacity(1024);
-    let mut patience = shared.options.silence;
+    let mut read_timeout = shared.options.first_byte_timeout;
     while first.len() < FIRST_BYTES {
-        match timeout(patience, socket.read_buf(&mut first)).await {
-            Ok(Ok(length)) if length > 0 => patience = shared.options.handshake,
+        match timeout(read_timeout, socket.read_buf(&mut first)).await {
+            Ok(Ok(length)) if length > 0 => read_timeout = shared.options.handshake,
             _ => return None,
         }
     }

@@ -26,7 +26,7 @@ pub struct Options {
     /// How long a TLS handshake or the HTTP/2 preface may take.
     pub handshake: Duration,
     /// How long a new client may send nothing.
-    pub silence: Duration,
+    pub first_byte_timeout: Duration,
     /// The server sends a PING if it receives nothing from a client for so long. None means never.
     pub keepalive: Option<Duration>,
     /// How long the client may take to answer that PING.

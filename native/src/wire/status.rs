@@ -115,6 +115,37 @@ impl Status {
     }
 }
 
+/// Why a message cannot be read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Unreadable {
+    /// It has this length, which is over the limit.
+    TooLarge(usize),
+    /// It is compressed, but the headers name no encoding.
+    Compressed,
+    /// It cannot be decompressed.
+    Damaged,
+    /// It is over the limit after decompression.
+    DecompressesTooLarge,
+    /// The request ended before the message was complete.
+    Incomplete,
+    /// A call that takes one message had several.
+    Several,
+}
+
+impl Unreadable {
+    /// The status for the client. `limit` is the largest allowed message.
+    pub fn status(self, limit: usize) -> Status {
+        match self {
+            Unreadable::TooLarge(length) => Status::too_large(length, limit),
+            Unreadable::Compressed => Status::COMPRESSED,
+            Unreadable::Damaged => Status::DAMAGED,
+            Unreadable::DecompressesTooLarge => Status::decompresses_too_large(limit),
+            Unreadable::Incomplete => Status::NO_MESSAGE,
+            Unreadable::Several => Status::SEVERAL_MESSAGES,
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -54,7 +54,7 @@ impl TlsConfig {
                 .collect();
         let builder = ServerConfig::builder_with_provider(provider.clone())
             .with_protocol_versions(&versions)
-            .map_err(said)?;
+            .map_err(tls_failure)?;
         let needs_certificate = material.authorities.is_some();
         let builder = match material.authorities {
             None => builder.with_no_client_auth(),
@@ -65,7 +65,7 @@ impl TlsConfig {
                 roots.add_parsable_certificates(authorities.iter().cloned());
                 let verifier =
                     WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider);
-                let signed = verifier.build().map_err(said)?;
+                let signed = verifier.build().map_err(tls_failure)?;
                 builder.with_client_cert_verifier(Arc::new(ClientCertificates {
                     signed,
                     authorities,
@@ -74,9 +74,9 @@ impl TlsConfig {
         };
         let chain = CertificateDer::pem_slice_iter(&material.chain)
             .collect::<Result<Vec<_>, _>>()
-            .map_err(said)?;
-        let key = PrivateKeyDer::from_pem_slice(&material.key).map_err(said)?;
-        let mut config = builder.with_single_cert(chain, key).map_err(said)?;
+            .map_err(tls_failure)?;
+        let key = PrivateKeyDer::from_pem_slice(&material.key).map_err(tls_failure)?;
+        let mut config = builder.with_single_cert(chain, key).map_err(tls_failure)?;
         if needs_certificate {
             config.session_storage = Arc::new(NoServerSessionStorage {});
             config.send_tls13_tickets = 0;
@@ -138,6 +138,6 @@ fn is_called(suite: &SupportedCipherSuite, name: &str) -> bool {
     known == name || known.strip_suffix("_SHA256") == Some(name)
 }
 
-fn said(problem: impl std::fmt::Display) -> TlsFailure {
+fn tls_failure(problem: impl std::fmt::Display) -> TlsFailure {
     problem.to_string()
 }

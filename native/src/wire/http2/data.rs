@@ -47,7 +47,7 @@ impl Session {
                     return Ok(());
                 }
                 deframer.push(data);
-                if let Err(problem) = deframer.look() {
+                if let Err(problem) = deframer.peek_length() {
                     self.complete_request(stream, Err(problem.status(limit)));
                     return Ok(());
                 }

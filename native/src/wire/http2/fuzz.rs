@@ -54,7 +54,7 @@ pub(in crate::wire) fn shared(streams: u32) -> Arc<Shared> {
         unread_bytes: 10_000,
         undelivered_bytes: 10_000,
         handshake: Duration::from_secs(1),
-        silence: Duration::from_secs(1),
+        first_byte_timeout: Duration::from_secs(1),
         keepalive: None,
         keepalive_answer: Duration::from_secs(1),
         keepalive_least: None,
@@ -86,39 +86,39 @@ pub(in crate::wire) fn connection() -> Arc<Connection> {
 
 /// The bytes of a valid client, from the preface on.
 fn client(chance: &mut Chance) -> Vec<u8> {
-    let mut said = PREFACE.to_vec();
-    write_frame_header(&mut said, 6, kind::SETTINGS, 0, 0);
-    said.extend_from_slice(&[0, 4]);
-    said.extend_from_slice(&(chance.below(100_000) as u32).to_be_bytes());
+    let mut input = PREFACE.to_vec();
+    write_frame_header(&mut input, 6, kind::SETTINGS, 0, 0);
+    input.extend_from_slice(&[0, 4]);
+    input.extend_from_slice(&(chance.below(100_000) as u32).to_be_bytes());
     let mut stream = 1;
     for _ in 0..chance.below(12) {
-        call(chance, &mut said, stream);
+        call(chance, &mut input, stream);
         match chance.below(8) {
-            0 => write_number(&mut said, kind::RST_STREAM, stream, 8),
+            0 => write_number(&mut input, kind::RST_STREAM, stream, 8),
             1 => write_number(
-                &mut said,
+                &mut input,
                 kind::WINDOW_UPDATE,
                 stream,
                 1 + chance.below(100_000) as u32,
             ),
             2 => write_number(
-                &mut said,
+                &mut input,
                 kind::WINDOW_UPDATE,
                 0,
                 1 + chance.below(100_000) as u32,
             ),
             3 => {
-                write_frame_header(&mut said, 8, kind::PING, 0, 0);
-                said.extend_from_slice(b"01234567");
+                write_frame_header(&mut input, 8, kind::PING, 0, 0);
+                input.extend_from_slice(b"01234567");
             }
             _ => {}
         }
         stream += 2;
     }
-    said
+    input
 }
 
-fn call(chance: &mut Chance, said: &mut Vec<u8>, stream: u32) {
+fn call(chance: &mut Chance, input: &mut Vec<u8>, stream: u32) {
     let path = PATHS[chance.below(PATHS.len())].0.as_bytes();
     let mut block = b"\x83\x86\x44".to_vec();
     block.push(path.len() as u8);
@@ -134,22 +134,22 @@ fn call(chance: &mut Chance, said: &mut Vec<u8>, stream: u32) {
     };
     let is_whole = cut == block.len();
     write_frame_header(
-        said,
+        input,
         cut,
         kind::HEADERS,
         if is_whole { flag::END_HEADERS } else { 0 },
         stream,
     );
-    said.extend_from_slice(&block[..cut]);
+    input.extend_from_slice(&block[..cut]);
     if !is_whole {
         write_frame_header(
-            said,
+            input,
             block.len() - cut,
             kind::CONTINUATION,
             flag::END_HEADERS,
             stream,
         );
-        said.extend_from_slice(&block[cut..]);
+        input.extend_from_slice(&block[cut..]);
     }
     let mut body = b"\x0a\x03key".to_vec();
     if chance.is_one_in(3) {
@@ -167,26 +167,26 @@ fn call(chance: &mut Chance, said: &mut Vec<u8>, stream: u32) {
         let (part, after) = rest.split_at(length);
         rest = after;
         let flags = if rest.is_empty() { flag::END_STREAM } else { 0 };
-        write_frame_header(said, part.len(), kind::DATA, flags, stream);
-        said.extend_from_slice(part);
+        write_frame_header(input, part.len(), kind::DATA, flags, stream);
+        input.extend_from_slice(part);
         if rest.is_empty() {
             return;
         }
     }
 }
 
-fn damage(chance: &mut Chance, said: &mut Vec<u8>) {
+fn damage(chance: &mut Chance, input: &mut Vec<u8>) {
     for _ in 0..1 + chance.below(4) {
-        let at = chance.below(said.len());
+        let at = chance.below(input.len());
         match chance.below(5) {
-            0 => said.truncate(at.max(1)),
-            1 => said[at] = chance.next() as u8,
-            2 => said[at] ^= 1 << chance.below(8),
-            3 => drop(said.splice(at..at, chance.bytes(30))),
-            _ => drop(said.drain(at..(at + chance.below(30)).min(said.len()))),
+            0 => input.truncate(at.max(1)),
+            1 => input[at] = chance.next() as u8,
+            2 => input[at] ^= 1 << chance.below(8),
+            3 => drop(input.splice(at..at, chance.bytes(30))),
+            _ => drop(input.drain(at..(at + chance.below(30)).min(input.len()))),
         }
-        if said.is_empty() {
-            said.push(0);
+        if input.is_empty() {
+            input.push(0);
         }
     }
 }
@@ -299,7 +299,7 @@ fn random_client(seed: u64) {
     assert!(session.calls.is_empty());
     assert!(session.blocked.is_empty());
     assert_eq!((session.incomplete, session.undelivered), (0, 0));
-    assert_eq!(shared.inbox.under_way(), 0);
+    assert_eq!(shared.inbox.in_flight(), 0);
     assert_eq!(conn.unhandled_events(), 0);
     assert_eq!(shared.inbox.kept_bytes(), 0, "bytes of a closed connection");
 }

@@ -1,31 +1,13 @@
 //! Requests that are not gRPC: health, version, metrics and the JSON gateway.
 //!
-//! Python serves HTTP/1 (`server/http`). This module opens a socket to Python for each request and translates the request to
-//! HTTP/1.0, where the end of the connection ends the answer.
+//! Python serves HTTP/1 (`server/http`). This module translates a request to HTTP/1.0, and `http_proxy` forwards it.
 
-use super::frame::{ErrorCode, MAX_FRAME_SIZE};
 use super::request_head::RequestHead;
-use super::session::Session;
-use crate::wire::connection::Connection;
-use crate::wire::http1::connect;
-use crate::wire::lock::lock;
-use crate::wire::notices::Notice;
-use crate::wire::shared::Shared;
-use crate::wire::status::Status;
-use bytes::{Bytes, BytesMut};
-use memchr::memmem;
-use std::io;
-use std::os::fd::AsRawFd;
-use std::sync::{Arc, Mutex};
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use bytes::Bytes;
+use std::sync::Arc;
 use tokio::sync::Notify;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::oneshot::{self, error::TryRecvError};
-
-/// The longest head of an answer.
-const LONGEST_HEAD: usize = 64 << 10;
-/// The status that the client gets if Python fails.
-const UNAVAILABLE: [u8; 3] = *b"503";
 
 /// Passes the body from the session to the `HttpRequest`. Dropping it cancels the request.
 #[derive(Debug)]
@@ -56,12 +38,12 @@ impl HttpBody {
 
 /// A request that is forwarded to Python.
 pub(super) struct HttpRequest {
-    stream: u32,
-    head: Vec<u8>,
-    is_chunked: bool,
-    pieces: UnboundedReceiver<Bytes>,
-    resume: Arc<Notify>,
-    closed: oneshot::Receiver<()>,
+    pub stream: u32,
+    pub head: Vec<u8>,
+    pub is_chunked: bool,
+    pub pieces: UnboundedReceiver<Bytes>,
+    pub resume: Arc<Notify>,
+    pub closed: oneshot::Receiver<()>,
 }
 
 /// Translates the header fields of a request.
@@ -107,124 +89,5 @@ impl HttpRequest {
     /// Whether the client has cancelled the request.
     pub fn is_cancelled(&mut self) -> bool {
         self.closed.try_recv() == Err(TryRecvError::Closed)
-    }
-
-    /// Serves the request until it is answered or cancelled.
-    pub async fn serve(
-        mut self,
-        shared: Arc<Shared>,
-        session: Arc<Mutex<Session>>,
-        conn: Arc<Connection>,
-    ) {
-        let number = shared.number();
-        lock(&shared.connections).insert(number, conn.clone()); // Python asks for the client's address by this number
-        let stream = self.stream;
-        let answered = match connect(&shared, conn.listening.place, number) {
-            Ok(socket) if socket.as_raw_fd() <= shared.options.highest_file => {
-                let (from_python, to_python) = socket.into_split();
-                tokio::select! {
-                    _ = &mut self.closed => Ok(()),
-                    answered = receive_answer(from_python, stream, &session, &self.resume) => answered,
-                    failed = send_request(to_python, stream, &session, &self.head, self.is_chunked, &mut self.pieces) => failed,
-                }
-            }
-            Ok(_) => Err(io::ErrorKind::OutOfMemory.into()),
-            Err(problem) => Err(problem),
-        };
-        lock(&shared.connections).remove(&number);
-        shared.notices.tell(Notice::Http1Closed(number));
-        let mut session = lock(&session);
-        session.open_http_requests -= 1;
-        if answered.is_err() {
-            session.fail_http(stream);
-        }
-    }
-}
-
-/// Sends the request. Returns only if that fails: Python may take as long as it needs for the answer.
-async fn send_request(
-    mut python: impl AsyncWrite + Unpin,
-    stream: u32,
-    session: &Mutex<Session>,
-    head: &[u8],
-    is_chunked: bool,
-    pieces: &mut UnboundedReceiver<Bytes>,
-) -> io::Result<()> {
-    python.write_all(head).await?;
-    while let Some(piece) = pieces.recv().await {
-        if is_chunked && !piece.is_empty() {
-            let size = format!("{:x}\r\n", piece.len());
-            python.write_all(size.as_bytes()).await?;
-        }
-        python.write_all(&piece).await?;
-        if is_chunked && !piece.is_empty() {
-            python.write_all(b"\r\n").await?;
-        }
-        if pieces.is_empty() {
-            lock(session).update_window(stream);
-            lock(session).wake();
-        }
-    }
-    if is_chunked {
-        python.write_all(b"0\r\n\r\n").await?;
-    }
-    std::future::pending().await
-}
-
-/// Passes the answer on, as fast as the client reads it.
-async fn receive_answer(
-    mut python: impl AsyncRead + Unpin,
-    stream: u32,
-    session: &Mutex<Session>,
-    resume: &Notify,
-) -> io::Result<()> {
-    let broken = || io::Error::from(io::ErrorKind::InvalidData);
-    let mut buffer = BytesMut::new();
-    let end = loop {
-        if let Some(end) = memmem::find(&buffer, b"\r\n\r\n") {
-            break end;
-        }
-        if buffer.len() > LONGEST_HEAD || python.read_buf(&mut buffer).await? == 0 {
-            return Err(broken());
-        }
-    };
-    let head = buffer.split_to(end + 4);
-    let mut lines = head[..end].split(|byte| *byte == b'\n');
-    let status = lines
-        .next()
-        .and_then(|line| line.get(9..12)?.try_into().ok());
-    let fields = lines.filter_map(|line| {
-        let (name, value) = line.split_at(memchr::memchr(b':', line)?);
-        let is_forwarded = !name.eq_ignore_ascii_case(b"connection");
-        is_forwarded.then(|| (name, value[1..].trim_ascii()))
-    });
-    lock(session).send_http_headers(stream, status.ok_or_else(broken)?, fields);
-    loop {
-        if !buffer.is_empty() {
-            lock(session).send(stream, buffer.split().freeze());
-            lock(session).produce(stream);
-            resume.notified().await;
-        }
-        buffer.reserve(MAX_FRAME_SIZE);
-        if python.read_buf(&mut buffer).await? == 0 {
-            lock(session).end(stream, Status::OK);
-            return Ok(());
-        }
-    }
-}
-
-impl Session {
-    /// Ends a request that Python did not answer, or not completely.
-    fn fail_http(&mut self, stream: u32) {
-        let Some(call) = self.calls.get(&stream) else {
-            return;
-        };
-        if call.sending.has_headers {
-            self.reset(stream, ErrorCode::InternalError);
-        } else {
-            self.send_http_headers(stream, UNAVAILABLE, std::iter::empty());
-            self.end(stream, Status::OK);
-        }
-        self.wake();
     }
 }

@@ -11,7 +11,7 @@
 //!   receiving, headers, data, settings   frames of the client
 //!   requests, postponed, sending         the two sides of calls
 //! sessions, task               all connections; one connection and its socket
-//! http_requests                requests that are not gRPC, which Python serves
+//! http_requests, http_proxy    requests that are not gRPC, which Python serves
 //! ```
 
 mod call;
@@ -26,6 +26,7 @@ mod fuzz_costs;
 mod header_encoder;
 mod headers;
 pub(crate) mod hpack;
+mod http_proxy;
 mod http_requests;
 mod huffman;
 mod ping;

@@ -10,7 +10,7 @@ use tokio::time::{Instant, Sleep, sleep};
 /// The shortest time that a client must leave between two PINGs while it has no open calls.
 const WITHOUT_CALLS: Duration = Duration::from_secs(2 * 60 * 60);
 /// How many PINGs may come too early before the connection ends.
-const STRIKES: u32 = 2;
+const MAX_PING_STRIKES: u32 = 2;
 
 /// Limits the PINGs of a client, by the same rules as Go's gRPC.
 #[derive(Debug, Default)]
@@ -38,7 +38,7 @@ impl PingPolicy {
         if before.is_some_and(|before| now < before + least) {
             self.strikes += 1;
         }
-        self.strikes <= STRIKES
+        self.strikes <= MAX_PING_STRIKES
     }
 }
 

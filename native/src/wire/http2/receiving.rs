@@ -4,7 +4,7 @@ use super::frame::{
     Error, ErrorCode, FrameHeader, HEADER_BYTES, MAX_FRAME_SIZE, PREFACE, flag, kind, number,
     write_frame_header,
 };
-use super::sending::ENOUGH;
+use super::sending::SEND_BUFFER_BYTES;
 use super::session::Session;
 use bytes::Buf;
 
@@ -52,7 +52,7 @@ impl Session {
 
     /// Whether the server reads nothing more for now: too much waits for the store or for the client.
     pub(super) fn is_congested(&self) -> bool {
-        self.is_ahead() || self.out.len() - self.written > ENOUGH / 2
+        self.is_ahead() || self.out.len() - self.written > SEND_BUFFER_BYTES / 2
     }
 
     /// Whether too many calls and events wait for the store.

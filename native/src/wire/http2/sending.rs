@@ -14,7 +14,7 @@ use crate::wire::stream_events;
 use bytes::{Buf, Bytes};
 
 /// How many bytes may wait for the socket. Further data waits with its calls.
-pub(super) const ENOUGH: usize = 256 << 10;
+pub(super) const SEND_BUFFER_BYTES: usize = 256 << 10;
 /// Python makes further messages for a stream when no more than so many bytes of it wait.
 const PRODUCED: usize = 64 << 10;
 
@@ -27,7 +27,7 @@ impl Session {
         let window = self.initial_window + call.sending.credit;
         let fits = self.send_window.min(window) >= length as i64
             && length <= MAX_FRAME_SIZE
-            && self.out.len() <= ENOUGH
+            && self.out.len() <= SEND_BUFFER_BYTES
             && call.sending.messages.is_empty();
         if !fits {
             let mut message = Vec::with_capacity(length);
@@ -141,9 +141,9 @@ impl Session {
         self.wake();
     }
 
-    /// Writes frames to `out` until `ENOUGH` bytes are there, or the client's windows are used up.
+    /// Writes frames to `out` until `SEND_BUFFER_BYTES` bytes are there, or the client's windows are used up.
     pub(super) fn pump(&mut self) {
-        while self.out.len() < ENOUGH {
+        while self.out.len() < SEND_BUFFER_BYTES {
             let Some(stream) = self.next_stream() else {
                 return;
             };
