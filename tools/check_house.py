@@ -6,8 +6,8 @@
 * Nothing imports a test file: what tests share is in `tests/support`.
 * No f-string puts a value into a command that people copy: `backstay.suggest` quotes it.
 * A function, class or method of the product that nothing in the product names is refused: use it, or remove it.
-* No two modules of the product import each other, directly or through others. An import inside a function counts: it only hides the
-  circle. An import below `if TYPE_CHECKING` does not: it never runs, and two classes may well name each other in their signatures.
+* No two modules of the product import each other, directly or through others, in Python or in Rust. An import inside a function or
+  below `if TYPE_CHECKING` counts: it only hides the circle.
 
 A line that must break the second rule, because it is about such a place, carries the words `house: allow-path`; one with a
 command that nobody copies carries `house: allow-command`. A definition that
@@ -23,15 +23,17 @@ import re
 import subprocess
 import sys
 from collections import Counter
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from graphlib import CycleError, TopologicalSorter
 from pathlib import Path, PurePosixPath
+
+from tools.import_graph import circles, python_graph, python_module, rust_graph, rust_module
 
 ROOT = Path(__file__).resolve().parent.parent
 GENERATED = ": do not edit."
 DATA = ("tests/data/",)
 PRODUCT = "src/backstay/"
+EXTENSION = "native/src/"
 DEFINITIONS = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef)
 PLAIN_BASES = ("Protocol", "Generic", "NamedTuple", "Enum", "IntEnum", "Flag", "IntFlag", "object")
 USED_BY = "# used by: "
@@ -207,46 +209,19 @@ def check_unnamed(root: Path, files: Sequence[str]) -> Iterator[Breach]:
 
 
 def check_circles(root: Path, files: Sequence[str]) -> Iterator[Breach]:
-    """Modules of the product that import each other."""
-    paths = {_module_name(path): path for path in files if path.startswith(PRODUCT) and path.endswith(".py")}
+    """Modules of the product that import each other, in Python or in Rust."""
+    python = {python_module(path): path for path in files if path.startswith(PRODUCT) and path.endswith(".py")}
+    stubs = [python_module(path) for path in files if path.startswith(PRODUCT) and path.endswith(".pyi")]
+    rust = {rust_module(path): path for path in files if path.startswith(EXTENSION) and path.endswith(".rs")}
+    paths = python | rust
+    sources = {name: (root / path).read_text(encoding="utf-8") for name, path in paths.items()}
     try:
-        trees = {name: _parsed((root / path).read_text(encoding="utf-8")) for name, path in paths.items()}
+        trees = {name: _parsed(sources[name]) for name in python}
     except SyntaxError:
         return  # `check_python` has named the file
-    imports = {
-        name: {each: line for each, line in _imported(tree, trees.keys()) if each != name}
-        for name, tree in trees.items()
-    }
-    while True:
-        try:
-            TopologicalSorter(imports).prepare()
-            return
-        except CycleError as found:
-            circle: list[str] = found.args[1][::-1]
-            line = imports[circle[0]].pop(circle[1])  # so that the next round finds the next circle
-            way = " -> ".join(circle)
-            yield Breach(paths[circle[0]], line, f"a circle of imports: {way}; move what both need into a third module")
-
-
-def _module_name(path: str) -> str:
-    return path.removeprefix("src/").removesuffix(".py").removesuffix("/__init__").replace("/", ".")
-
-
-def _imported(node: ast.AST, modules: Collection[str]) -> Iterator[tuple[str, int]]:
-    """The modules that an import below `node` loads, with its line."""
-    for child in ast.iter_child_nodes(node):
-        if isinstance(child, ast.If) and isinstance(child.test, ast.Name) and child.test.id == "TYPE_CHECKING":
-            for other in child.orelse:
-                yield from _imported(other, modules)
-        elif isinstance(child, ast.Import):
-            yield from ((each.name, child.lineno) for each in child.names if each.name in modules)
-        elif isinstance(child, ast.ImportFrom):
-            for each in child.names:
-                name = f"{child.module}.{each.name}"
-                if (home := name if name in modules else child.module) in modules:
-                    yield str(home), child.lineno
-        else:
-            yield from _imported(child, modules)
+    for circle, line in circles(python_graph(trees, stubs) | rust_graph({name: sources[name] for name in rust})):
+        way = " -> ".join(circle)
+        yield Breach(paths[circle[0]], line, f"a circle of imports: {way}; move what both need into a third module")
 
 
 @functools.cache

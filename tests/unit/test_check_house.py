@@ -124,6 +124,30 @@ def test_a_circle_of_imports_is_named_also_when_a_function_hides_it(tmp_path: Pa
     assert all(f"backstay.{name}" in found[0] for name in "abc")
 
 
-def test_modules_may_name_each_other_in_types(tmp_path: Path) -> None:
+def test_a_circle_for_types_only_is_refused(tmp_path: Path) -> None:
     typed = "from typing import TYPE_CHECKING\nif TYPE_CHECKING:\n    from backstay.a import A\n"
-    assert circles(tmp_path, a="from backstay import b\n", b=typed) == []
+    assert len(circles(tmp_path, a="from backstay import b\n", b=typed)) == 1
+
+
+@pytest.mark.parametrize(
+    ("code", "is_circle"),
+    [
+        ("use super::a::A;", True),
+        ("use crate::wire::{\n    c::{C as D, E},\n    a::{self, A},\n};", True),
+        ("use crate::wire::Exported;", True),
+        ("fn f<'a>(c: &'a char) { if *c == '\"' { super::a::g::<u8>(); } }", True),
+        ("mod inner { use super::super::a; }", True),
+        ("mod inner { use super::a; }", False),
+        ("#[cfg(test)]\nmod tests { fn f() { crate::wire::a::g(); } }", False),
+        ("#[cfg(test)]\nmod tests { fn f() {} }\nuse super::a::*;", True),
+        ('// super::a\nconst T: &str = "super::a {";', False),
+        ("pub(in crate::wire) fn f() { std::a::g(); }", False),
+    ],
+)
+def test_a_circle_in_rust_is_refused(tmp_path: Path, code: str, is_circle: bool) -> None:
+    sources = {"mod": "mod a;\nmod b;\nmod c;\npub use a::Exported;", "a": "use super::b::B;", "b": code, "c": ""}
+    files = {f"native/src/wire/{name}.rs": text for name, text in sources.items()}
+    (tmp_path / "native/src/wire").mkdir(parents=True)
+    for path, text in files.items():
+        (tmp_path / path).write_text(text, encoding="utf-8")
+    assert bool(list(check_house.check_circles(tmp_path, list(files)))) == is_circle
