@@ -11,4 +11,7 @@ the terminal: notes go to a `Reporter`, and callers pass functions for questions
     copies         the copies of a cluster of backstay.toml
     sources        anything with keys: a file, a data directory, a running etcd, a backup in a repository
     servers        a server of a store, or of a backup
+
+Other modules connect backstay.toml with one command: `configured_status`, `deployments`, `doctor_search`, `new_repository`,
+`repository_status` and `retention_policy`.
 """

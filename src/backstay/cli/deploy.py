@@ -7,24 +7,19 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Mapping
-from datetime import timedelta
 from pathlib import Path, PurePosixPath
 
 import click
 
 from backstay import errors
-from backstay.assembly import repositories
-from backstay.assembly.names import named_cluster
-from backstay.blobs.location import parse_location
+from backstay.assembly.deployments import deployment_of, host_path
 from backstay.cli.call import Call, own_command
 from backstay.cli.options.shared import Format, chosen_file, config_option
 from backstay.cli.render.manifests import manifest_name, manifest_text, manifests_heading
 from backstay.cli.reporting import Reporting
 from backstay.cli.serve.plan import program_of
-from backstay.config.configuration import Cluster
-from backstay.config.promise import promise_of
 from backstay.config.reading import load
-from backstay.deploy.deployment import Deployment, minutes_between_looks
+from backstay.deploy.deployment import Deployment
 from backstay.deploy.kubernetes import cronjob_objects
 from backstay.deploy.pod import SYSTEM, ClusterWish
 from backstay.deploy.systemd import systemd_units
@@ -32,50 +27,9 @@ from backstay.durable import LocalDisk, write_durable
 from backstay.formats.schedules import first_times, longest_pause, read_schedule
 from backstay.formats.sizes import kubernetes_quantity
 from backstay.suggest import arguments, suggest
-from backstay.text.encoding import decode_text
 from backstay.values import span_text
 
-_LONGEST_RUN = timedelta(hours=4)
 _FILE_MODE = 0o644
-
-
-def _chosen_deployment(config: str, cluster: str, *, state: str, metrics: str) -> Deployment:
-    """The deployment of `cluster`, or of the only configured cluster. Raises `USAGE`, and the errors of the configuration."""
-    path = chosen_file(config)
-    configuration = load(path)
-    chosen = named_cluster(configuration, cluster, path)
-    promise = promise_of(chosen)
-    state = state or str(configuration.state_dir or repositories.SYSTEM_STATE)
-    rpo = chosen.tier.rpo.length
-    return Deployment(
-        cluster=chosen.name,
-        configuration=decode_text(path.read_bytes()),
-        minutes=minutes_between_looks(promise.interval, rpo),
-        # A run that hangs must not delay the next run beyond the RPO.
-        longest=min(rpo, _LONGEST_RUN),
-        state=_absolute(state, "--state-dir"),
-        pki=tuple(PurePosixPath(each) for each in (chosen.cacert, chosen.cert, chosen.key) if each is not None),
-        authorities=_authorities(chosen),
-        places=_places(chosen),
-        credentials=_schemes(chosen),
-        needs_password=bool(chosen.user),
-        companions=chosen.companions,
-        metrics=_absolute(metrics, "--metrics-dir") if metrics else None,
-        has_archive=chosen.tier.archive is not None,
-        rpo=rpo,
-        interval=promise.interval,
-    )
-
-
-def _absolute(text: str, option: str) -> PurePosixPath:
-    """A path of the host. Raises `USAGE` when it is relative."""
-    path = PurePosixPath(text)
-    if not path.is_absolute() or ".." in path.parts:
-        raise errors.USAGE.error(
-            f"{option} is not an absolute path: {text!r}",
-            next_step=f"specify {option} with a path that begins with `/` and does not contain `..`",
-        )
-    return path
 
 
 def _deliver(documents: Mapping[str, str], directory: Path | None, separator: str) -> str:
@@ -89,21 +43,6 @@ def _deliver(documents: Mapping[str, str], directory: Path | None, separator: st
     for name, text in documents.items():
         write_durable(LocalDisk(), directory / name, text.encode(), mode=_FILE_MODE)
     return "\n".join(str(directory / name) for name in documents)
-
-
-def _places(cluster: Cluster) -> tuple[PurePosixPath, ...]:
-    places = [parse_location(each.location) for each in cluster.repositories]
-    return tuple(PurePosixPath(each.path) for each in places if each.scheme == "file")
-
-
-def _authorities(cluster: Cluster) -> tuple[PurePosixPath, ...]:
-    named = [parse_location(each.location).parameters.get("ca", "") for each in cluster.repositories]
-    return tuple(PurePosixPath(each) for each in dict.fromkeys(named) if each)
-
-
-def _schemes(cluster: Cluster) -> tuple[str, ...]:
-    schemes = [parse_location(each.location).scheme for each in cluster.repositories]
-    return tuple(dict.fromkeys(each for each in schemes if each != "file"))
 
 
 _directory_option = click.option(
@@ -231,7 +170,7 @@ def cronjob(
     certificates from the host, and keeps its state and local copies there. The command creates no Secret: the first lines of the
     output show how to create it. Nothing is applied. If the tier of the cluster has an archive, a Deployment writes it.
     """
-    deployment = _chosen_deployment(config, cluster, state=state_dir, metrics=metrics_dir)
+    deployment = deployment_of(chosen_file(config), cluster, state=state_dir, metrics=metrics_dir)
     wish = ClusterWish(
         image,
         namespace,
@@ -368,13 +307,13 @@ def systemd(
     Keys of object stores come from /etc/backstay/backstay-CLUSTER.env, which only root can read. If this file does not exist,
     --start writes it from the variables of this shell. If the tier of the cluster has an archive, another service writes it.
     """
-    deployment = _chosen_deployment(config, cluster, state=state_dir, metrics=metrics_dir)
+    deployment = deployment_of(chosen_file(config), cluster, state=state_dir, metrics=metrics_dir)
     words = (program,) if program else program_of(sys.argv, sys.executable)
     if program:
-        _absolute(program, "--program")
-    place = _absolute(installed_config, "--installed-config") if installed_config else _here(config)
+        host_path(program, "--program")
+    place = host_path(installed_config, "--installed-config") if installed_config else _here(config)
     units = systemd_units(
-        deployment, words, configuration=place, identity=_absolute(identity, "--identity") if identity else None
+        deployment, words, configuration=place, identity=host_path(identity, "--identity") if identity else None
     )
     if start and not call.dry_run:
         from backstay.cli.starting import start_units

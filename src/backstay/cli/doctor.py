@@ -9,10 +9,9 @@ from pathlib import Path
 import click
 
 from backstay import errors
-from backstay.assembly.clusters import host_root, reach
-from backstay.assembly.configured_backups import ConfiguredBackups, find_configured_backups
+from backstay.assembly.clusters import host_root
 from backstay.assembly.connection_settings import ConnectionSettings
-from backstay.cli import invocation
+from backstay.assembly.doctor_search import search_for
 from backstay.cli.call import Call, own_command
 from backstay.cli.options.shared import connection_options, given_flags
 from backstay.cli.options.unpacking import unpacking_options
@@ -29,9 +28,6 @@ from backstay.doctor.diagnosis import Diagnosis, diagnose, diagnose_upgrade
 from backstay.doctor.etcd_flags import minor_of
 from backstay.doctor.facts import Facts
 from backstay.doctor.gather import Search, gather
-from backstay.errors import BackstayError
-from backstay.etcd.connection import ConnectionOptions
-from backstay.etcd.discovery import discover
 from backstay.findings import Finding
 from backstay.jobs.recover.founding.survivors import parse as parse_survivor
 from backstay.snapshot.opened import Unpacking
@@ -108,12 +104,11 @@ def command(
     clock = call.clock
     host = LocalHost(host_root(call.environment))
     silent = silent_mounts.find(host.path("/proc/mounts"))
-    context = click.get_current_context()
+    environment = call.environment  # `look` may run on a thread without the context of click
     progress = call.reporting.watch()
 
     def look() -> tuple[Search, tuple[str, ...], Facts]:
-        with context.scope(cleanup=False):  # click keeps the context for each thread
-            search, notes = searched(connection, data_dir, snapshot, backups, probe, host.root)
+        search, notes = search_for(connection, data_dir, snapshot, backups, probe, host.root, environment)
         search = replace(search, unpacking=replace(unpacking, progress=progress), upgrade_to=before_upgrade)
         search = replace(search, seen=tuple(map(parse_survivor, seen)), silent_mounts=silent)
         return search, notes, replace(gather(search, host, clock, progress), silent_mounts=silent)
@@ -123,7 +118,7 @@ def command(
     finally:
         progress.finish()
     search, notes, facts = found or (Search(), (), Facts(clock.now(), silent_mounts=silent, is_blocked=True))
-    if "true" in given_flags(context).get("debug", ()) and search.discovery is not None:
+    if "true" in given_flags(click.get_current_context()).get("debug", ()) and search.discovery is not None:
         notes = (*notes, *search.discovery.looked_at)
     checks = (mounts.CHECK,) if facts.is_blocked else checks
     findings = run_checks(checks, facts)
@@ -147,62 +142,6 @@ def selected(only: str, skip: str) -> tuple[Check, ...]:
     if unknown:
         raise errors.USAGE.error(f"doctor has no check {unknown[0]!r}", next_step=f"the checks are {', '.join(NAMES)}")
     return tuple(check for check in ALL if (not wanted or check.name in wanted) and check.name not in unwanted)
-
-
-def searched(
-    connection: ConnectionSettings,
-    data_dir: Path | None,
-    snapshot: Path | None,
-    backups: tuple[Path, ...],
-    probe: bool,
-    root: Path,
-) -> tuple[Search, tuple[str, ...]]:
-    """Where to search, and notes that explain the choice."""
-    if data_dir is not None and snapshot is not None:
-        raise errors.USAGE.error(
-            "--data-dir and --snapshot cannot be used together", next_step="run the command once for each of them"
-        )
-    for path in (data_dir, snapshot):
-        if path is not None and not path.exists():
-            raise errors.SOURCE_NOT_FOUND.error(f"`{path}` does not exist", where=str(path))
-    if data_dir is not None and data_dir.name == "member" and not (data_dir / "member").exists():
-        data_dir = data_dir.parent
-    if data_dir is not None or snapshot is not None:
-        beside = (
-            find_configured_backups((), invocation.current().environment, Path())
-            if data_dir is not None
-            else ConfiguredBackups()
-        )
-        search = Search(data_dir=data_dir, snapshot=snapshot, backup_directories=backups, probe=probe)
-        return replace(search, repositories=beside.repositories), ()
-    discovery = discover(root)
-    options: ConnectionOptions | None = None
-    notes: tuple[str, ...] = discovery.reasons
-    try:
-        reached = reach(connection, root=root)
-        options, notes = reached.options, reached.reasons
-    except BackstayError as problem:
-        if problem.kind is errors.USAGE:
-            raise
-        if problem.kind is not errors.NO_ETCD_FOUND:
-            notes = (*notes, f"the members were not asked: {problem}")
-    places = ConfiguredBackups()
-    if discovery.chosen is not None:
-        places = find_configured_backups(discovery.chosen.client_urls, invocation.current().environment, Path())
-    if places.repositories:
-        notes = (
-            *notes,
-            f"according to backstay.toml, the backups are in {', '.join(places.repositories)}; `backstay status` checks them",
-        )
-    search = Search(
-        discovery,
-        options=options,
-        backup_directories=(*backups, *places.folders),
-        repositories=places.repositories,
-        remembered=places.remembered,
-        probe=probe,
-    )
-    return search, notes
 
 
 def carry_out(steps: Sequence[repair.Repair], call: Call) -> None:

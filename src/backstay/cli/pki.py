@@ -3,24 +3,18 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator
-from dataclasses import dataclass, replace
-from datetime import datetime
+from dataclasses import dataclass
 from pathlib import Path
 
 import click
 
-from backstay import errors
 from backstay.cli.call import Call, own_command
 from backstay.cli.render.findings import exit_status, findings_plain, findings_table
 from backstay.cli.render.plain import Plain, plain
 from backstay.cli.render.tables import columns, printable
 from backstay.cluster.certificates import (
-    AUTHORITY,
-    KINDS,
     Action,
     Algorithm,
-    CertificateKind,
     PkiPlan,
     PkiWish,
     TlsFiles,
@@ -28,13 +22,10 @@ from backstay.cluster.certificates import (
     make_plan,
 )
 from backstay.cluster.certificates import write_certificates as write
-from backstay.cluster.certificates.files import CertificateFile, CertificatePlace, read
-from backstay.doctor.checks.certificates import judge
-from backstay.doctor.checks.permissions import MODE_TOO_OPEN
+from backstay.doctor.pki import ShownCertificate, check_directory
 from backstay.durable import LocalDisk
 from backstay.errors import ExitStatus
 from backstay.findings import Finding
-from backstay.suggest import suggest
 
 
 @dataclass(frozen=True, slots=True)
@@ -134,25 +125,6 @@ def _flags(who: str, flags: tuple[str, ...]) -> str:
     return f"{who}:\n{lines}"
 
 
-KEY_MODE = 0o600
-
-
-@dataclass(frozen=True, slots=True)
-class ShownCertificate:
-    """One certificate. `days_left` is negative if the certificate has expired, and None if the file cannot be read."""
-
-    name: str
-    purpose: str
-    path: Path
-    subject: str
-    usages: tuple[str, ...]
-    hosts: tuple[str, ...]
-    not_before: datetime | None
-    not_after: datetime | None
-    days_left: int | None
-    has_key: bool
-
-
 @own_command(
     examples="""
     backstay pki show /etc/kubernetes/pki
@@ -165,18 +137,7 @@ def show(call: Call, *, directory: Path) -> int:
 
     The exit status is 0 when all are valid, 3 with warnings, and 4 when a certificate does not work.
     """
-    now = call.now()
-    present = [kind for kind in KINDS if kind.certificate_in(directory).exists() or kind.key_in(directory).exists()]
-    if not present:
-        raise errors.SOURCE_NOT_FOUND.error(
-            f"the directory `{directory}` has no certificates for etcd",
-            where=str(AUTHORITY.certificate_in(directory)),
-            next_step="create them with `backstay pki init DIR --hosts LIST`; "
-            "with kubeadm, specify the directory /etc/kubernetes/pki",
-        )
-    certificates = [(kind, read(_certificate_place(kind, directory))) for kind in present]
-    shown = [_shown(kind, each, directory, now) for kind, each in certificates]
-    found = [finding for kind, each in certificates for finding in _findings(kind, each, directory, now)]
+    shown, found = check_directory(directory, call.now())
     data: dict[str, Plain] = {
         "directory": str(directory),
         "certificates": [plain(each) for each in shown],
@@ -204,44 +165,3 @@ def _shown_text(shown: list[ShownCertificate], found: list[Finding]) -> str:
         ],
     )
     return "\n\n".join(part for part in (table, findings_table(found)) if part)
-
-
-def _certificate_place(kind: CertificateKind, directory: Path) -> CertificatePlace:
-    key = kind.key_in(directory)
-    authority = None if kind.is_authority else AUTHORITY.certificate_in(directory)
-    return CertificatePlace(
-        f"{kind.name} certificate", kind.certificate_in(directory), key if key.exists() else None, authority
-    )
-
-
-def _shown(kind: CertificateKind, found: CertificateFile, directory: Path, now: datetime) -> ShownCertificate:
-    return ShownCertificate(
-        kind.name,
-        kind.purpose,
-        found.path,
-        found.subject,
-        found.usages,
-        tuple(sorted(found.names)),
-        found.not_before,
-        found.not_after,
-        (found.not_after - now).days if found.not_after is not None else None,
-        kind.key_in(directory).exists(),
-    )
-
-
-def _findings(kind: CertificateKind, found: CertificateFile, directory: Path, now: datetime) -> Iterator[Finding]:
-    for finding in judge(found, now):
-        if finding.code.startswith("certificate-expire") and not kind.is_authority:
-            again = suggest("backstay pki init {}", directory)
-            remedy = f"move it and its key aside and run `{again}` with the same --hosts"
-            yield replace(finding, remedy=f"{remedy}, then restart what uses it (kubeadm: `kubeadm certs renew all`)")
-        else:
-            yield finding
-    key = kind.key_in(directory)
-    try:
-        mode = key.stat().st_mode & 0o777
-    except OSError:
-        return
-    if mode & ~KEY_MODE:
-        evidence = f"mode is {mode:04o}, should be {KEY_MODE:04o}"
-        yield MODE_TOO_OPEN.at(f"key {key}", evidence, remedy=suggest("chmod 600 {}", key))

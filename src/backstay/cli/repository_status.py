@@ -1,48 +1,21 @@
-"""The state of the clusters in one repository, without their promises. `status` and the console use it."""
+"""Reads the state of one repository, and prints its notes and warnings. `status` and the console use it."""
 
 from __future__ import annotations
 
-from dataclasses import replace
-
-from backstay.assembly.repositories import Access, opened_repository
+from backstay.assembly.repositories import Access
+from backstay.assembly.repository_status import read_status
 from backstay.cli.reporting import Reporting
 from backstay.cli.repository.rendering import say_other_clusters
-from backstay.clock import SystemClock
-from backstay.jobs.automation.copy_state import copy_state_of
-from backstay.jobs.automation.heads import Heads
-from backstay.jobs.automation.status import ClusterStatus, CopyStatus, judge
-from backstay.jobs.retention.judging import leaving_points, notice
-from backstay.policy.copies import CopyPlace
-from backstay.repository.archive.chains import newest_batch
-from backstay.repository.lineage.catalogue import read_catalogue
-from backstay.repository.notes.facts import read_facts
-from backstay.repository.points.name_conflicts import name_conflicts
-from backstay.repository.points.store_keys import newest_store_keys
+from backstay.jobs.automation.status import ClusterStatus
 
 
 def repository_statuses(location: str, cluster: str, access: Access, reporting: Reporting) -> list[ClusterStatus]:
     """All clusters with backups in one repository, without their promises."""
-    now = SystemClock().now()
-    with opened_repository(location, access, reporting) as repository:
-        catalogue, facts = read_catalogue(repository).require_sound(), read_facts(repository)
-        told, going = notice(repository, catalogue), leaving_points(repository, catalogue)
-        shared = name_conflicts(repository, catalogue.points)
-        names = sorted({each.cluster for each in (*catalogue.points, *going) if cluster in ("", each.cluster)})
-        points = {name: [each for each in catalogue.points if each.cluster == name] for name in names}
-        archived = {name: newest_batch(repository, own) for name, own in points.items()}
-        store_keys = {name: newest_store_keys(repository, own) for name, own in points.items()}
-    say_other_clusters(catalogue, cluster, reporting)
-    if told:
+    status = read_status(location, cluster, access, reporting)
+    say_other_clusters(status.catalogue, cluster, reporting)
+    if status.notice:
         reporting.warn(
-            f"{told}; to see these backups, run `backstay list REPO --expired`; to keep them, run `backstay retention "
+            f"{status.notice}; to see these backups, run `backstay list REPO --expired`; to keep them, run `backstay retention "
             "undelete REPO --all --reason TEXT`"
         )
-    place = CopyPlace("", "", object_store=False, plain=False)
-    found = []
-    for name, own in points.items():
-        state = replace(
-            copy_state_of(Heads.of(own), facts, now), points=len(own), name_conflict=shared.get(name, ""),
-            archived=archived[name], store_keys=store_keys[name],
-        )  # fmt: skip
-        found.append(judge(name, None, [CopyStatus(location, "repository", location, place, state)], now))
-    return found
+    return status.clusters

@@ -83,10 +83,10 @@ def _status_of(source: str, access: Access, reporting: Reporting) -> Status:
 
     def status(book: Book) -> ClusterStatus | None:
         if not source:
-            from backstay.cli.configured_status import configured_statuses
+            from backstay.assembly.configured_status import configured_statuses
 
             own = replace(access, config=book.config)
-            return next(iter(configured_statuses(book.cluster, 1.0, own, reporting)), None)
+            return next(iter(configured_statuses(chosen_files(own.config), book.cluster, 1.0, own, reporting)), None)
         from backstay.cli.repository_status import repository_statuses
 
         found = find_repository(source, access)

@@ -9,6 +9,7 @@ from pathlib import Path
 import click
 
 from backstay.cli.options.repository import RepositoryCall, repository_command
+from backstay.cli.options.shared import chosen_files
 from backstay.cli.render.findings import findings_plain, findings_table
 from backstay.cli.render.plain import Plain
 from backstay.cli.render.tables import columns, pairs
@@ -65,9 +66,9 @@ def command(call: RepositoryCall, *, cluster: str, scale: float, html: Path | No
     if call.location:
         statuses = repository_statuses(call.location, cluster, call.access, call.reporting)
     else:
-        from backstay.cli.configured_status import configured_statuses
+        from backstay.assembly.configured_status import configured_statuses
 
-        statuses = configured_statuses(cluster, scale, call.access, call.reporting)
+        statuses = configured_statuses(chosen_files(call.access.config), cluster, scale, call.access, call.reporting)
     if html is not None:
         from backstay.cli.sites import write_report
 

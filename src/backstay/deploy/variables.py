@@ -6,8 +6,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from pathlib import Path
 
+from backstay import errors
 from backstay.deploy.deployment import Deployment
+from backstay.durable import LocalDisk, write_durable
+from backstay.telemetry import Reporter
+from backstay.text.encoding import decode_text, marked_encoding
 
 _OF_STORAGES = {
     "s3": ("AWS_",),
@@ -20,6 +25,41 @@ _PROXIES = ("HTTPS_PROXY", "HTTP_PROXY", "NO_PROXY", "https_proxy", "http_proxy"
 _ALERTS = ("BACKSTAY_ALERT", "BACKSTAY_PUSH_TO", "BACKSTAY_SMTP_USER", "BACKSTAY_SMTP_PASSWORD")
 TEMPORARY = ("AWS_SESSION_TOKEN", "CLOUDSDK_AUTH_ACCESS_TOKEN", "GOOGLE_OAUTH_ACCESS_TOKEN")
 """Credentials that expire within hours."""
+
+
+def save_variables(deployment: Deployment, environment: Mapping[str, str], file: Path, reporter: Reporter) -> None:
+    """Save the variables that the units need and this shell has. An existing file stays as it is."""
+    variables = needed_variables(deployment, environment)
+    if file.exists():
+        _check_variables(file)
+        if missing := lacking(decode_text(file.read_bytes()), variables):
+            reporter.warn(f"{file} lacks {', '.join(missing)} of this shell: add the variables that backups need")
+        return
+    if not variables:
+        return
+    file.parent.mkdir(parents=True, exist_ok=True)
+    write_durable(LocalDisk(), file, environment_file(variables).encode(), mode=0o600)
+    reporter.note(f"{file} now has {', '.join(variables)} from this shell, and only root can read it")
+    if expiring := [name for name in TEMPORARY if name in variables]:
+        reporter.warn(f"{expiring[0]} expires, and then backups fail: write permanent credentials into {file}")
+
+
+def _check_variables(file: Path) -> None:
+    """Refuse a file that systemd would not read completely, because it reports no error. Raises `USAGE`."""
+    content = file.read_bytes()
+    if marked_encoding(content):
+        raise errors.USAGE.error(
+            "the file begins with a byte-order mark, so systemd would ignore at least its first variable",
+            where=str(file),
+            next_step="save the file as UTF-8 without a byte-order mark (BOM)",
+        )
+    for number, line in enumerate(decode_text(content).splitlines(), start=1):
+        if line.split()[:1] == ["export"]:
+            raise errors.USAGE.error(
+                "systemd ignores lines that begin with `export`, so the backups would lack this variable",
+                where=f"{file}:{number}",
+                next_step="remove the word `export`: the line may contain only NAME=value",
+            )
 
 
 def needed_variables(deployment: Deployment, environment: Mapping[str, str]) -> dict[str, str]:

@@ -14,10 +14,10 @@ import click
 import pytest
 
 from backstay.cli.groups import command_of
-from backstay.cli.serve import notify
 from backstay.cli.serve.flags import ServeCommand, given_flags, with_two_dashes
 from backstay.cli.serve.log import EtcdFormatter, logging_to
 from backstay.cli.serve.plan import program_of, systemd_unit
+from backstay.server import sd_notify
 from backstay.server.settings import FLAGS, RENAMED, LogFormat, LogLevel, LogSettings
 from backstay.telemetry.log import fields
 from tests.support.peers import NOT_FOUND
@@ -130,14 +130,14 @@ def test_systemd_is_notified_of_readiness(tmp_path: Path, abstract: bool) -> Non
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as listener:
         listener.bind(name.replace("@", "\0", 1) if abstract else name)
         listener.settimeout(5)
-        assert notify.notify({"NOTIFY_SOCKET": name}, notify.READY, "STATUS=fine")
+        assert sd_notify.notify({"NOTIFY_SOCKET": name}, sd_notify.READY, "STATUS=fine")
         assert listener.recv(100) == b"READY=1\nSTATUS=fine"
 
 
 def test_without_systemd_nothing_is_said(tmp_path: Path) -> None:
-    assert not notify.notify({}, notify.READY)
-    assert not notify.notify({"NOTIFY_SOCKET": str(tmp_path / "absent")}, notify.READY)
-    assert not notify.notify({"NOTIFY_SOCKET": "relative"}, notify.READY)
+    assert not sd_notify.notify({}, sd_notify.READY)
+    assert not sd_notify.notify({"NOTIFY_SOCKET": str(tmp_path / "absent")}, sd_notify.READY)
+    assert not sd_notify.notify({"NOTIFY_SOCKET": "relative"}, sd_notify.READY)
 
 
 def test_the_unit_round_trips_through_systemds_parser() -> None:

@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 import os
-import socket
 import sys
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from pathlib import Path
 
 import click
@@ -14,6 +13,7 @@ import click
 from backstay import errors
 from backstay.assembly.clusters import Reached, host_root, reach
 from backstay.assembly.connection_settings import ConnectionSettings
+from backstay.assembly.new_repository import Keys, make_repositories
 from backstay.assembly.repositories import Access
 from backstay.blobs.location import parse_location
 from backstay.cli.call import Call, own_command
@@ -21,17 +21,14 @@ from backstay.cli.options.shared import connection_options
 from backstay.cli.render.plain import Plain
 from backstay.cli.render.tables import bullets, pairs
 from backstay.cli.reporting import Reporting
-from backstay.cli.repository.init import identity_text, make_repository, prepare_place
 from backstay.cli.run.alerts import send_test
 from backstay.cluster.host import systemd
 from backstay.config.reading import read
 from backstay.config.search import NAME
 from backstay.config.writing import Wish, text_of
-from backstay.crypto.slots import identity_of
 from backstay.durable import LocalDisk, write_durable
 from backstay.etcd.discovery.installation import InstallationKind
 from backstay.jobs.automation.receivers import read_receiver
-from backstay.jobs.backup.founding import Founded, FoundingWish
 from backstay.policy.tiers import BUILT_IN
 from backstay.suggest import Command, options, suggest
 
@@ -43,14 +40,6 @@ _COMPANIONS = {
     InstallationKind.K3S: "k3s",
     InstallationKind.RKE2: "rke2",
 }
-
-
-@dataclass(frozen=True, slots=True)
-class Keys:
-    """The new key files. `operator` opens all backups; `recovery` has a key for emergencies for each repository."""
-
-    operator: Path
-    recovery: dict[str, Path]
 
 
 @own_command(
@@ -138,7 +127,7 @@ def command(
                 next_step="specify another directory with --keys",
             )
     if not call.dry_run:
-        _make(repositories, kept, access, call.reporting)
+        make_repositories(repositories, kept, access, call.reporting)
         _tell_shared_disk(repositories, host_root(environment), call.reporting)
         write_durable(LocalDisk(), file, text.encode(), mode=0o644)  # other users may read it: it has no secret
         if alert.strip():
@@ -210,23 +199,6 @@ def _wish(reached: Reached, cluster: str, tier: str, repositories: dict[str, str
 
 def _absolute(path: str) -> str:
     return os.path.abspath(path) if path else ""
-
-
-def _make(repositories: dict[str, str], keys: Keys, access: Access, reporting: Reporting) -> None:
-    """Create the repositories, all for the same new identity. Each key is saved before its repository exists."""
-    disk, own = LocalDisk(), identity_of(os.urandom(32))
-    wish = FoundingWish(socket.gethostname() or "this host", (("operator", own.public),))
-    # If a later place failed, the keys and repositories of the earlier ones would prevent a second attempt.
-    for location in repositories.values() if len(repositories) > 1 else ():
-        prepare_place(location, wish, access, reporting)
-    for name, location in repositories.items():
-
-        def keep(made: Founded, kit: str, path: Path = keys.recovery[name]) -> None:
-            if not keys.operator.exists():
-                write_durable(disk, keys.operator, identity_text(made, own))
-            write_durable(disk, path, kit.encode())
-
-        make_repository(location, wish, access, reporting, keep)
 
 
 def _tell_shared_disk(repositories: dict[str, str], root: Path, reporting: Reporting) -> None:

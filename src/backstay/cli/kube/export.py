@@ -25,11 +25,8 @@ from backstay.text.plural import counted
 if TYPE_CHECKING:
     from backstay.kube.exporting.export import Export, Ready
     from backstay.kube.objects import Objects
-    from backstay.kube.values import JsonObject
 
 _STREAM = "-"
-_ANNOTATION_BYTES = 256 << 10
-_LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 _NAMED = 10
 _FREE_VOLUME = """kubectl patch pv {} --type json -p '[{"op":"remove","path":"/spec/claimRef/uid"}]'"""
 _LONGEST = 220
@@ -203,6 +200,7 @@ class _Advice:
 
     def watched(self, export: Export) -> Iterator[Ready]:
         """Pass on the objects of `export`, and collect hints."""
+        from backstay.kube.exporting.client_side_apply import holds_null, is_too_large
         from backstay.kube.resources import is_of_kubernetes
 
         for ready in export:
@@ -210,9 +208,9 @@ class _Advice:
             if ready.identity.resource == "customresourcedefinitions":
                 self._defined.add(ready.identity.name)
             self.needs_stages = self.needs_stages or ready.identity.group_resource in self._defined
-            if _is_too_large(ready.json):
+            if is_too_large(ready.json):
                 self._large.append(str(ready.identity))
-            elif not is_of_kubernetes(ready.identity.group) and _holds_null(ready.json):
+            elif not is_of_kubernetes(ready.identity.group) and holds_null(ready.json):
                 self._with_nulls.append(str(ready.identity))
             yield ready
 
@@ -231,23 +229,6 @@ class _Advice:
                     code="apply-server-side",
                     count=len(names),
                 )
-
-
-def _holds_null(value: object) -> bool:
-    """Whether `value` contains null at any depth."""
-    if isinstance(value, dict | list):
-        return any(map(_holds_null, value.values() if isinstance(value, dict) else value))
-    return value is None
-
-
-def _is_too_large(json: JsonObject) -> bool:
-    """Whether the annotation that `kubectl apply` adds would make the annotations too large for a server."""
-    from backstay.kube.printing.json_text import compact_json
-    from backstay.kube.reading import mapping
-
-    annotations = mapping(json, "metadata", "annotations")
-    there = sum(len(str(part).encode("utf-8", "replace")) for each in annotations.items() for part in each)
-    return there + len(_LAST_APPLIED) + len(compact_json(json).encode("utf-8", "replace")) + 1 > _ANNOTATION_BYTES
 
 
 def _stream(export: Iterator[Ready]) -> None:

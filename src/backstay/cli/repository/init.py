@@ -1,86 +1,25 @@
-"""`backstay init`: create a repository and its keys. `backstay config init` uses `make_repository` too."""
+"""`backstay init`: create a repository and its keys."""
 
 from __future__ import annotations
 
 import os
-import random
 import socket
 import sys
-from collections.abc import Callable
 from pathlib import Path
 
 import click
 
 from backstay import errors
-from backstay.assembly.repositories import Access, opened_store, state_of
-from backstay.blobs.location import create_sftp_directory, parse_location
+from backstay.assembly.new_repository import identity_text, make_repository
+from backstay.blobs.location import parse_location
 from backstay.cli.options.repository import RepositoryCall, repository_command
 from backstay.cli.options.shared import Format, switch_option
 from backstay.cli.render.plain import Plain
 from backstay.cli.render.tables import columns, pairs
-from backstay.cli.reporting import Reporting
-from backstay.clock import SystemClock
-from backstay.crypto.slots import AgeIdentity, identity_of
+from backstay.crypto.slots import identity_of
 from backstay.durable import LocalDisk, write_durable
-from backstay.durable.mounts import unmounted
 from backstay.jobs.backup import founding
 from backstay.jobs.backup.founding import Founded, FoundingWish
-
-
-def make_repository(
-    location: str, wish: FoundingWish, access: Access, reporting: Reporting, keep: Callable[[Founded, str], None]
-) -> Founded:
-    """Create a repository. `keep` must save the new keys and the recovery kit. If `keep` fails, no repository is created."""
-    _make_place(location, access, reporting)
-    with opened_store(location, access) as store:
-
-        def keep_all(made: Founded) -> None:
-            keep(made, founding.recovery_kit(made, store.location))
-            state_of(access, made.repository).found(made.writer, made.repository.description.root)
-
-        made = founding.found(
-            store,
-            wish,
-            clock=SystemClock(),
-            entropy=os.urandom,
-            random_source=random.Random(),
-            services=access.services,
-            keep=keep_all,
-        )
-    for finding in made.findings:
-        reporting.note(finding.sentence)
-    return made
-
-
-def prepare_place(location: str, wish: FoundingWish, access: Access, reporting: Reporting) -> None:
-    """Raise the error that `make_repository` would raise for this storage. Creates nothing but its directory."""
-    _make_place(location, access, reporting)
-    with opened_store(location, access) as store:
-        founding.require_usable(store, wish, SystemClock(), random.Random())
-
-
-def identity_text(made: Founded, identity: AgeIdentity) -> bytes:
-    """The text of an identity file, which age can read too."""
-    head = f"# opens the backstay repository {made.repository.id}\n# public key: {identity.public}\n"
-    return f"{head}{identity.secret}\n".encode()
-
-
-def _make_place(location: str, access: Access, reporting: Reporting) -> None:
-    """Create the directory `location`, but never its parent: if the parent is missing too, a disk is probably not mounted."""
-    place = parse_location(location)
-    if place.scheme == "sftp" and create_sftp_directory(place, access.environment):
-        reporting.note(f"created the directory {place}")
-    path = Path(place.path)
-    if place.scheme == "file" and (point := unmounted(path)):
-        from backstay.blobs.hints import not_mounted
-
-        why, step = not_mounted(point)
-        raise errors.STORAGE_ABSENT.error(
-            f"the repository would be on the system disk, not on `{point}`", where=location, why=why, next_step=step
-        )
-    if place.scheme == "file" and not path.exists() and path.parent.is_dir():
-        path.mkdir(mode=0o700)
-        reporting.note(f"created the directory {path}")
 
 
 @repository_command(

@@ -17,9 +17,9 @@ import sys
 from collections.abc import Callable, Coroutine, Mapping
 from typing import Protocol
 
-from backstay.cli.serve import notify
 from backstay.errors import BackstayError
 from backstay.freed_memory import SERVER_KEPT_BYTES, keep_small_blocks
+from backstay.server import sd_notify
 from backstay.telemetry.log import fields
 
 SWITCH_SECONDS = 0.0005
@@ -102,7 +102,7 @@ async def serve(
         else:
             name = signal.strsignal(signals[0])
             _log.info("received signal; shutting down", extra=fields(signal=(name or signals[0].name).lower()))
-        notify.notify(environment, notify.STOPPING)
+        sd_notify.notify(environment, sd_notify.STOPPING)
         told.clear()
         await _stopped(served, told, hurry=over.done())
         await over
@@ -133,12 +133,14 @@ def _announce(served: Served, environment: Mapping[str, str]) -> None:
             message = "serving client traffic insecurely; this is strongly discouraged!"
             _log.info(message, extra=fields(traffic=traffic, address=address))
     addresses = ",".join(address for _, address, _ in served.traffic)
-    if notify.notify(environment, notify.READY, f"STATUS=serving on {addresses}", f"{notify.ADDRESSES}={addresses}"):
+    if sd_notify.notify(
+        environment, sd_notify.READY, f"STATUS=serving on {addresses}", f"{sd_notify.ADDRESSES}={addresses}"
+    ):
         _log.info("notified init daemon", extra=fields(state="ready"))
 
 
 def _reload(served: Served, environment: Mapping[str, str]) -> None:
-    notify.notify(environment, *notify.reloading())
+    sd_notify.notify(environment, *sd_notify.reloading())
     try:
         served.reload_certificates()
     except BackstayError as problem:
@@ -148,7 +150,7 @@ def _reload(served: Served, environment: Mapping[str, str]) -> None:
         )
     else:
         _log.info("certificates reloaded")
-    notify.notify(environment, notify.READY)
+    sd_notify.notify(environment, sd_notify.READY)
 
 
 async def _change_keys(change: Coroutine[None, None, None]) -> None:

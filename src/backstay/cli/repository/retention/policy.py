@@ -11,19 +11,18 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta, tzinfo
-from functools import partial
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 import click
 
 from backstay import errors
 from backstay.assembly.repositories import Access, opened_repository
+from backstay.assembly.retention_policy import ConfiguredPolicy, configured_policy, copied_points
 from backstay.cli.groups import Option
 from backstay.cli.options.given import CommandBody, Family, attach
 from backstay.cli.reporting import Reporting
 from backstay.cli.repository.rendering import say_other_clusters
-from backstay.config.configuration import Cluster, Form
-from backstay.jobs.retention.elsewhere import held_by, held_elsewhere
+from backstay.jobs.retention.elsewhere import held_by
 from backstay.jobs.retention.plan import Plan, make_plan
 from backstay.policy.retention.guards import Guard
 from backstay.policy.retention.periods import Period
@@ -33,72 +32,6 @@ from backstay.repository.notes.facts import read_facts
 from backstay.repository.repository import Repository
 from backstay.repository.retention.holds import read_holds
 from backstay.repository.retention.pins import pinned_points
-
-
-@dataclass(frozen=True, slots=True)
-class ConfiguredPolicy:
-    """A policy, its cluster, and its origin.
-
-    With `RepositoryEntry.requires_copy`, a backup is deleted only if another repository has a copy of it. `others` are the
-    locations of these other repositories.
-    """
-
-    policy: Policy
-    cluster: Cluster
-    policy_source: str
-    others: tuple[str, ...]
-
-
-def configured_policy(access: Access, cluster: str) -> ConfiguredPolicy | None:
-    """The policy for `cluster`. If `cluster` is empty, the policy for the only cluster that has backups in the repository.
-
-    None if backstay.toml has no such cluster. Raises `USAGE` if `cluster` is empty and several clusters use the repository.
-    """
-    named, clusters = access.named, _clusters(access, cluster)
-    if named is None or not clusters:
-        return None
-    entry = named.entry
-    if len(clusters) > 1:
-        raise errors.USAGE.error(
-            f"{len(clusters)} clusters have backups in `{entry.name}`, so you must choose whose retention rules to use",
-            where=str(named.file),
-            why="the clusters are " + ", ".join(f"{each.name} (tier {each.tier.name})" for each in clusters),
-            next_step="choose a cluster with --cluster NAME, or give the rules with --keep",
-        )
-    chosen = clusters[0]
-    others = tuple(
-        each.location for each in chosen.repositories if each.form is Form.REPOSITORY and each.name != entry.name
-    )
-    policy_source = f"the tier {chosen.tier.name} of {chosen.name} in {named.file}"
-    return ConfiguredPolicy(entry.retention(chosen.tier), chosen, policy_source, others if entry.requires_copy else ())
-
-
-def only_configured_policy(access: Access) -> ConfiguredPolicy | None:
-    """The policy if exactly one cluster has a copy in the repository, else None."""
-    return configured_policy(access, "") if len(_clusters(access, "")) == 1 else None
-
-
-def _clusters(access: Access, cluster: str) -> tuple[Cluster, ...]:
-    if access.named is None:
-        return ()
-    there = access.named.configuration.clusters_of(access.named.entry.name)
-    return tuple(each for each in there if cluster in ("", each.name))
-
-
-def copied_points(
-    repository: Repository, configured: ConfiguredPolicy, access: Access, reporting: Reporting
-) -> Collection[str] | None:
-    """The backups that `requires_copy` does not protect: another repository has them, or they are older than the tier's `keep`.
-
-    None if the configuration does not require a second copy.
-    """
-    if not configured.others:
-        return None
-    catalogue = read_catalogue(repository)
-    opened = [partial(opened_repository, each, access, reporting) for each in configured.others]
-    every = (*catalogue.points, *catalogue.expired, *catalogue.swept)
-    return held_elsewhere(every, opened, promised=configured.cluster.tier.keep.length)
-
 
 POLICY = "Policy"
 

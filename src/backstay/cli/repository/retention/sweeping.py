@@ -6,11 +6,12 @@ import os
 
 import click
 
+from backstay.assembly.retention_policy import copied_points, only_configured_policy
 from backstay.cli.options.repository import RepositoryCall, cluster_option, repository_command
 from backstay.cli.options.shared import switch_option
 from backstay.cli.render.plain import Plain
 from backstay.cli.reporting import Reporting
-from backstay.cli.repository.retention.policy import copied_points, only_configured_policy, parse_period
+from backstay.cli.repository.retention.policy import parse_period
 from backstay.errors import ExitStatus
 from backstay.jobs.retention.merge import Merged, merge, plan_merge
 from backstay.jobs.retention.proving import MERGE_WRONG, Proven

@@ -5,16 +5,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
+from pathlib import Path
 
 from backstay import errors
 from backstay.assembly.copies import ConfiguredCopy, Wiring, promised_to, usual_tools
 from backstay.assembly.names import named_cluster
 from backstay.assembly.repositories import Access
-from backstay.cli.options.shared import chosen_files
-from backstay.cli.reporting import Reporting
 from backstay.clock import SystemClock
 from backstay.config.configuration import Cluster
 from backstay.config.promise import Copy, promise_of
@@ -27,13 +26,15 @@ from backstay.jobs.automation.journal import CopyMemory, RunJournal
 from backstay.jobs.automation.promised import Promised
 from backstay.jobs.automation.status import ClusterStatus, CopyStatus, FailedAttempts, judge
 from backstay.jobs.automation.workers import ThreadedWorkers, of_all_clusters
+from backstay.telemetry import Reporter
 
 _ASKING_SECONDS = 60.0
 
 
-def configured_statuses(cluster: str, scale: float, access: Access, reporting: Reporting) -> list[ClusterStatus]:
-    """The state of `cluster`, or of all clusters if it is empty. `access.config` may be a directory of configurations."""
-    files = chosen_files(access.config)
+def configured_statuses(
+    files: Sequence[Path], cluster: str, scale: float, access: Access, reporter: Reporter
+) -> list[ClusterStatus]:
+    """The state of `cluster` in the configuration `files`, or of all their clusters if it is empty."""
     jobs = []
     for file in files:
         configuration = load(file)
@@ -42,8 +43,8 @@ def configured_statuses(cluster: str, scale: float, access: Access, reporting: R
         own = replace(access, config=str(file)).of(configuration)
         chosen = [named_cluster(configuration, cluster, file)] if cluster else list(configuration.clusters.values())
         if not chosen:
-            reporting.warn(f"{file} has no cluster to check; add a section [clusters.NAME] for each cluster")
-        wiring = Wiring(own, reporting, usual_tools(own, reporting))
+            reporter.warn(f"{file} has no cluster to check; add a section [clusters.NAME] for each cluster")
+        wiring = Wiring(own, reporter, usual_tools(own, reporter))
         jobs += [partial(_of_cluster, each, promised_to(each, scale), wiring) for each in chosen]
     if cluster and not jobs:
         raise errors.USAGE.error(

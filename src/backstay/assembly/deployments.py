@@ -1,0 +1,71 @@
+"""The `Deployment` of a cluster of backstay.toml, from which `deploy` makes manifests and units."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+from pathlib import Path, PurePosixPath
+
+from backstay import errors
+from backstay.assembly import repositories
+from backstay.assembly.names import named_cluster
+from backstay.blobs.location import parse_location
+from backstay.config.configuration import Cluster
+from backstay.config.promise import promise_of
+from backstay.config.reading import load
+from backstay.deploy.deployment import Deployment, minutes_between_looks
+from backstay.text.encoding import decode_text
+
+_LONGEST_RUN = timedelta(hours=4)
+
+
+def deployment_of(path: Path, cluster: str, *, state: str, metrics: str) -> Deployment:
+    """The deployment of `cluster` in the file `path`, or of its only cluster. Raises `USAGE`, and the errors of `load`."""
+    configuration = load(path)
+    chosen = named_cluster(configuration, cluster, path)
+    promise = promise_of(chosen)
+    state = state or str(configuration.state_dir or repositories.SYSTEM_STATE)
+    rpo = chosen.tier.rpo.length
+    return Deployment(
+        cluster=chosen.name,
+        configuration=decode_text(path.read_bytes()),
+        minutes=minutes_between_looks(promise.interval, rpo),
+        # A run that hangs must not delay the next run beyond the RPO.
+        longest=min(rpo, _LONGEST_RUN),
+        state=host_path(state, "--state-dir"),
+        pki=tuple(PurePosixPath(each) for each in (chosen.cacert, chosen.cert, chosen.key) if each is not None),
+        authorities=_authorities(chosen),
+        places=_places(chosen),
+        credentials=_schemes(chosen),
+        needs_password=bool(chosen.user),
+        companions=chosen.companions,
+        metrics=host_path(metrics, "--metrics-dir") if metrics else None,
+        has_archive=chosen.tier.archive is not None,
+        rpo=rpo,
+        interval=promise.interval,
+    )
+
+
+def host_path(text: str, option: str) -> PurePosixPath:
+    """A path of the host. Raises `USAGE` when it is relative."""
+    path = PurePosixPath(text)
+    if not path.is_absolute() or ".." in path.parts:
+        raise errors.USAGE.error(
+            f"{option} is not an absolute path: {text!r}",
+            next_step=f"specify {option} with a path that begins with `/` and does not contain `..`",
+        )
+    return path
+
+
+def _places(cluster: Cluster) -> tuple[PurePosixPath, ...]:
+    places = [parse_location(each.location) for each in cluster.repositories]
+    return tuple(PurePosixPath(each.path) for each in places if each.scheme == "file")
+
+
+def _authorities(cluster: Cluster) -> tuple[PurePosixPath, ...]:
+    named = [parse_location(each.location).parameters.get("ca", "") for each in cluster.repositories]
+    return tuple(PurePosixPath(each) for each in dict.fromkeys(named) if each)
+
+
+def _schemes(cluster: Cluster) -> tuple[str, ...]:
+    schemes = [parse_location(each.location).scheme for each in cluster.repositories]
+    return tuple(dict.fromkeys(each for each in schemes if each != "file"))

@@ -1,0 +1,50 @@
+"""The state of the clusters in one repository, without their promises."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import NamedTuple
+
+from backstay.assembly.repositories import Access, opened_repository
+from backstay.clock import SystemClock
+from backstay.jobs.automation.copy_state import copy_state_of
+from backstay.jobs.automation.heads import Heads
+from backstay.jobs.automation.status import ClusterStatus, CopyStatus, judge
+from backstay.jobs.retention.judging import leaving_points, notice
+from backstay.policy.copies import CopyPlace
+from backstay.repository.archive.chains import newest_batch
+from backstay.repository.lineage.catalogue import Catalogue, read_catalogue
+from backstay.repository.notes.facts import read_facts
+from backstay.repository.points.name_conflicts import name_conflicts
+from backstay.repository.points.store_keys import newest_store_keys
+from backstay.telemetry import Reporter
+
+
+class RepositoryStatus(NamedTuple):
+    """The clusters, the catalogue that they come from, and a notice about backups that will be deleted; it may be empty."""
+
+    clusters: list[ClusterStatus]
+    catalogue: Catalogue
+    notice: str
+
+
+def read_status(location: str, cluster: str, access: Access, reporter: Reporter) -> RepositoryStatus:
+    """All clusters with backups in one repository, without their promises."""
+    now = SystemClock().now()
+    with opened_repository(location, access, reporter) as repository:
+        catalogue, facts = read_catalogue(repository).require_sound(), read_facts(repository)
+        told, going = notice(repository, catalogue), leaving_points(repository, catalogue)
+        shared = name_conflicts(repository, catalogue.points)
+        names = sorted({each.cluster for each in (*catalogue.points, *going) if cluster in ("", each.cluster)})
+        points = {name: [each for each in catalogue.points if each.cluster == name] for name in names}
+        archived = {name: newest_batch(repository, own) for name, own in points.items()}
+        store_keys = {name: newest_store_keys(repository, own) for name, own in points.items()}
+    place = CopyPlace("", "", object_store=False, plain=False)
+    found = []
+    for name, own in points.items():
+        state = replace(
+            copy_state_of(Heads.of(own), facts, now), points=len(own), name_conflict=shared.get(name, ""),
+            archived=archived[name], store_keys=store_keys[name],
+        )  # fmt: skip
+        found.append(judge(name, None, [CopyStatus(location, "repository", location, place, state)], now))
+    return RepositoryStatus(found, catalogue, told)

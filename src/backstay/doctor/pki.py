@@ -1,0 +1,95 @@
+"""Lists and checks the certificates in a directory with kubeadm's layout, for `backstay pki show`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from datetime import datetime
+from pathlib import Path
+
+from backstay import errors
+from backstay.cluster.certificates import (
+    AUTHORITY,
+    KINDS,
+    CertificateKind,
+)
+from backstay.cluster.certificates.files import CertificateFile, CertificatePlace, read
+from backstay.doctor.checks.certificates import judge
+from backstay.doctor.checks.permissions import MODE_TOO_OPEN
+from backstay.findings import Finding
+from backstay.suggest import suggest
+
+KEY_MODE = 0o600
+
+
+@dataclass(frozen=True, slots=True)
+class ShownCertificate:
+    """One certificate. `days_left` is negative if the certificate has expired, and None if the file cannot be read."""
+
+    name: str
+    purpose: str
+    path: Path
+    subject: str
+    usages: tuple[str, ...]
+    hosts: tuple[str, ...]
+    not_before: datetime | None
+    not_after: datetime | None
+    days_left: int | None
+    has_key: bool
+
+
+def check_directory(directory: Path, now: datetime) -> tuple[list[ShownCertificate], list[Finding]]:
+    """The certificates in `directory`, and what is wrong with them. Raises `SOURCE_NOT_FOUND` if it has none."""
+    present = [kind for kind in KINDS if kind.certificate_in(directory).exists() or kind.key_in(directory).exists()]
+    if not present:
+        raise errors.SOURCE_NOT_FOUND.error(
+            f"the directory `{directory}` has no certificates for etcd",
+            where=str(AUTHORITY.certificate_in(directory)),
+            next_step="create them with `backstay pki init DIR --hosts LIST`; "
+            "with kubeadm, specify the directory /etc/kubernetes/pki",
+        )
+    certificates = [(kind, read(_certificate_place(kind, directory))) for kind in present]
+    shown = [_shown(kind, each, directory, now) for kind, each in certificates]
+    found = [finding for kind, each in certificates for finding in _findings(kind, each, directory, now)]
+    return shown, found
+
+
+def _certificate_place(kind: CertificateKind, directory: Path) -> CertificatePlace:
+    key = kind.key_in(directory)
+    authority = None if kind.is_authority else AUTHORITY.certificate_in(directory)
+    return CertificatePlace(
+        f"{kind.name} certificate", kind.certificate_in(directory), key if key.exists() else None, authority
+    )
+
+
+def _shown(kind: CertificateKind, found: CertificateFile, directory: Path, now: datetime) -> ShownCertificate:
+    return ShownCertificate(
+        kind.name,
+        kind.purpose,
+        found.path,
+        found.subject,
+        found.usages,
+        tuple(sorted(found.names)),
+        found.not_before,
+        found.not_after,
+        (found.not_after - now).days if found.not_after is not None else None,
+        kind.key_in(directory).exists(),
+    )
+
+
+def _findings(kind: CertificateKind, found: CertificateFile, directory: Path, now: datetime) -> Iterator[Finding]:
+    for finding in judge(found, now):
+        if finding.code.startswith("certificate-expire") and not kind.is_authority:
+            again = suggest("backstay pki init {}", directory)
+            remedy = f"move it and its key aside and run `{again}` with the same --hosts"
+            yield replace(finding, remedy=f"{remedy}, then restart what uses it (kubeadm: `kubeadm certs renew all`)")
+        else:
+            yield finding
+    key = kind.key_in(directory)
+    try:
+        mode = key.stat().st_mode & 0o777
+    except OSError:
+        return
+    if mode & ~KEY_MODE:
+        evidence = f"mode is {mode:04o}, should be {KEY_MODE:04o}"
+        yield MODE_TOO_OPEN.at(f"key {key}", evidence, remedy=suggest("chmod 600 {}", key))
