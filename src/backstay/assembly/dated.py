@@ -40,8 +40,8 @@ def opened_objects(
     with ExitStack() as opened:
         try:
             found = opened.enter_context(sources.open(source, reporter, at="" if dated else at))
-        except errors.BackstayError as caught:
-            later = _later(sources, source, at, reporter) if caught.kind is errors.POINT_NOT_FOUND else None
+        except errors.PointNotFound as caught:
+            later = _later(sources, source, at, reporter)
             if later is None:
                 raise
             found, dated, problem = opened.enter_context(sources.open(source, reporter, at=later.id)), at, caught

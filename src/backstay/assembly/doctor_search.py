@@ -11,7 +11,6 @@ from backstay.assembly.clusters import reach
 from backstay.assembly.configured_backups import ConfiguredBackups, find_configured_backups
 from backstay.assembly.connection_settings import ConnectionSettings
 from backstay.doctor.gather import Search
-from backstay.errors import BackstayError
 from backstay.etcd.connection import ConnectionOptions
 from backstay.etcd.discovery import discover
 
@@ -45,11 +44,12 @@ def search_for(
     try:
         reached = reach(connection, root=root)
         options, notes = reached.options, reached.reasons
-    except BackstayError as problem:
-        if problem.kind is errors.USAGE:
-            raise
-        if problem.kind is not errors.NO_ETCD_FOUND:
-            notes = (*notes, f"the members were not asked: {problem}")
+    except errors.Usage:
+        raise
+    except errors.NoEtcdFound:
+        pass
+    except errors.BackstayError as problem:
+        notes = (*notes, f"the members were not asked: {problem}")
     places = ConfiguredBackups()
     if discovery.chosen is not None:
         places = find_configured_backups(discovery.chosen.client_urls, environment, Path())

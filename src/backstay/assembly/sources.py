@@ -181,7 +181,5 @@ def _location(text: str, access: Access) -> tuple[str, Access] | None:
 def _named(text: str, access: Access) -> Named | None:
     try:
         return look_up(text, access.config, access.environment, Path())
-    except errors.BackstayError as problem:
-        if problem.kind is not errors.USAGE:
-            raise
+    except errors.Usage:
         return None  # `text` is neither a file nor a name in the configuration: the caller reports a missing file

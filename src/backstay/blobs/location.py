@@ -245,9 +245,7 @@ def create_sftp_directory(where: Location, environment: Mapping[str, str]) -> bo
 
     try:
         connect(creates=False)
-    except errors.BackstayError as problem:
-        if problem.kind is not errors.STORAGE_ABSENT:
-            raise
+    except errors.StorageAbsent:
         connect(creates=True)
         return True
     return False

@@ -128,9 +128,7 @@ class ObjectBlobStore:
     def _is_there(self, name: str) -> bool:
         try:
             self.stat(name)
-        except errors.BackstayError as error:
-            if error.kind is not errors.BLOB_NOT_FOUND:
-                raise
+        except errors.BlobNotFound:
             return False
         return True
 

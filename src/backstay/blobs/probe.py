@@ -114,9 +114,7 @@ def _refuses(store: BlobStore, name: str, first: bytes, second: bytes, found: li
     try:
         store.put(name, second, create_only=True)
         refused = False
-    except errors.BackstayError as error:
-        if error.kind is not errors.BLOB_EXISTS:
-            raise
+    except errors.BlobExists:
         refused = True
     now_there = _whole(store, name)
     if store.features().create_refuses_existing is Answer.NO:
@@ -176,9 +174,7 @@ def _locks(store: BlobStore, name: str, clock: Clock, offset: float, slowest: fl
     until = (clock.now() + timedelta(seconds=offset + seconds + 1)).replace(microsecond=0)
     try:
         store.lock(name, until)
-    except errors.BackstayError as error:
-        if error.kind not in (errors.LOCK_UNSUPPORTED, errors.STORAGE_DENIED):
-            raise
+    except (errors.LockUnsupported, errors.StorageDenied):
         return Answer.NO
     probed = Answer.YES
     try:
@@ -190,9 +186,8 @@ def _locks(store: BlobStore, name: str, clock: Clock, offset: float, slowest: fl
         )
         store.put(name, b"again", create_only=False)
         probed = Answer.NO
-    except errors.BackstayError as error:
-        if error.kind not in (errors.BLOB_LOCKED, errors.STORAGE_DENIED):
-            raise
+    except (errors.BlobLocked, errors.StorageDenied):
+        pass
     clock.sleep(max(0.0, (until - clock.now()).total_seconds() - offset) + 1)
     return probed
 
@@ -200,9 +195,7 @@ def _locks(store: BlobStore, name: str, clock: Clock, offset: float, slowest: fl
 def _deletes(store: BlobStore, name: str, found: list[Finding]) -> tuple[Answer, bool]:
     try:
         store.delete(name)
-    except errors.BackstayError as error:
-        if error.kind is not errors.STORAGE_DENIED:
-            raise
+    except errors.StorageDenied:
         found.append(STORE_KEEPS_OBJECTS.at(store.location, f"the storage refused to delete `{name}`"))
         return Answer.NO, True
     forgotten = all(blob.name != name for blob in store.list(NAME_PREFIX))

@@ -41,7 +41,7 @@ class EtcdctlFailure(click.ClickException):
         self.status = status
 
 
-_CREDENTIALS = (errors.CREDENTIALS_INVALID, errors.CREDENTIALS_UNREADABLE)
+_CREDENTIALS = (errors.CredentialsInvalid, errors.CredentialsUnreadable)
 _KIND_BY_ERRNO: Mapping[int, errors.ErrorKind] = {
     errno.ENOENT: errors.SOURCE_NOT_FOUND,
     errno.EACCES: errors.SOURCE_UNREADABLE,
@@ -201,7 +201,7 @@ def _etcd_status(failure: BaseException, error: BackstayError, statuses: ExitSta
         return statuses.of(Failure.ARGUMENTS)
     if error.kind is errors.INTERRUPTED:
         return statuses.of(Failure.INTERRUPTED)
-    if error.kind in _CREDENTIALS:
+    if isinstance(error, _CREDENTIALS):
         return statuses.of(Failure.CREDENTIALS)
     return statuses.of(Failure.OTHER)
 

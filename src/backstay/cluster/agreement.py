@@ -5,6 +5,7 @@ Called after a cluster was started, and after a host has joined a cluster.
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Mapping
 from dataclasses import dataclass
 
@@ -85,10 +86,7 @@ def _hash(client: Client, revision: Revision) -> HashPromise:
 
     Some releases refuse the compact revision itself. After a restore, the compact revision is also the newest revision.
     """
-    try:
+    with contextlib.suppress(errors.RevisionCompacted):
         return HashPromise(revision, client.maintenance.hash_kv(revision).hash)
-    except BackstayError as problem:
-        if problem.kind is not errors.REVISION_COMPACTED:
-            raise
     answer = client.maintenance.hash_kv()
     return HashPromise(answer.revision, answer.hash)

@@ -25,11 +25,11 @@ POLL_SECONDS = 0.2
 _LEASE_SECONDS = 60
 
 _WORTH_ANOTHER_TRY = (
-    errors.REQUEST_REFUSED,  # the learner is not in sync yet, too few members have started, or a member has just connected
-    errors.CLUSTER_UNAVAILABLE,
-    errors.DEADLINE_EXCEEDED,
-    errors.ENDPOINT_UNREACHABLE,
-    errors.NO_HEALTHY_ENDPOINT,
+    errors.RequestRefused,  # the learner is not in sync yet, too few members have started, or a member has just connected
+    errors.ClusterUnavailable,
+    errors.DeadlineExceeded,
+    errors.EndpointUnreachable,
+    errors.NoHealthyEndpoint,
 )
 
 
@@ -127,9 +127,7 @@ class Membership:
                     return
                 do()
                 continue
-            except BackstayError as problem:
-                if problem.kind not in _WORTH_ANOTHER_TRY:
-                    raise
+            except _WORTH_ANOTHER_TRY as problem:
                 said = problem
             if self.clock.monotonic() > deadline:
                 if (now := moves()) == seen:

@@ -288,9 +288,7 @@ class Visit:
             points = read_catalogue(repository).of_cluster(self.book.cluster)
             try:
                 chosen: Chosen = choose(repository, points, wanted, now=now)
-            except errors.BackstayError as problem:
-                if problem.kind is not errors.POINT_NOT_FOUND:
-                    raise
+            except errors.PointNotFound as problem:
                 later = backup_after(points, wanted)
                 following = None if later is None else self.book.backup(later.id)
                 moment = Moment("" if following is None else following.at, 0, following)

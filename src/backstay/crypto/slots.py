@@ -217,9 +217,7 @@ def open_epoch(
                 continue
             try:
                 content = identity.unwrap(slot, SlotContext(repository, epoch))
-            except errors.BackstayError as problem:
-                if problem.kind not in (errors.KEY_SERVICE_FAILED, errors.KEY_SERVICE_DENIED):
-                    raise
+            except (errors.KeyServiceFailed, errors.KeyServiceDenied) as problem:
                 failure = problem
                 continue
             if content is None:

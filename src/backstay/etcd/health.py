@@ -82,20 +82,16 @@ def health_of(clients: Sequence[Client]) -> tuple[EndpointHealth, ...]:
 
 def _check(client: Client) -> EndpointHealth:
     """The health of one endpoint: its status, a linearizable read, and the alarms."""
-    own_side = (errors.CREDENTIALS_UNREADABLE, errors.CREDENTIALS_INVALID)
     (endpoint,) = client.options.endpoints
     status: MemberStatus | None = None
     try:
         status = client.maintenance.status()
-        try:
+        with contextlib.suppress(errors.PermissionDenied):  # if etcd can refuse the read, it has a quorum
             client.kv.range(_HEALTH_KEY, keys_only=True)
-        except errors.BackstayError as problem:
-            if problem.kind is not errors.PERMISSION_DENIED:  # if etcd can refuse the read, it has a quorum
-                raise
         return EndpointHealth(endpoint, status, client.maintenance.alarms())
+    except (errors.CredentialsUnreadable, errors.CredentialsInvalid):
+        raise  # a problem of this client, not of the endpoint
     except errors.BackstayError as problem:
-        if problem.kind in own_side:
-            raise
         return EndpointHealth(endpoint, status, (), problem)
 
 

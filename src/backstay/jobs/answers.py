@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
 from backstay import errors
-from backstay.errors import BackstayError
 from backstay.etcd import Client, HashKV
 from backstay.jobs.counting import count_by_resource
 from backstay.snapshot.restore import RestoreResult
@@ -69,9 +69,6 @@ def _hash_kv(client: Client, result: RestoreResult) -> HashKV:
 
     Some releases refuse to compute HashKV at the compact revision. Then the result is HashKV at the newest revision.
     """
-    try:
+    with contextlib.suppress(errors.RevisionCompacted):
         return client.maintenance.hash_kv(result.hash_revision)
-    except BackstayError as problem:
-        if problem.kind is not errors.REVISION_COMPACTED:
-            raise
     return client.maintenance.hash_kv()

@@ -211,9 +211,7 @@ def _ask(
         try:
             with watch.phase("compare"), Client(reached, clock=clock) as client:
                 answered = ask(client, result, resources)
-        except BackstayError as problem:
-            if problem.kind not in (errors.PERMISSION_DENIED, errors.AUTHENTICATION_FAILED):
-                raise
+        except (errors.PermissionDenied, errors.AuthenticationFailed) as problem:
             return unasked(result, resources), (
                 f"the server requires a user ({problem.why or problem.what}): specify --user to compare its content",
             )

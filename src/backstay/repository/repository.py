@@ -134,13 +134,11 @@ class Repository:
         """The content of a small object. Raises `OBJECT_MISSING`, or `OBJECT_DAMAGED` if the object is larger than any document."""
         try:
             return read_all(self.store, name, limit_bytes=LARGEST_DOCUMENT)
-        except errors.BackstayError as problem:
-            if problem.kind is errors.BLOB_TOO_LARGE:
-                raise errors.OBJECT_DAMAGED.error(
-                    f"`{name}` is larger than any valid file of this kind", where=self.store.location, why=problem.what
-                ) from problem
-            if problem.kind is not errors.BLOB_NOT_FOUND:
-                raise
+        except errors.BlobTooLarge as problem:
+            raise errors.OBJECT_DAMAGED.error(
+                f"`{name}` is larger than any valid file of this kind", where=self.store.location, why=problem.what
+            ) from problem
+        except errors.BlobNotFound as problem:
             raise missing(name, self.store) from problem
 
     def fetch_all(self, wanted: Iterable[str]) -> Iterator[Callable[[], bytes]]:
@@ -180,9 +178,7 @@ def create(
     try:
         store.put(names.trust(1), encode_trust(trust, description.repository, "", founding.root))
         store.put(names.DESCRIPTION, encode_description(description, founding.root))
-    except errors.BackstayError as problem:
-        if problem.kind is not errors.BLOB_EXISTS:
-            raise
+    except errors.BlobExists as problem:
         raise errors.REPOSITORY_EXISTS.error(
             "another program is creating a repository here", where=store.location
         ) from problem
@@ -214,9 +210,7 @@ def open_repository(
     """
     try:
         data = read_all(store, names.DESCRIPTION, limit_bytes=LARGEST_DOCUMENT)
-    except errors.BackstayError as problem:
-        if problem.kind is not errors.BLOB_NOT_FOUND:
-            raise
+    except errors.BlobNotFound as problem:
         raise errors.REPOSITORY_MISSING.error(
             "there is no repository at this location", where=store.location
         ) from problem

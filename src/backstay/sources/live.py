@@ -161,8 +161,8 @@ class LiveSource(Closing):
         key = (self._readable or _EVERYTHING)[0].start
         try:
             found = self._client.kv.range(key, revision=revision, count_only=True, serializable=serializable)
-        except errors.BackstayError as problem:
-            if problem.kind is not errors.PERMISSION_DENIED or self._readable:
+        except errors.PermissionDenied:
+            if self._readable:
                 raise
             self._readable = live_access.readable_ranges(self._client)
             if not self._readable:
@@ -203,9 +203,7 @@ class LiveSource(Closing):
     def _can_read(self, revision: int) -> bool:
         try:
             self._probe(revision, serializable=True)
-        except errors.BackstayError as problem:
-            if problem.kind is not errors.REVISION_COMPACTED:
-                raise
+        except errors.RevisionCompacted:
             return False
         return True
 

@@ -153,18 +153,14 @@ class S3BlobStore(ObjectBlobStore):
     def _until(self, name: str) -> datetime | None:
         try:
             return self.locked_until(name)
-        except errors.BackstayError as problem:
-            if problem.kind is not errors.BLOB_NOT_FOUND:
-                raise
+        except errors.BlobNotFound:
             return None
 
     def _objects(self, folder: str) -> Iterator[tuple[str, int, datetime]]:
         """List with obstore, or with our own requests if another program's object has a name that obstore refuses."""
         try:
             yield from list(super()._objects(folder))
-        except errors.BackstayError as problem:
-            if problem.kind is not errors.STORAGE_NAME_UNREADABLE:
-                raise
+        except errors.StorageNameUnreadable:
             yield from listed(self._requests, folder)
 
 

@@ -153,8 +153,8 @@ class _Reading:
         """The objects of a wish. If the user asked for several objects and one is missing, the others are still shown."""
         try:
             yield from self._question.found(wish, self._objects)
-        except errors.BackstayError as problem:
-            if self._question.is_single or problem.kind is not errors.OBJECT_NOT_FOUND:
+        except errors.ObjectNotFound as problem:
+            if self._question.is_single:
                 raise
             self.missing.append(problem)
 

@@ -105,9 +105,7 @@ def _first_repository(ctx: click.Context, param: click.Parameter, value: str | N
 
     try:
         configuration = load(chosen_file(ctx.params.get("config") or ""))
-    except errors.BackstayError as problem:
-        if problem.kind is not errors.CONFIGURATION_NOT_FOUND:
-            raise
+    except errors.ConfigurationNotFound as problem:
         raise click.MissingParameter(ctx=ctx, param=param, param_hint="'REPO'") from problem
     names = (name for name, entry in configuration.repositories.items() if entry.form is Form.REPOSITORY)
     if first := next(names, ""):

@@ -72,8 +72,8 @@ class StoreEncryption:
             try:
                 keys = self.checked()
                 break
-            except errors.BackstayError as problem:
-                if problem.kind is not errors.KMS_PLUGIN_FAILED or time.monotonic() > end:
+            except errors.KmsPluginFailed as problem:
+                if time.monotonic() > end:
                     raise
                 _log.warning("waiting for the KMS plugin", extra=fields(error=str(problem)))
                 time.sleep(_RETRY_SECONDS)

@@ -61,11 +61,11 @@ CREDENTIALS_REFUSED = findings.declare(
 )
 
 _REFUSALS = (
-    errors.ENDPOINT_TLS,
-    errors.AUTHENTICATION_FAILED,
-    errors.PERMISSION_DENIED,
-    errors.CREDENTIALS_INVALID,
-    errors.CREDENTIALS_UNREADABLE,
+    errors.EndpointTls,
+    errors.AuthenticationFailed,
+    errors.PermissionDenied,
+    errors.CredentialsInvalid,
+    errors.CredentialsUnreadable,
 )
 
 
@@ -80,7 +80,7 @@ def examine(facts: Facts) -> Iterator[Finding]:
         if health.problem is None:
             continue
         why = health.problem.why or health.problem.what
-        if health.problem.kind in _REFUSALS:
+        if isinstance(health.problem, _REFUSALS):
             yield CREDENTIALS_REFUSED.at(f"member {health.endpoint}", why)
         elif health.status is None:
             yield MEMBER_UNREACHABLE.at(f"member {health.endpoint}", why)
@@ -124,7 +124,7 @@ def _is_silent(facts: Facts) -> bool:
     if facts.live is None or facts.live.answers:
         return False
     problems = [each.problem for each in facts.live.healths]
-    return bool(problems) and all(each is not None and each.kind not in _REFUSALS for each in problems)
+    return bool(problems) and all(each is not None and not isinstance(each, _REFUSALS) for each in problems)
 
 
 CHECK = Check("processes", "processes, ports and answers", examine)

@@ -108,9 +108,7 @@ class AsyncCaller:
             candidate = waiting.popleft()
             try:
                 link = await self.link(candidate)
-            except errors.BackstayError as problem:
-                if problem.kind.code not in PASSED_OVER:
-                    raise
+            except PASSED_OVER as problem:
                 problems.append(problem)
                 continue
             try:
@@ -153,9 +151,7 @@ class AsyncCaller:
             try:
                 link = await self.link(candidate)
                 token = await self.token(link)
-            except errors.BackstayError as problem:
-                if problem.kind.code not in PASSED_OVER:
-                    raise
+            except PASSED_OVER as problem:
                 problems.append(problem)
                 continue
             self._prefer(candidate)

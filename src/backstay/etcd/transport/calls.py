@@ -25,7 +25,7 @@ from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.etcd.transport.connection import Connection, RunningCall
 from backstay.etcd.transport.dialing import dial
 
-PASSED_OVER = frozenset({errors.ENDPOINT_UNREACHABLE.code, errors.ENDPOINT_TLS.code})
+PASSED_OVER = (errors.EndpointUnreachable, errors.EndpointTls)
 """If an endpoint fails with one of these errors, nothing was sent to it, so the call goes to the next endpoint."""
 _ENDPOINTS = re.compile("(?<=--endpoints )[^`]+")
 
@@ -123,9 +123,7 @@ class Caller:
             candidate = waiting.popleft()
             try:
                 link = self.link(candidate)
-            except errors.BackstayError as problem:
-                if problem.kind.code not in PASSED_OVER:
-                    raise
+            except PASSED_OVER as problem:
                 problems.append(problem)
                 continue
             try:
@@ -168,9 +166,7 @@ class Caller:
             try:
                 link = self.link(candidate)
                 token = self.token(link)
-            except errors.BackstayError as problem:
-                if problem.kind.code not in PASSED_OVER:
-                    raise
+            except PASSED_OVER as problem:
                 problems.append(problem)
                 continue
             self._prefer(candidate)

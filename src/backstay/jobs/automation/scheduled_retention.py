@@ -40,7 +40,7 @@ RETENTION_WAITS = declare(
 )
 HEAD_LEVEL = "intact"
 """The level that the newest point needs before older ones are marked. An agent has no identity, so it cannot verify more."""
-_BUSY = (errors.LEASE_HELD, errors.RETENTION_CHANGED)
+_BUSY = (errors.LeaseHeld, errors.RetentionChanged)
 """These errors mean that another host is doing the same work. The next run tries again."""
 
 
@@ -94,9 +94,7 @@ def mark(
         return Done()
     try:
         return Done(len(apply(repository, plan, key, now=now).points))
-    except errors.BackstayError as problem:
-        if problem.kind not in _BUSY:
-            raise
+    except _BUSY:
         return Done()
 
 
@@ -126,9 +124,7 @@ def merge(
             proven=state.proven_merges(),
         )
         state.remember_merges(merged.merges.rows)
-    except errors.BackstayError as problem:
-        if problem.kind not in _BUSY:
-            raise
+    except _BUSY:
         return Done()
     return Done(merged.replaced, findings=merged.merges.findings)
 
@@ -151,8 +147,6 @@ def sweep(
             copied=copied, proven=state.proven_merges(),
         )  # fmt: skip
         state.remember_merges(swept.merges.rows)
-    except errors.BackstayError as problem:
-        if problem.kind not in _BUSY:
-            raise
+    except _BUSY:
         return Done()
     return Done(swept.removed, swept.freed_bytes, swept.merges.findings)

@@ -52,9 +52,7 @@ class CompanionsWish:
             return None, ()
         try:
             return collect(self.root, self.wanted, self.recipients)
-        except errors.BackstayError as problem:
-            if problem.kind is not errors.COMPANION_UNREADABLE:
-                raise
+        except errors.CompanionUnreadable as problem:
             return None, (COMPANION_LEFT_OUT.at(problem.where or "companions", str(problem)),)
 
 

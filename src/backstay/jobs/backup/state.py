@@ -308,11 +308,8 @@ class WriterState:
         """Write a small file unless it exists. An agent and a maintainer on one host may write it at the same time."""
         if path.exists():
             return
-        try:
+        with contextlib.suppress(errors.TargetExists):
             write_durable(self._disk, path, text.encode())
-        except errors.BackstayError as problem:
-            if problem.kind is not errors.TARGET_EXISTS:
-                raise
 
     def _points(self, cluster: str) -> list[Path]:
         pattern = re.compile(rf"point-{re.escape(cluster)}-{names.LINEAGE}-[0-9]{{16}}")

@@ -8,7 +8,7 @@ with a lease, `LOCK`, prevents that. If the store has no space left, the key can
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 
 from backstay import errors
@@ -28,7 +28,7 @@ CATCHING_UP_SECONDS = 60.0
 _LEASE_SECONDS = 60
 _POLL_SECONDS = 0.5
 _READ_KEY = b"health"
-_UNKNOWN_OUTCOMES = (errors.DEADLINE_EXCEEDED, errors.STREAM_BROKEN, errors.ENDPOINT_UNREACHABLE)
+_UNKNOWN_OUTCOMES = (errors.DeadlineExceeded, errors.StreamBroken, errors.EndpointUnreachable)
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,12 +69,8 @@ def _planned(members: Sequence[Member], options: ConnectionOptions, clock: Clock
 
 def compact(options: ConnectionOptions, revision: int, clock: Clock) -> None:
     """Compact the history before `revision`. Keys keep their present values. Does nothing if that history was compacted already."""
-    with Client(options, clock=clock) as client:
-        try:
-            client.kv.compact(revision, physical=True)
-        except errors.BackstayError as problem:
-            if problem.kind is not errors.REVISION_COMPACTED:
-                raise
+    with Client(options, clock=clock) as client, suppress(errors.RevisionCompacted):
+        client.kv.compact(revision, physical=True)
 
 
 def take_turn(options: ConnectionOptions, planned: Round, turn: Turn, clock: Clock) -> Defragmented:
@@ -94,10 +90,8 @@ def _defragment(options: ConnectionOptions, turn: Turn, clock: Clock) -> Defragm
     with Client(replace(options.only(turn.endpoint), long_timeout_seconds=PATIENCE_SECONDS), clock=clock) as client:
         try:
             client.maintenance.defragment(timeout_seconds=PATIENCE_SECONDS)
-        except errors.BackstayError as problem:
-            if problem.kind in _UNKNOWN_OUTCOMES:
-                raise _unfinished(turn, f"the member may still be defragmenting: {problem.what}") from problem
-            raise
+        except _UNKNOWN_OUTCOMES as problem:
+            raise _unfinished(turn, f"the member may still be defragmenting: {problem.what}") from problem
         while clock.monotonic() - begun < 2 * PATIENCE_SECONDS:
             after = _size_when_serving(client)
             if after is not None:

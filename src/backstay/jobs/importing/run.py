@@ -163,9 +163,7 @@ def run(
         own = Writer(key, epoch, each.time, entropy, unpacking.directory, progress)
         try:
             committed = _import(repository, each, BackupPlace(wish.cluster, lineage, others), memory, own, unpacking)
-        except errors.BackstayError as problem:
-            if problem.kind not in _BAD_FILE:
-                raise
+        except _BAD_FILE as problem:
             files.append(replace(each, fate=Fate.REFUSED, why=str(problem)))
             continue
         memory = committed.memory
@@ -192,15 +190,15 @@ class BackupPlace:
 
 
 _BAD_FILE = (
-    errors.BACKUP_UNPACKABLE,
-    errors.DECRYPTION_FAILED,
-    errors.GPG_MISSING,
-    errors.SOURCE_UNSOUND,
-    errors.SOURCE_UNKNOWN,
-    errors.SOURCE_UNREADABLE,
-    errors.SOURCE_NOT_FOUND,
-    errors.DIRECTORY_IN_USE,
-    errors.FORMAT_INVALID,
+    errors.BackupUnpackable,
+    errors.DecryptionFailed,
+    errors.GpgMissing,
+    errors.SourceUnsound,
+    errors.SourceUnknown,
+    errors.SourceUnreadable,
+    errors.SourceNotFound,
+    errors.DirectoryInUse,
+    errors.FormatInvalid,
 )
 
 

@@ -85,9 +85,7 @@ def _epoch_of(repository: Repository, name: str, doubtful: set[EpochId]) -> Epoc
     """The epoch of a run. If the run cannot be read, this clears `doubtful`, so that no slot is deleted."""
     try:
         return decode_header(b"".join(repository.store.get(name, length=HEADER_SIZE)), name).epoch
-    except errors.BackstayError as problem:
-        if problem.kind not in (errors.OBJECT_DAMAGED, errors.BLOB_NOT_FOUND, errors.REPOSITORY_NEWER):
-            raise
+    except (errors.ObjectDamaged, errors.BlobNotFound, errors.RepositoryNewer):
         doubtful.clear()
         return EpochId(0, b"")
 

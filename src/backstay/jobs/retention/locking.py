@@ -84,12 +84,10 @@ def extend_locks(repository: Repository, points: Iterable[Manifest], policy: Pol
             continue
         try:
             blob, before = store.stat(name), store.locked_until(name)
-        except errors.BackstayError as problem:
-            if problem.kind is errors.LOCK_UNSUPPORTED:
-                return Locked(is_supported=False)
-            if problem.kind is errors.BLOB_NOT_FOUND:
-                continue
-            raise
+        except errors.LockUnsupported:
+            return Locked(is_supported=False)
+        except errors.BlobNotFound:
+            continue
         if now - blob.modified < NOT_BEFORE or (before is not None and before >= until):
             continue
         if before is None or before - now < LEAST_LEFT * (until - blob.modified):
@@ -115,10 +113,8 @@ def _lock(store: BlobStore, wanted: Mapping[str, datetime]) -> Locked:
     for name, until in sorted(wanted.items()):
         try:
             store.lock(name, until)
-        except errors.BackstayError as problem:
-            if problem.kind is errors.LOCK_UNSUPPORTED:
-                return Locked(count, is_supported=False)
-            raise
+        except errors.LockUnsupported:
+            return Locked(count, is_supported=False)
         count += 1
     return Locked(count)
 

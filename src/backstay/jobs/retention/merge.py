@@ -44,7 +44,7 @@ ROW_BROKEN = declare(
     "run `backstay check REPO`, which names the backups that cannot be read",
 )
 
-_BROKEN = (errors.CHAIN_BROKEN, errors.OBJECT_DAMAGED, errors.OBJECT_MISSING)
+_BROKEN = (errors.ChainBroken, errors.ObjectDamaged, errors.ObjectMissing)
 _CHAIN = (ObjectClass.BASE, ObjectClass.STATE, ObjectClass.MERGED)
 
 
@@ -194,9 +194,7 @@ def _merge_lineage(
         floor = compactions.lowest(_points_with(every, runs))
         try:
             run = merge_row(repository, lineage.id, runs, floor, writer)
-        except errors.BackstayError as problem:
-            if problem.kind not in _BROKEN:
-                raise
+        except _BROKEN as problem:
             found.append(ROW_BROKEN.at(f"{lineage.id}, {len(runs)} runs", str(problem)))
             continue
         before += runs
@@ -262,8 +260,6 @@ def _problem_of(repository: Repository, point: Manifest) -> errors.BackstayError
         for records in (reader.everything(), reader.state()):
             for _ in records:
                 pass
-    except errors.BackstayError as problem:
-        if problem.kind not in (errors.POINT_UNPROVEN, *_BROKEN):
-            raise
+    except (errors.PointUnproven, *_BROKEN) as problem:
         return problem
     return None

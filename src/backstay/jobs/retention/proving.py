@@ -30,12 +30,12 @@ MERGE_WRONG = declare(
 )
 
 _WRONG = (
-    errors.POINT_UNPROVEN,
-    errors.CHAIN_BROKEN,
-    errors.OBJECT_DAMAGED,
-    errors.OBJECT_MISSING,
-    errors.SIGNATURE_WRONG,
-    errors.REPOSITORY_NEWER,
+    errors.PointUnproven,
+    errors.ChainBroken,
+    errors.ObjectDamaged,
+    errors.ObjectMissing,
+    errors.SignatureWrong,
+    errors.RepositoryNewer,
 )
 
 
@@ -73,14 +73,11 @@ def prove_rows(
                 for originals in dict.fromkeys(runs for _, runs in resting):
                     prove_row(repository, lineage.id, originals, row.run, floor)
                     _require_recipients(repository, row.run, originals)
-            except errors.BackstayError as problem:
-                if problem.kind is errors.KEY_UNAVAILABLE:
-                    unread.add(row.id)
-                elif problem.kind in _WRONG:
-                    wrong.add(row.id)
-                    found.append(MERGE_WRONG.at(f"{lineage.id}-{row.sequence}", str(problem)))
-                else:
-                    raise
+            except errors.KeyUnavailable:
+                unread.add(row.id)
+            except _WRONG as problem:
+                wrong.add(row.id)
+                found.append(MERGE_WRONG.at(f"{lineage.id}-{row.sequence}", str(problem)))
             else:
                 proven.add(row.id)
     return Proven(frozenset(proven), frozenset(unread), frozenset(unread | wrong), tuple(found))

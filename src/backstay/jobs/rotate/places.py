@@ -97,10 +97,8 @@ def _fetched(place: Place, name: str) -> bytes:
     """The bytes of a record; empty if it was deleted, or is too large for a record."""
     try:
         return read_all(place.store, name, limit_bytes=LONGEST_BYTES)
-    except errors.BackstayError as problem:
-        if problem.kind in (errors.BLOB_NOT_FOUND, errors.BLOB_TOO_LARGE):
-            return b""
-        raise
+    except (errors.BlobNotFound, errors.BlobTooLarge):
+        return b""
 
 
 def _misfit(record: BackupRecord, blob: Blob) -> str:
@@ -131,10 +129,8 @@ def flaw_of_bytes(store: BlobStore, record: BackupRecord) -> str:
         for chunk in store.get(record.file):
             digest.update(chunk)
             size += len(chunk)
-    except errors.BackstayError as problem:
-        if problem.kind is errors.BLOB_NOT_FOUND:
-            return "it is gone"
-        raise
+    except errors.BlobNotFound:
+        return "it is gone"
     if size != record.size:
         return f"{size} bytes arrived, its .json says {record.size}"
     return "" if digest.hexdigest() == record.sha256 else "its SHA-256 differs from that in its .json"
@@ -179,10 +175,8 @@ def _may_be_there(store: BlobStore, record: BackupRecord, problem: BaseException
         return False  # the existing file is not ours
     try:
         return store.stat(record.file).size == record.size
-    except errors.BackstayError as absent:
-        if absent.kind is errors.BLOB_NOT_FOUND:
-            return False
-        raise
+    except errors.BlobNotFound:
+        return False
 
 
 def _flaw_on_arrival(store: BlobStore, record: BackupRecord, *, reads_back: bool) -> str:

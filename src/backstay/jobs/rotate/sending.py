@@ -70,9 +70,7 @@ def bring(place: Place, parcel: Parcel, now: datetime, retention: Retention, *, 
     content = file_content(parcel.path)
     try:
         deliver(place, record, content, parcel.record_bytes, reads_back=reads_back)
-    except errors.BackstayError as problem:
-        if problem.kind is not errors.STORAGE_FULL:
-            raise
+    except errors.StorageFull:
         # Expired backups can be removed before the new one is stored, because the newest good backup always stays.
         if not clean(place, now, retention, parcel.cluster).removed:
             raise

@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from backstay import errors
-from backstay.errors import BackstayError
 from backstay.kube.api_server import ApiServer, Endpoint, Served
 from backstay.kube.exporting.references import Reference
 from backstay.kube.values import JsonObject
@@ -52,9 +51,7 @@ class Living:
             return None
         try:
             return self.find(endpoint, reference.kind, reference.namespace, reference.name)
-        except BackstayError as problem:
-            if problem.kind is not errors.API_FORBIDDEN:
-                raise
+        except errors.ApiForbidden:
             return {}
 
     def forget(self) -> None:

@@ -200,9 +200,7 @@ def _read_chain(
             read[sequence] = before.sha256
             try:
                 is_accepted = is_authorized(repository, before)
-            except errors.BackstayError as problem:
-                if problem.kind is not errors.REPOSITORY_ROLLED_BACK:
-                    raise
+            except errors.RepositoryRolledBack as problem:
                 # The chain is intact up to here, so users can still restore this point by its id.
                 damage, is_accepted = damage or problem, True
             (manifests if is_accepted else ignored).append(before)
@@ -293,9 +291,7 @@ def readable_facts(repository: Repository, manifest: Manifest) -> PointFacts | N
     """The facts of a point, or None if no identity opens it."""
     try:
         return facts_of(repository, manifest)
-    except errors.BackstayError as problem:
-        if problem.kind is not errors.KEY_UNAVAILABLE:
-            raise
+    except errors.KeyUnavailable:
         return None
 
 

@@ -51,9 +51,7 @@ def put_slots(repository: Repository, epoch: EpochKey) -> tuple[SlotReference, .
         else:
             try:
                 slot = repository.wrap(epoch, recipient)
-            except errors.BackstayError as problem:
-                if problem.kind not in (errors.KEY_SERVICE_FAILED, errors.KEY_SERVICE_DENIED):
-                    raise
+            except (errors.KeyServiceFailed, errors.KeyServiceDenied) as problem:
                 failure = problem
                 continue
             if not put_once(repository.store, name, slot):
@@ -68,9 +66,7 @@ def put_once(store: BlobStore, name: str, data: bytes) -> bool:
     """Create `name`. Returns False if it exists with other content; the same content counts as success."""
     try:
         store.put(name, data)
-    except errors.BackstayError as problem:
-        if problem.kind is not errors.BLOB_EXISTS:
-            raise
+    except errors.BlobExists:
         return b"".join(store.get(name, length=len(data) + 1)) == data
     return True
 
@@ -90,9 +86,7 @@ def require_runs(store: BlobStore, runs: tuple[RunReference, ...]) -> None:
     for run in runs:
         try:
             size = store.stat(run.name).size
-        except errors.BackstayError as problem:
-            if problem.kind is not errors.BLOB_NOT_FOUND:
-                raise
+        except errors.BlobNotFound as problem:
             raise errors.OBJECT_MISSING.error(
                 f"the storage has lost `{run.name}`, which backstay wrote", where=store.location
             ) from problem
@@ -110,9 +104,7 @@ def require_seen(repository: Repository, lineage: str, sequence: int, sha256: st
     name = names.manifest(lineage, sequence)
     try:
         found = sha256_text(repository.fetch(name))
-    except errors.BackstayError as problem:
-        if problem.kind is not errors.OBJECT_MISSING:
-            raise
+    except errors.ObjectMissing:
         found = ""
     if found == sha256:
         return True
@@ -188,9 +180,9 @@ def commit(
 def _read_or_overtaken(repository: Repository, lineage: str, sequence: int) -> Manifest:
     try:
         return read_manifest(repository, lineage, sequence, None)
+    except errors.ObjectMissing as problem:
+        raise OvertakenError(f"entry {sequence} of the list of backups is missing") from problem
     except errors.BackstayError as problem:
-        if problem.kind is errors.OBJECT_MISSING:
-            raise OvertakenError(f"entry {sequence} of the list of backups is missing") from problem
         if problem.kind in BROKEN:
             # Anybody who can write to the storage can put a broken manifest there, and that must not stop backups.
             raise OvertakenError(str(problem)) from problem

@@ -12,7 +12,7 @@ from backstay.crypto.signing import read_document
 from backstay.repository.fields import Fields, open_document
 from backstay.repository.repository import Repository
 
-_INVALID = (errors.OBJECT_DAMAGED, errors.OBJECT_MISSING, errors.SIGNATURE_WRONG, errors.REPOSITORY_NEWER)
+_INVALID = (errors.ObjectDamaged, errors.ObjectMissing, errors.SignatureWrong, errors.RepositoryNewer)
 
 
 class Dated(Protocol):
@@ -60,7 +60,6 @@ def read_notes(
             note = decode(fields, by)
             fields.finish()
             found.append((each, note))
-        except errors.BackstayError as problem:
-            if problem.kind not in _INVALID:
-                raise
+        except _INVALID:
+            pass
     return tuple(sorted(found, key=lambda each: each[1].time))

@@ -90,9 +90,7 @@ def _prove(
             return EpochProof(epoch, False, "its slot does not open")
         if sample is not None:
             open_facts(sample, repository.id, _only(key))
-    except errors.BackstayError as problem:
-        if problem.kind not in _NOT_OPENED:
-            raise
+    except _NOT_OPENED as problem:
         return EpochProof(epoch, False, "it has no slot" if problem.kind is errors.OBJECT_MISSING else str(problem))
     return EpochProof(epoch, True)
 
@@ -138,11 +136,11 @@ def last_proven(proofs: Sequence[KeyProof]) -> Mapping[str, datetime]:
 
 
 _NOT_OPENED = (
-    errors.OBJECT_MISSING,
-    errors.OBJECT_DAMAGED,
-    errors.KEY_UNAVAILABLE,
-    errors.KEY_SERVICE_FAILED,
-    errors.KEY_SERVICE_DENIED,
+    errors.ObjectMissing,
+    errors.ObjectDamaged,
+    errors.KeyUnavailable,
+    errors.KeyServiceFailed,
+    errors.KeyServiceDenied,
 )
 
 

@@ -213,11 +213,10 @@ def _commit(
 def _require_runs(repository: Repository, runs: tuple[RunReference, ...], tip: LineageTip) -> None:
     try:
         require_runs(repository.store, runs)
-    except errors.BackstayError as problem:
+    except errors.ObjectMissing:
         # If a sweep deleted the runs, a new base solves the problem. Otherwise the store has lost them, and the user must be told.
-        if problem.kind is errors.OBJECT_MISSING:
-            for each in read_following(repository, tip.lineage, tip.since):
-                _refuse_swept(frozenset(run.name for run in runs), each)
+        for each in read_following(repository, tip.lineage, tip.since):
+            _refuse_swept(frozenset(run.name for run in runs), each)
         raise
 
 

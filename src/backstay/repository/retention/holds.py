@@ -139,14 +139,12 @@ def _release(repository: Repository, name: str, release_name: str, stored: datet
         _own_id(fields, name)
         release = HoldRelease(fields.time("time"), fields.text("reason", longest=LONGEST_REASON), by, stored)
         fields.finish()
-    except errors.BackstayError as problem:
-        if problem.kind not in _INVALID:
-            raise
+    except _INVALID:
         return None
     return release
 
 
-_INVALID = (errors.OBJECT_DAMAGED, errors.OBJECT_MISSING, errors.SIGNATURE_WRONG, errors.REPOSITORY_NEWER)
+_INVALID = (errors.ObjectDamaged, errors.ObjectMissing, errors.SignatureWrong, errors.RepositoryNewer)
 
 
 def _open(repository: Repository, where: str, kind: str, *, is_hold: bool) -> tuple[Fields, str]:

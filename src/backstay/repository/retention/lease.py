@@ -107,9 +107,7 @@ def maintaining(store: BlobStore, clock: Clock) -> Iterator[MaintenanceLease]:
     number = state.number + 1
     try:
         with_room(store, lambda: store.put(_name(number, "00000000"), _content(clock.now())))
-    except errors.BackstayError as problem:
-        if problem.kind is not errors.BLOB_EXISTS:
-            raise
+    except errors.BlobExists as problem:
         raise _held(store, number) from problem
     lease = MaintenanceLease(store, number, clock)
     _forget(store, number, clock.now())

@@ -99,8 +99,8 @@ def explaining_sweeps(repository: Repository) -> Iterator[None]:
     """
     try:
         yield
-    except errors.BackstayError as problem:
-        if problem.kind is not errors.OBJECT_MISSING or not _is_swept(repository, problem.what):
+    except errors.ObjectMissing as problem:
+        if not _is_swept(repository, problem.what):
             raise
         raise errors.SWEPT_MEANWHILE.error(
             "maintenance deleted a file of the repository while this command needed it",

@@ -42,9 +42,7 @@ def with_room(store: BlobStore, write: Callable[[], Result]) -> Result:
     while True:
         try:
             return write()
-        except errors.BackstayError as problem:
-            if problem.kind is not errors.STORAGE_FULL:
-                raise
+        except errors.StorageFull:
             expendable = expendable or _expendable(store)
             if not _delete_next(store, expendable):
                 raise

@@ -223,9 +223,7 @@ class RunReader:
         try:
             with closing(self._store.get(self.name, offset=offset, length=length)) as chunks:
                 data = b"".join(chunks)
-        except errors.BackstayError as problem:
-            if problem.kind is not errors.BLOB_NOT_FOUND:
-                raise
+        except errors.BlobNotFound as problem:
             raise missing(self.name, self._store) from problem
         if len(data) != length:
             raise damaged(self.name, f"it ends before byte {offset + length}")

@@ -23,8 +23,8 @@ from backstay.repository.trust.documents import TrustedRecipient
 from backstay.telemetry import Progress, SilentProgress
 from backstay.text.plural import counted
 
-_NOT_WRAPPED = (errors.KEY_SERVICE_FAILED, errors.KEY_SERVICE_DENIED, errors.KEY_UNAVAILABLE)
-_NOT_DELETED = (errors.BLOB_LOCKED, errors.STORAGE_DENIED)
+_NOT_WRAPPED = (errors.KeyServiceFailed, errors.KeyServiceDenied, errors.KeyUnavailable)
+_NOT_DELETED = (errors.BlobLocked, errors.StorageDenied)
 
 
 @dataclass(frozen=True, slots=True)
@@ -105,9 +105,7 @@ def rewrap(repository: Repository, plan: RewrapPlan, progress: Progress | None =
             if key is not None:
                 put_once(repository.store, slot.name, repository.wrap(key, slot.recipient))
                 added += 1
-        except errors.BackstayError as problem:
-            if problem.kind not in _NOT_WRAPPED:
-                raise
+        except _NOT_WRAPPED as problem:
             failures.append((slot, problem))
     removed, kept = _remove(repository, plan.stale)
     return Rewrapped(added, removed, tuple(kept), tuple(failures))
@@ -126,8 +124,6 @@ def _remove(repository: Repository, stale: Sequence[str]) -> tuple[int, list[str
         try:
             repository.store.delete(name)
             removed += 1
-        except errors.BackstayError as problem:
-            if problem.kind not in _NOT_DELETED:
-                raise
+        except _NOT_DELETED:
             kept.append(name)
     return removed, kept

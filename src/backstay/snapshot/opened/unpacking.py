@@ -178,9 +178,8 @@ class _Bounded:
         try:
             with translated(self._room.scratch):
                 return self._file.write(data)
-        except errors.BackstayError as problem:
-            if problem.kind is errors.TARGET_FULL:
-                problem.next_step = _ELSEWHERE
+        except errors.TargetFull as problem:
+            problem.next_step = _ELSEWHERE
             raise
 
     def flush(self) -> None:

@@ -7,7 +7,6 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.durable import Disk, durable_file
-from backstay.errors import BackstayError
 from backstay.findings import Severity
 from backstay.formats import mvcc, schema
 from backstay.formats.mvcc import RevisionKey
@@ -25,8 +24,8 @@ def write(salvage: Salvage, target: Path, *, disk: Disk, progress: Progress) -> 
     """Write the snapshot `target`; returns its SHA-256. Raises the errors of `durable_file`, and `RESTORE_UNPROVEN`."""
     try:
         return _write(salvage, target, disk, progress)
-    except BackstayError as problem:
-        if problem.kind is not errors.RESTORE_UNPROVEN or not salvage.keeps_history:
+    except errors.RestoreUnproven:
+        if not salvage.keeps_history:
             raise
     # The records contradict each other, so only the newest record of each key can be used.
     salvage.keeps_history = False

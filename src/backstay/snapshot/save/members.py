@@ -135,9 +135,9 @@ def ask(member: HashSource, revision: Revision, compact_revision: Revision, cloc
 def _ask_once(member: HashSource, revision: Revision, compact_revision: Revision) -> HashKV:
     try:
         answer = member.ask(revision)
-    except BackstayError as problem:
+    except errors.RevisionCompacted:
         # Releases before 3.4.27 and 3.5.10 refuse to return the hash at exactly the compact revision.
-        if problem.kind is not errors.REVISION_COMPACTED or revision != compact_revision:
+        if revision != compact_revision:
             raise
         newest = _newest_at(member, revision)
         if newest is None:

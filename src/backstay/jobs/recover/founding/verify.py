@@ -31,7 +31,7 @@ from backstay.sources.stored import StoredSource
 
 POLL_SECONDS = 0.1
 ANSWER_SECONDS = 2.0
-_WANTS_USER = (errors.PERMISSION_DENIED, errors.AUTHENTICATION_FAILED)
+_WANTS_USER = (errors.PermissionDenied, errors.AuthenticationFailed)
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,9 +91,7 @@ def compare(options: ConnectionOptions, prediction: Prediction, clock: Clock) ->
     try:
         with Client(options, clock=clock) as client:
             compared = ask(client, prediction.result, prediction.resources)
-    except BackstayError as problem:
-        if problem.kind not in _WANTS_USER:
-            raise
+    except _WANTS_USER as problem:
         return RecoveryProof((), (f"the server needs a user, so its content was not compared: {problem}",))
     differing = [each for each in compared if not each.agrees]
     if differing:
@@ -117,7 +115,7 @@ def wait_until_serving(plan: HostPlan, clock: Clock, seconds: float) -> None:
                 client.kv.range(b"health", keys_only=True)
                 return
             except BackstayError as problem:
-                if problem.kind in _WANTS_USER:
+                if isinstance(problem, _WANTS_USER):
                     return
                 last_problem = str(problem)
                 clock.sleep(POLL_SECONDS)
