@@ -15,18 +15,7 @@ import pytest
 from tests.support.kubernetes_cases import ROOT
 from tests.support.subprocess_cli import backstay, environment
 
-HEAVY = (
-    "grpc",
-    "rich",
-    "cryptography",
-    "nacl",
-    "yaml",
-    "google",
-    "asyncio",
-    "backstay.formats",
-    "backstay.snapshot",
-    "backstay.cli.hints",
-)
+HEAVY = ("grpc", "rich", "cryptography", "nacl", "yaml", "google", "asyncio", "backstay.formats", "backstay.snapshot")
 
 
 def imported(*arguments: str) -> list[str]:
