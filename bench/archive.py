@@ -23,7 +23,7 @@ from pathlib import Path
 
 from backstay.etcd import Client, ConnectionOptions
 from backstay.repository.archive.batches import open_batch
-from backstay.repository.archive.chains import batches_in
+from backstay.repository.archive.index import batches_in
 from bench.measure import BenchFailed
 from tests.support import peers
 from tests.support.archiving import CLUSTER, local_place, state_of

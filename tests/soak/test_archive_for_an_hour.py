@@ -8,13 +8,14 @@ from __future__ import annotations
 import subprocess
 import sys
 import time
+from itertools import pairwise
 from pathlib import Path
 
 import pytest
 
 from backstay.etcd import Client, ConnectionOptions
-from backstay.repository.archive.finding import Archive
 from backstay.repository.archive.spans import archived_spans
+from backstay.repository.archive.timeline import Timeline
 from backstay.repository.lineage.catalogue import read_catalogue
 from tests.conftest import StartEtcd
 from tests.support.archiving import CLUSTER, archived, hash_of, local_place, state_of, written
@@ -61,7 +62,8 @@ def test_memory_stays_flat_and_an_outage_of_the_repository_loses_nothing(
             follower.terminate()
     assert max(memory[2:]) < GROWTH * memory[1], f"MiB: {[each >> 20 for each in memory]}"
     points = read_catalogue(repository).points
-    assert len(archived_spans(Archive(repository, points))) == 1, "there is no gap"
+    spans = archived_spans(Timeline(repository, points))
+    assert all(later.start <= span.last + 1 for span, later in pairwise(spans)), "no revision is missing"
     for revision, wanted in answers.items():
         assert hash_of(repository, str(revision), revision, -1, newest_peer.version, tmp_path) == wanted
 

@@ -30,10 +30,10 @@ from backstay.jobs.backup.state import WriterState
 from backstay.jobs.points.private import open_private
 from backstay.repository import names
 from backstay.repository.archive.batches import Sealing, open_batch, write_batch
-from backstay.repository.archive.finding import Archive
 from backstay.repository.archive.history import Archived
 from backstay.repository.archive.moments import open_chosen
 from backstay.repository.archive.notes import Notes
+from backstay.repository.archive.timeline import Timeline
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.points.choosing import choose
 from backstay.repository.points.draft import CommittedPoint
@@ -162,7 +162,7 @@ def hash_of(repository: Repository, at: str, revision: int, compact: int, versio
 def archived(repository: Repository) -> int:
     """The newest revision that can be restored; 0 without any."""
     points = read_catalogue(repository).points
-    return max((each.end for each in Archive(repository, points).behind_last(points)), default=0)
+    return max((window.end for window in Timeline(repository, points).windows), default=0)
 
 
 @contextmanager

@@ -115,13 +115,14 @@ impl PointMerger {
             .merger
             .take()
             .ok_or_else(|| PyRuntimeError::new_err("the records were already taken"))?;
-        let (count, counts_all) = (merger.sorter.count, merger.live == 0);
+        let (count, keys) = (merger.sorter.count, merger.live);
         let sorted = py.detach(|| merger.sorter.finish())?;
         let checksum = checksum::extend(0, b"key");
         Ok(SortedRecords {
             sorted,
             count,
-            counts_all,
+            keys,
+            counts_all: keys == 0,
             compact,
             checksum,
             recent: 0,
@@ -135,6 +136,9 @@ impl PointMerger {
 pub struct SortedRecords {
     sorted: Sorted,
     count: u64,
+    /// The number of keys that exist at the last revision.
+    #[pyo3(get)]
+    keys: u64,
     counts_all: bool,
     compact: i64,
     checksum: u32,

@@ -12,7 +12,7 @@ from backstay.jobs.automation.heads import Heads
 from backstay.jobs.automation.status import ClusterStatus, CopyStatus, judge
 from backstay.jobs.retention.judging import leaving_points, notice
 from backstay.policy.copies import CopyPlace
-from backstay.repository.archive.chains import newest_batch
+from backstay.repository.archive.timeline import Timeline
 from backstay.repository.lineage.catalogue import Catalogue, read_catalogue
 from backstay.repository.notes.facts import read_facts
 from backstay.repository.points.name_conflicts import name_conflicts
@@ -37,14 +37,14 @@ def read_status(location: str, cluster: str, access: Access, reporter: Reporter)
         shared = name_conflicts(repository, catalogue.points)
         names = sorted({each.cluster for each in (*catalogue.points, *going) if cluster in ("", each.cluster)})
         points = {name: [each for each in catalogue.points if each.cluster == name] for name in names}
-        archived = {name: newest_batch(repository, own) for name, own in points.items()}
+        ends = {name: Timeline(repository, own).archive_end() for name, own in points.items()}
         store_keys = {name: newest_store_keys(repository, own) for name, own in points.items()}
     place = CopyPlace("", "", object_store=False, plain=False)
     found = []
     for name, own in points.items():
         state = replace(
             copy_state_of(Heads.of(own), facts, now), points=len(own), name_conflict=shared.get(name, ""),
-            archived=archived[name], store_keys=store_keys[name],
+            archived=ends[name].time, archive_gap=ends[name].problem, store_keys=store_keys[name],
         )  # fmt: skip
         found.append(judge(name, None, [CopyStatus(location, "repository", location, place, state)], now))
     return RepositoryStatus(found, catalogue, told)

@@ -197,7 +197,7 @@ def as_text(cluster: ClusterStatus) -> str:
     ]
     archived = [each.state.archived for each in cluster.copies if each.state and each.state.archived]
     if archived:
-        rows.append(("Archive", f"the last changes arrived at {time_plain(max(archived))}"))
+        rows.append(("Archive", f"every change up to {time_plain(max(archived))}"))
     store_keys = sorted({name for each in cluster.copies if each.state for name in each.state.store_keys})
     if store_keys:
         rows.append(("Encryption", f"`backstay serve` encrypts the values; a restore needs {' and '.join(store_keys)}"))

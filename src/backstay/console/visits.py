@@ -22,7 +22,7 @@ from backstay.formats.times import read_relative
 from backstay.kube.redaction import redact
 from backstay.kube.values import Identity, KubernetesObject
 from backstay.repository.lineage.catalogue import read_catalogue
-from backstay.repository.points.choosing import ArchivedChoice, Chosen, choose
+from backstay.repository.points.choosing import choose
 
 _Result = TypeVar("_Result")
 _FOLLOWED_KEYS = 10_000
@@ -287,14 +287,14 @@ class Visit:
         with self.site.repository(self.book) as repository:
             points = read_catalogue(repository).of_cluster(self.book.cluster)
             try:
-                chosen: Chosen = choose(repository, points, wanted, now=now)
+                chosen = choose(repository, points, wanted, now=now)
             except errors.PointNotFound as problem:
                 later = backup_after(points, wanted)
                 following = None if later is None else self.book.backup(later.id)
                 moment = Moment("" if following is None else following.at, 0, following)
                 return self._in_history(name, wanted, moment, problem)
         backup = self.book.backup(chosen.point.id)
-        if isinstance(chosen, ArchivedChoice):
+        if chosen.window is not None:
             if (relative := read_relative(wanted, now)) is not None:
                 raise Elsewhere(self.here(**{name: stamp(relative.begin)}))
             return Moment(wanted, revision, backup)

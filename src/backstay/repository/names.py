@@ -22,7 +22,8 @@ TRUST = "trust/"
 KEYS = "keys/"
 RUNS = "runs/"
 MANIFESTS = "manifests/"
-PREFIXES = (TRUST, KEYS, RUNS, MANIFESTS, "gc/", "holds/", "pins/", "facts/", "proofs/", "tags/")
+CONFIRMATIONS = "confirmations/"
+PREFIXES = (TRUST, KEYS, RUNS, MANIFESTS, "gc/", "holds/", "pins/", "facts/", "proofs/", "tags/", CONFIRMATIONS)
 
 LINEAGE = "[0-9a-f]{16}"
 SHA256 = "[0-9a-f]{64}"
@@ -112,6 +113,11 @@ def parse_batch(name: str) -> BatchName | None:
 def is_run(name: str) -> bool:
     """Whether `name` is the name of a run. Other programs may have put files into the same directory."""
     return _RUN.fullmatch(name) is not None
+
+
+def run_day(name: str) -> str:
+    """The day in the name of a run, as in 2026/11/24."""
+    return "/".join(name.split("/", 6)[3:6])
 
 
 def run_sha256(name: str) -> str:

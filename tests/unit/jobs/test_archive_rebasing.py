@@ -14,8 +14,8 @@ from backstay.jobs.archive.roots import archive_directory, put_root
 from backstay.jobs.archive.sending import Sender
 from backstay.jobs.archive.spool import Spool
 from backstay.jobs.archive.tail import Cutter, Tail
-from backstay.repository.archive.finding import Archive
 from backstay.repository.archive.moments import MomentReader
+from backstay.repository.archive.timeline import Timeline
 from backstay.repository.records import StoredRecord, record_of
 from tests.support.archiving import CLUSTER, state_of
 from tests.support.backing_up import Cluster, Place, small_history
@@ -61,8 +61,7 @@ class Host:
     def lost(self) -> list[int]:
         """The revisions after the last backup that the archive claims to have, but lacks."""
         repository, points = self.place.repository(), self.place.catalogue().points
-        window = Archive(repository, points).behind(points[-1])
-        assert window is not None
+        (window,) = Timeline(repository, points).after(points[-1])
         assert window.end == self.cluster.revision
         there = {each.main for each in MomentReader(repository, window).everything()}
         return sorted({*range(window.start + 1, window.end + 1)} - there)

@@ -149,7 +149,7 @@ def test_a_revision_that_the_archive_has_of_two_histories_is_refused_until_one_i
     assert raised.value.kind is errors.POINT_NOT_FOUND
     for point in points:
         chosen = choose(repository, known, f"{point.manifest.lineage}@{cluster.revision}")
-        assert chosen == (point.manifest, cluster.revision)
+        assert chosen[:2] == (point.manifest, cluster.revision)
 
 
 def test_a_revision_of_the_archive_that_a_newer_history_has_too_is_refused_until_one_is_named(place: Place) -> None:

@@ -105,12 +105,12 @@ def test_an_invalid_selector_is_refused(place: Place, wanted: str) -> None:
 
 def test_a_revision_between_backups_is_found_in_the_history_of_the_next_backup(place: Place) -> None:
     repository, points = place.repository(), place.catalogue().points
-    assert choose(repository, points, "3") == (points[1], 3)
-    assert choose(repository, points, "4") == (points[1], None)
-    assert choose(repository, points, "5") == (points[2], 5)
-    assert choose(repository, points, f"{points[0].lineage[:5]}@5") == (points[2], 5)
-    assert choose(repository, points, f"{points[2].id}@3") == (points[2], 3)
-    assert choose(repository, points, f"{points[2].id}@2") == (points[2], 2)
+    assert choose(repository, points, "3")[:2] == (points[1], 3)
+    assert choose(repository, points, "4")[:2] == (points[1], None)
+    assert choose(repository, points, "5")[:2] == (points[2], 5)
+    assert choose(repository, points, f"{points[0].lineage[:5]}@5")[:2] == (points[2], 5)
+    assert choose(repository, points, f"{points[2].id}@3")[:2] == (points[2], 3)
+    assert choose(repository, points, f"{points[2].id}@2")[:2] == (points[2], 2)
 
 
 def test_a_revision_of_two_histories_is_refused_until_one_is_named() -> None:
@@ -164,7 +164,7 @@ def test_two_histories_in_one_lineage_are_distinguished() -> None:
         with pytest.raises(BackstayError) as raised:
             choose(repository, points, revision)
         assert "is ambiguous" in str(raised.value)
-    assert choose(repository, points, f"{first.id}@3") == (first, 3)
+    assert choose(repository, points, f"{first.id}@3")[:2] == (first, 3)
     assert choose(repository, points, f"{second.id}@3").point == second
     assert choose(repository, points, f"{third.id}@4").point == third
     assert choose(repository, points, "latest").point == third
@@ -225,7 +225,7 @@ def test_the_point_before_a_deletion_is_found_however_the_key_went() -> None:
         assert chosen(place, f"before-delete:{key}") == sequence
         assert chosen(place, f"before-delete {key}") == sequence
     repository, points = place.repository(), place.catalogue().points
-    assert choose(repository, points, "before-delete:/registry/pods/499") == (points[2], None)
+    assert choose(repository, points, "before-delete:/registry/pods/499")[:2] == (points[2], None)
     for key in ("never", "/registry/pods/8", "", "~"):
         with pytest.raises(BackstayError) as raised:
             chosen(place, f"before-delete:{key}")
@@ -244,7 +244,7 @@ def test_the_revision_before_a_deletion_is_found_where_history_holds_it() -> Non
     cluster.put(b"other", b"4")
     place.back_up(cluster)  # 3
     repository, points = place.repository(), place.catalogue().points
-    assert choose(repository, points, "before-delete:short") == (points[1], 4)
+    assert choose(repository, points, "before-delete:short")[:2] == (points[1], 4)
     with pytest.raises(BackstayError) as raised:
         choose_point(repository, points, "before-delete:short")
     assert raised.value.kind is errors.POINT_NOT_FOUND

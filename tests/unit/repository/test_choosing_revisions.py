@@ -9,11 +9,12 @@ import pytest
 
 from backstay import errors
 from backstay.errors import BackstayError
-from backstay.repository.points.choosing import Chosen, choose
+from backstay.repository.archive.timeline import State
+from backstay.repository.points.choosing import choose
 from tests.support.backing_up import BEGIN, Cluster, Place
 
 
-def at(place: Place, wanted: str) -> Chosen:
+def at(place: Place, wanted: str) -> State:
     return choose(place.repository(), place.catalogue().points, wanted)
 
 
@@ -31,7 +32,7 @@ def test_a_backup_holds_every_revision_since_the_last_compaction(compacted: int 
     if compacted is not None:
         cluster.compact(compacted)
     point = place.back_up(cluster).manifest
-    assert [at(place, str(revision)) for revision in range(first, 7)] == [
+    assert [at(place, str(revision))[:2] for revision in range(first, 7)] == [
         *((point, revision) for revision in range(first, 6)),
         (point, None),
     ]
@@ -42,7 +43,7 @@ def test_the_newest_backup_of_a_revision_is_chosen() -> None:
     place, cluster = Place(), Cluster()
     cluster.put(b"a", b"1")
     points = [place.back_up(cluster).manifest for _ in range(3)]
-    assert at(place, "2") == (points[-1], None)
+    assert at(place, "2") == State(points[-1])
 
 
 def test_eight_digits_are_a_revision_if_a_backup_reaches_it_and_else_a_day() -> None:
@@ -52,7 +53,7 @@ def test_eight_digits_are_a_revision_if_a_backup_reaches_it_and_else_a_day() -> 
         cluster.put(b"a", b"1")
         place.back_up(cluster)
     points = place.catalogue().points
-    assert at(place, "20250101") == at(place, "20261125") == (points[-1], None)
+    assert at(place, "20250101") == at(place, "20261125") == State(points[-1])
     refused(place, "20250102")
 
 

@@ -3,55 +3,46 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from itertools import pairwise
 
-from backstay import errors
 from backstay.cli.render.plain import Plain
 from backstay.cli.render.tables import columns
 from backstay.cli.reporting import Reporting
 from backstay.cli.repository.rendering import time_plain
 from backstay.jobs.points.archive import ARCHIVE_DAMAGED
-from backstay.repository.archive.finding import Archive
-from backstay.repository.archive.spans import ArchivedSpan, archived_spans
+from backstay.repository.archive.spans import ArchivedSpan, archived_spans, gap_ends
+from backstay.repository.archive.timeline import Timeline
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.repository import Repository
 
 
-def spans_of(repository: Repository, points: Sequence[Manifest], reporting: Reporting) -> Sequence[ArchivedSpan]:
-    """The times that the archive covers. Warns of missing or damaged batches. Raises `KEY_UNAVAILABLE`."""
-    archive = Archive(repository, points)
-    found = archived_spans(archive)
-    for problem in archive.problems:
+def spans_of(
+    repository: Repository, points: Sequence[Manifest], reporting: Reporting, *, needs_key: bool = False
+) -> Sequence[ArchivedSpan]:
+    """The times that the archive covers. Warns of damage. With `needs_key`, raises `KEY_UNAVAILABLE` if nothing is readable."""
+    timeline = Timeline(repository, points)
+    found = archived_spans(timeline)
+    for problem in timeline.problems:
         reporting.warn(f"{problem}, so later changes cannot be restored; {ARCHIVE_DAMAGED.remedy}")
+    if timeline.missing_key is not None and found:
+        reporting.warn(f"a part of the archive is not listed: {timeline.missing_key}")
+    elif timeline.missing_key is not None and needs_key:
+        raise timeline.missing_key
     return found
-
-
-def readable_spans(
-    repository: Repository, points: Sequence[Manifest], reporting: Reporting
-) -> Sequence[ArchivedSpan] | None:
-    """The same as `spans_of`; None if no given identity can decrypt the archive."""
-    try:
-        return spans_of(repository, points, reporting)
-    except errors.BackstayError as problem:
-        if problem.kind is not errors.KEY_UNAVAILABLE:
-            raise
-        return None
 
 
 def spans_plain(spans: Sequence[ArchivedSpan]) -> list[dict[str, Plain]]:
     """The covered times for JSON and YAML; keys are stable. `hole_until` is the end of the gap after a span, or null."""
-    following = {id(one): two for one, two in pairwise(spans) if one.cluster == two.cluster}
     return [
         {
-            "cluster": each.cluster,
-            "lineage": each.lineage,
-            "from": time_plain(each.begin),
-            "to": time_plain(each.end),
-            "first_revision": each.start,
-            "last_revision": each.last,
-            "hole_until": time_plain(following[id(each)].begin) if id(each) in following else None,
+            "cluster": span.cluster,
+            "lineage": span.lineage,
+            "from": time_plain(span.begin),
+            "to": time_plain(span.end),
+            "first_revision": span.start,
+            "last_revision": span.last,
+            "hole_until": None if until is None else time_plain(until),
         }
-        for each in spans
+        for span, until in zip(spans, gap_ends(spans), strict=True)
     ]
 
 

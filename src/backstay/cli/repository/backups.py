@@ -9,7 +9,7 @@ import click
 from backstay.cli.options.repository import RepositoryCall, at_option, cluster_option, repository_command
 from backstay.cli.options.shared import Format, switch_option
 from backstay.cli.render.tables import columns, pairs
-from backstay.cli.repository.archived import readable_spans, spans_of, spans_plain, spans_table
+from backstay.cli.repository.archived import spans_of, spans_plain, spans_table
 from backstay.cli.repository.rendering import (
     SEALED,
     Verified,
@@ -57,10 +57,10 @@ def list_backups(call: RepositoryCall, *, cluster: str, expired: bool, archive: 
         chosen = leaving_points(opened, catalogue) if expired else catalogue.points
         points = [each for each in chosen if cluster in ("", each.cluster)]
         if archive:
-            found = spans_of(opened, points, call.reporting)
+            found = spans_of(opened, points, call.reporting, needs_key=True)
             call.show(spans_plain(found), lambda: spans_table(found))
             return ExitStatus.OK
-        spans = readable_spans(opened, points, call.reporting) if call.output is Format.TABLE else None
+        spans = spans_of(opened, points, call.reporting) if call.output is Format.TABLE else None
         verified = newest_by_point(read_facts(opened))
         tags = tags_by_point(read_tags(opened))
         told = notice(opened, catalogue)

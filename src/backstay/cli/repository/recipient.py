@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import os
 from collections.abc import Mapping
-from dataclasses import replace
 from datetime import datetime
 from pathlib import Path
 
@@ -21,15 +20,14 @@ from backstay.cli.options.shared import switch_option
 from backstay.cli.render.plain import Plain
 from backstay.cli.render.tables import columns, pairs
 from backstay.cli.repository.rendering import time_plain
-from backstay.crypto.signing import SEED_SIZE, SigningKey
 from backstay.errors import ExitStatus
 from backstay.jobs.backup.founding import new_recipient, require_answer
+from backstay.jobs.backup.signing_keys import plan_rotation, put_key
 from backstay.repository import names
-from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.notes.proofs import last_proven, read_proofs
-from backstay.repository.repository import open_repository, require_recipients
-from backstay.repository.trust.changing import plan_revocation, put_trust, require_root
-from backstay.repository.trust.documents import TrustedRecipient, TrustedWriter
+from backstay.repository.repository import require_recipients
+from backstay.repository.trust.changing import put_trust, require_root
+from backstay.repository.trust.documents import TrustedRecipient
 from backstay.repository.trust.rewrapping import Rewrapped, RewrapPlan, plan_rewrap, rewrap, slot_names
 
 
@@ -258,10 +256,6 @@ def _rewrapped_text(plan: RewrapPlan, done: Rewrapped | None) -> str:
     return pairs(rows)
 
 
-_KEPT_OF_LABEL = 70
-"""`rotate` cuts the label of the old key to this many characters, to leave room for the text that it appends."""
-
-
 @repository_command(
     examples="""
     backstay recipient rotate /mnt/backups --root-key recovery.txt
@@ -271,7 +265,8 @@ _KEPT_OF_LABEL = 70
 )
 @root_key_option
 @switch_option(
-    "--writer-key", help="Also give this host a new signing key; the old one stays valid only for existing backups."
+    "--writer-key",
+    help="Also give this host a new signing key; the old one stays valid only for what it has stored so far.",
 )
 def rotate(call: RepositoryCall, *, root_key: Path, writer_key: bool) -> None:
     """Change the encryption key of REPO with the next backup of each host. Otherwise it changes once a day.
@@ -284,29 +279,17 @@ def rotate(call: RepositoryCall, *, root_key: Path, writer_key: bool) -> None:
         require_root(opened, root)
         state = call.state(opened)
         state.settle(opened)
-        writers, label, key = opened.trust.writers, "", None
-        if writer_key:
-            own = opened.trust.writer(state.signing_key().public)
-            if own is None or own.revoked is not None:
-                raise errors.SIGNING_KEY_INVALID.error(
-                    "the repository does not trust the signing key of this host", where=str(state.directory)
-                )
-            key, label = SigningKey(os.urandom(SEED_SIZE)), own.label
-            old = replace(own, label=f"{label[:_KEPT_OF_LABEL]} until trust {opened.trust.number + 1}")
-            ended = plan_revocation(read_catalogue(opened), old, {}).writer
-            # If this host may only add backups, the same applies to its new key.
-            following = TrustedWriter(key.public, label, None, None if own.only_backs_up is None else {})
-            writers = (*(ended if each.key == own.key else each for each in writers), following)
+        plan = plan_rotation(opened, state, os.urandom) if writer_key else None
         if not call.dry_run:
-            if key is not None:
-                state.prepare(key)
-            put_trust(opened, root, now=call.now(), writers=writers)
+            if plan is None:
+                put_trust(opened, root, now=call.now())
+            else:
+                put_key(opened, state, root, plan, now=call.now(), entropy=os.urandom)
             remember_trust(call.access, opened)
-            if key is not None:
-                state.settle(open_repository(opened.store, ()))
+    label = "" if plan is None else plan.writer.label
     word = "Would change" if call.dry_run else "Changed"
     text = f"{word} the encryption key: each host uses a new one from its next backup on"
-    if key is not None:
+    if plan is not None:
         text += f"; {label} gets a new signing key"
     call.show(
         {"trust": opened.trust.number + (not call.dry_run), "writer": label or None, "changed": not call.dry_run},

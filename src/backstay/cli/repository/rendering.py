@@ -8,6 +8,7 @@ from datetime import datetime
 from backstay.cli.render.plain import Plain
 from backstay.cli.render.tables import printable
 from backstay.cli.reporting import Reporting
+from backstay.repository.archive.timeline import State
 from backstay.repository.lineage.catalogue import Catalogue
 from backstay.repository.lineage.manifest import Manifest, PointFacts
 from backstay.repository.notes.facts import Fact, PointFact
@@ -116,6 +117,41 @@ def point_rows(manifest: Manifest, facts: PointFacts | None, tags: Sequence[str]
         ("HashKV", facts.hash_kv.hash),
         source,
     ]
+
+
+def state_time(state: State) -> datetime | None:
+    """When etcd had this state; None if no record tells that."""
+    return state.time or (state.point.time if state.revision is None else None)
+
+
+def state_rows(state: State, facts: PointFacts, keys: int | None = None) -> list[tuple[str, object]]:
+    """A state as labels and values. `facts` are those of its backup; `keys` is None if they were not counted yet."""
+    point, time = state.point, state_time(state)
+    if state.revision is None:
+        rows = point_rows(point, facts)
+        if time is None or time <= point.time:
+            return rows
+        later = f"{time_plain(time)}; nothing changed since the backup of {time_plain(point.time)}"
+        return [(label, later if label == "Time" else value) for label, value in rows]
+    side, origin = ("after", "the archive after") if state.window is not None else ("before", "the history in")
+    return [
+        ("Time", f"{side} {time_plain(point.time)}" if time is None else time_plain(time)),
+        ("Cluster", point.cluster),
+        ("Revision", state.revision),
+        *([] if keys is None else [("Keys", keys)]),
+        ("From", f"{origin} the backup {point.id}"),
+    ]
+
+
+def state_plain(state: State, facts: PointFacts, keys: int | None = None) -> dict[str, Plain]:
+    """A state for JSON and YAML. `point` is the backup from which it is built; the other fields describe the state itself."""
+    time = state_time(state)
+    return {
+        "point": point_plain(state.point, facts),
+        "revision": facts.revision if state.revision is None else state.revision,
+        "time": None if time is None else time_plain(time),
+        "keys": facts.keys if state.revision is None else keys,
+    }
 
 
 def time_plain(time: datetime) -> str:

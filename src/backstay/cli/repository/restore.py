@@ -4,28 +4,36 @@ from __future__ import annotations
 
 import os
 from pathlib import Path
+from typing import NamedTuple
 
 import click
 
 from backstay import errors
 from backstay.assembly.decryption import decryption_of
-from backstay.cli.options.repository import RepositoryCall, at_option, cluster_option, repository_command
+from backstay.cli.options.repository import RepositoryCall, cluster_option, repository_command
 from backstay.cli.options.zones import utc_remark
 from backstay.cli.render.plain import Plain
 from backstay.cli.render.tables import bullets, pairs
 from backstay.cli.reporting import Reporting
-from backstay.cli.repository.rendering import point_plain, point_rows, say_shared_names
+from backstay.cli.repository.rendering import say_shared_names, state_plain, state_rows, state_time, time_plain
 from backstay.cli.repository.restore_companions import CompanionsRestore
 from backstay.cli.repository.restore_directory import DirectoryOptions, directory_options
 from backstay.durable import LocalDisk
+from backstay.errors import ExitStatus
 from backstay.formats.times import lacks_offset, read_time
+from backstay.jobs.points.archive import ARCHIVE_DAMAGED
 from backstay.jobs.points.keeping import kept_from_deletion
 from backstay.jobs.points.restore import DirectoryWish, PointPlan, RestoredPoint, plan_restore, restore
 from backstay.jobs.recover.host.ownership import give_restored
 from backstay.repository.archive.moments import open_chosen
+from backstay.repository.archive.timeline import State
+from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.points.candidates import read_candidates
-from backstay.repository.points.choosing import choose
+from backstay.repository.points.choosing import LATEST, choose, choose_newest
+from backstay.repository.points.reading import PointReader
+from backstay.repository.repository import Repository
 from backstay.suggest import suggest
+from backstay.telemetry import Progress
 from backstay.values import size_text
 
 
@@ -71,7 +79,12 @@ from backstay.values import size_text
     metavar="DIR",
     help="Restore the certificates and other files of `backup --with-companions` to the new directory DIR; --to is then optional.",
 )
-@at_option
+@click.option(
+    "--at",
+    metavar="POINT",
+    help="Which state: latest (the last backup), a tag, an id, a revision, a time such as yesterday or 2h (ago), or "
+    "before-delete:KEY. Without it, the newest state, also from the archive.",
+)
 @cluster_option
 @directory_options
 def command(
@@ -79,17 +92,20 @@ def command(
     *,
     target: str,
     companions: Path | None,
-    at: str,
+    at: str | None,
     cluster: str,
     directory: DirectoryOptions,
     only_plan: bool,
     encryption_config: Path | None,
-) -> None:
+) -> int:
     """Restore a backup of REPO: to FILE, a snapshot file, or to DIR/, a data directory on which etcd starts. The
     slash decides.
 
-    --at chooses the backup: `yesterday`, a time, an id from `backstay list`, a revision between two backups, or
-    `before-delete:KEY`. If exactly that state is not stored, the command names the nearest backups and restores
+    Without --at, it restores the newest state: the last backup and the changes that the archive has after it. The
+    exit status is 3 if a gap in the archive hides newer changes.
+
+    --at chooses another state: `yesterday`, a time, an id from `backstay list`, a revision between two backups, or
+    `before-delete:KEY`. If exactly that state is not stored, the command names the nearest ones and restores
     nothing. It overwrites nothing. The result appears only after every hash in it was compared with the recorded one.
 
     In a data directory with Kubernetes' keys the revision is raised, so that controllers list all objects again.
@@ -112,62 +128,103 @@ def command(
             where="--encryption-config",
             next_step="leave out --encryption-config: a restore copies encrypted objects unchanged",
         )
-    if remark := utc_remark(at, call.now()):
+    if remark := utc_remark(at or "", call.now()):
         call.reporting.note(remark)
-    progress = call.reporting.watch()
     wish = directory.wish(target) if target else None
-    try:
-        with call.opened() as opened:
-            catalogue = read_candidates(opened, at, cluster)
-            if catalogue.damage and catalogue.is_named(at):
-                call.reporting.warn(
-                    f"the repository is damaged: {catalogue.damage[0]}; the restore continues, because backstay "
-                    "verifies this backup separately"
-                )
-            else:
-                catalogue.require_sound()
-            points = catalogue.of_cluster(cluster)
-            say_shared_names(opened, points, call.reporting)
-            say_zone(at, call.reporting)
-            chosen = choose(opened, points, at)
-            point = open_chosen(opened, chosen)
-            if only_plan:
-                if target:
-                    # This refuses an existing target.
-                    plan_restore(point, Path(target), directory=wish, revision=chosen.revision)
-                from backstay.cli.repository.restore_plan import RestoreOutlook
+    with call.progress() as progress, call.opened() as opened:
+        choice = _choose(call, opened, at, cluster)
+        state, point = choice.state, open_chosen(opened, choice.state)
+        beside = None
+        if companions is not None and not only_plan:
+            beside = CompanionsRestore(PointReader(opened, choice.backup), companions, call.access)
+        plan = plan_restore(point, Path(target), directory=wish, revision=state.revision) if target else None
+        if only_plan:
+            data, text = _forecast(opened, point, state, target, encryption_config, progress)
+        elif plan is None:
+            assert beside is not None
+            if not call.dry_run:
+                beside.run()
+            data, text = _data(beside), beside.as_text()
+        elif call.dry_run:
+            data, text = {**_plan_data(plan, state), **_data(beside)}, _plan_text(plan, state) + _text(beside)
+        else:
+            restored = _restore(call, opened, choice, point, plan, progress, beside)
+            data, text = {**as_data(restored, state), **_data(beside)}, as_text(restored, state) + _text(beside)
+    call.show(data, lambda: text)
+    if choice.problem is None or not (target or only_plan):
+        return ExitStatus.OK
+    until = time_plain(state_time(state) or state.point.time)
+    call.reporting.warn(
+        f"this is the state of {until}, and newer changes cannot be restored: {choice.problem}; {ARCHIVE_DAMAGED.remedy}",
+        code=ARCHIVE_DAMAGED.code,
+    )
+    return ExitStatus.WARNINGS
 
-                progress.begin("reading keys", None)
-                decryption = decryption_of(encryption_config)
-                outlook = RestoreOutlook(opened, point, chosen.revision, decryption)
-                progress.finish()
-                call.show(outlook.as_data(target), lambda: outlook.as_text(target))
-                return
-            beside = None if companions is None else CompanionsRestore(point, companions, call.access)
-            if beside is not None and not target:
-                if not call.dry_run:
-                    beside.run()
-                call.show({"companions": beside.as_data()}, beside.as_text)
-                return
-            plan = plan_restore(point, Path(target), directory=wish, revision=chosen.revision)
-            if call.dry_run:
-                call.show({**_plan_data(plan), **_data(beside)}, lambda: _plan_text(plan) + _text(beside))
-                return
-            call.reporting.note(_announcement(plan))
-            with kept_from_deletion(
-                opened, chosen.point, clock=call.clock, entropy=os.urandom, progress=progress,
-                since=catalogue.last_of(chosen.point.lineage),
-            ) as watched:  # fmt: skip
-                restored = restore(
-                    point, plan, disk=LocalDisk(), clock=call.clock, entropy=os.urandom, progress=watched
-                )
-                if wish is not None:
-                    give_restored(wish.targets[0].directory, *_places(wish))
-                if beside is not None:
-                    beside.run()
-    finally:
-        progress.finish()
-    call.show({**as_data(restored), **_data(beside)}, lambda: as_text(restored) + _text(beside))
+
+class _Choice(NamedTuple):
+    """The state to restore, and the `backup` whose companions belong to it."""
+
+    state: State
+    backup: Manifest
+    since: int
+    """The newest manifest of the lineage that was read."""
+    problem: errors.BackstayError | None = None
+    """The damage of the archive that hides newer changes."""
+
+
+def _choose(call: RepositoryCall, repository: Repository, at: str | None, cluster: str) -> _Choice:
+    catalogue = read_candidates(repository, LATEST if at is None else at, cluster)
+    if at is not None and catalogue.damage and catalogue.is_named(at):
+        call.reporting.warn(
+            f"the repository is damaged: {catalogue.damage[0]}; the restore continues, because backstay "
+            "verifies this backup separately"
+        )
+    else:
+        catalogue.require_sound()
+    points = catalogue.of_cluster(cluster)
+    say_shared_names(repository, points, call.reporting)
+    if at is None:
+        state, problem = choose_newest(repository, points)
+        return _Choice(state, points[-1], catalogue.last_of(state.point.lineage), problem)
+    say_zone(at, call.reporting)
+    state = choose(repository, points, at)
+    return _Choice(state, state.point, catalogue.last_of(state.point.lineage))
+
+
+def _forecast(
+    repository: Repository,
+    point: PointReader,
+    state: State,
+    target: str,
+    encryption_config: Path | None,
+    progress: Progress,
+) -> tuple[dict[str, Plain], str]:
+    from backstay.cli.repository.restore_plan import RestoreOutlook
+
+    progress.begin("reading keys", None)
+    outlook = RestoreOutlook(repository, point, state, decryption_of(encryption_config))
+    return outlook.as_data(target), outlook.as_text(target)
+
+
+def _restore(
+    call: RepositoryCall,
+    repository: Repository,
+    choice: _Choice,
+    point: PointReader,
+    plan: PointPlan,
+    progress: Progress,
+    beside: CompanionsRestore | None,
+) -> RestoredPoint:
+    call.reporting.note(_announcement(plan))
+    with kept_from_deletion(
+        repository, choice.state.point, clock=call.clock, entropy=os.urandom, progress=progress, since=choice.since
+    ) as watched:
+        restored = restore(point, plan, disk=LocalDisk(), clock=call.clock, entropy=os.urandom, progress=watched)
+        if plan.directory is not None:
+            give_restored(plan.directory.targets[0].directory, *_places(plan.directory))
+        if beside is not None:
+            beside.run()
+    return restored
 
 
 def say_zone(at: str, reporting: Reporting) -> None:
@@ -187,12 +244,11 @@ def _text(beside: CompanionsRestore | None) -> str:
     return "" if beside is None else f"\n\n{beside.as_text()}"
 
 
-def as_data(restored: RestoredPoint) -> dict[str, Plain]:
+def as_data(restored: RestoredPoint, state: State) -> dict[str, Plain]:
     """The result for JSON and YAML; keys are stable."""
     plan, directory = restored.plan, restored.directory
     return {
-        "point": point_plain(plan.manifest, plan.facts),
-        "revision": plan.revision,
+        **state_plain(state, plan.facts, restored.rebuilt.keys),
         "target": str(plan.target),
         "sha256": restored.sha256,
         "records": restored.rebuilt.records,
@@ -210,7 +266,7 @@ def as_data(restored: RestoredPoint) -> dict[str, Plain]:
     }
 
 
-def as_text(restored: RestoredPoint) -> str:
+def as_text(restored: RestoredPoint, state: State) -> str:
     """The result for people."""
     plan = restored.plan
     proven = "SHA-256 of all pages, HASH, HashKV, and read back from the disk"
@@ -223,12 +279,11 @@ def as_text(restored: RestoredPoint) -> str:
             f"digests of all records; those up to revision {plan.revision} were restored, and read back from the disk"
         )
     rows: list[tuple[str, object]] = [
-        *point_rows(plan.manifest, plan.facts),
-        *((("Revision chosen", plan.revision),) if plan.is_of_history else ()),
+        *state_rows(state, plan.facts, restored.rebuilt.keys),
         ("Restored", f"{plan.target}, {'a snapshot file' if plan.directory is None else 'a data directory for etcd'}"),
         ("SHA-256", restored.sha256),
         ("Proven", proven),
-        *((("HashKV", restored.rebuilt.hash_kv),) if plan.is_archived else ()),
+        *((("HashKV", restored.rebuilt.hash_kv),) if plan.is_of_history else ()),
     ]
     if restored.directory is not None:
         made = restored.directory
@@ -259,10 +314,9 @@ def _announcement(plan: PointPlan) -> str:
     return f"restoring to {plan.target}, {_directories(plan.directory)} for etcd"
 
 
-def _plan_data(plan: PointPlan) -> dict[str, Plain]:
+def _plan_data(plan: PointPlan, state: State) -> dict[str, Plain]:
     return {
-        "point": point_plain(plan.manifest, plan.facts),
-        "revision": plan.revision,
+        **state_plain(state, plan.facts),
         "target": str(plan.target),
         "read_objects": plan.read_objects,
         "read_bytes": plan.read_bytes,
@@ -270,12 +324,11 @@ def _plan_data(plan: PointPlan) -> dict[str, Plain]:
     }
 
 
-def _plan_text(plan: PointPlan) -> str:
+def _plan_text(plan: PointPlan, state: State) -> str:
     kind = "a snapshot file" if plan.directory is None else _directories(plan.directory)
     return pairs(
         [
-            *point_rows(plan.manifest, plan.facts),
-            *((("Revision chosen", plan.revision),) if plan.is_of_history else ()),
+            *state_rows(state, plan.facts),
             ("Would read", f"{plan.read_objects} objects, {size_text(plan.read_bytes)}"),
             ("Would write", f"{plan.target}, {kind}, {size_text(plan.written_bytes)}"),
         ]

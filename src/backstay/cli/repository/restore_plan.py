@@ -8,10 +8,11 @@ from pathlib import Path
 
 from backstay.cli.render.plain import Plain
 from backstay.cli.render.tables import Align, columns, pairs, printable
-from backstay.cli.repository.rendering import point_plain, point_rows, time_plain
+from backstay.cli.repository.rendering import state_plain, state_rows, time_plain
 from backstay.jobs.points.outlook import NOT_IN_ETCD, Duration, Outlook, duration, look_ahead
 from backstay.kube.encryption import Decryption
 from backstay.kube.objects import Settings, open_objects
+from backstay.repository.archive.timeline import State
 from backstay.repository.lineage.manifest import Manifest, PointFacts
 from backstay.repository.notes.facts import read_facts
 from backstay.repository.points.reading import PointReader
@@ -26,28 +27,28 @@ class RestoreOutlook:
     """The forecast of a restore."""
 
     def __init__(
-        self, repository: Repository, point: PointReader, revision: int | None, decryption: Decryption | None = None
+        self, repository: Repository, point: PointReader, state: State, decryption: Decryption | None = None
     ) -> None:
         self.manifest: Manifest = point.manifest
         self.facts: PointFacts = point.facts
-        self.revision = point.facts.revision if revision is None else revision
+        self.state = state
         self.duration: Duration = duration(point.manifest, point.facts, read_facts(repository))
         source = RepositorySource(
             PointView(point),
-            revision,
+            state.revision,
             location=repository.store.location,
             spill=Path(tempfile.gettempdir()),
             entropy=os.urandom,
         )
         with open_objects(source, Settings(decryption=decryption)) as objects:
             self.seen: Outlook = look_ahead(objects)
+        self._keys = sum(self.seen.resources.values()) + self.seen.other_keys
 
     def as_data(self, target: str) -> dict[str, Plain]:
         """The forecast for JSON and YAML; keys are stable."""
         seen = self.seen
         return {
-            "point": point_plain(self.manifest, self.facts),
-            "revision": self.revision,
+            **state_plain(self.state, self.facts, self._keys),
             "target": target or None,
             "read_objects": len(self.manifest.runs),
             "read_bytes": self.manifest.stored_bytes,
@@ -83,8 +84,7 @@ class RestoreOutlook:
             f"as its verification took on {time_plain(took.measured)}" if took.measured else "estimated from its bytes"
         )
         rows: list[tuple[str, object]] = [
-            *point_rows(self.manifest, self.facts),
-            *((("Revision chosen", self.revision),) if self.revision != self.facts.revision else ()),
+            *state_rows(self.state, self.facts, self._keys),
             ("Would read", f"{len(self.manifest.runs)} objects, {size_text(self.manifest.stored_bytes)}"),
             ("Would write", f"{size_text(self.facts.file.size)}{f' to {target}' if target else ''}"),
             ("Minutes", f"{took.seconds / 60:.1f}, {how}"),

@@ -5,11 +5,10 @@ Each host signs with its own key. These commands change the list of trusted keys
 
 from __future__ import annotations
 
-import itertools
 import os
 import re
 import socket
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 
 import click
@@ -20,12 +19,14 @@ from backstay.cli.options.repository import RepositoryCall, repository_command, 
 from backstay.cli.options.shared import switch_option
 from backstay.cli.render.plain import Plain
 from backstay.cli.render.tables import columns
+from backstay.cli.repository.archived import spans_plain, spans_table
 from backstay.cli.repository.rendering import time_plain
-from backstay.crypto.signing import SEED_SIZE, SigningKey
+from backstay.jobs.backup.signing_keys import plan_admission, put_key
 from backstay.repository.lineage.catalogue import read_catalogue
-from backstay.repository.repository import Repository, open_repository
+from backstay.repository.repository import Repository
 from backstay.repository.trust.changing import Revocation, plan_revocation, put_trust, require_root, with_maintainers
 from backstay.repository.trust.documents import TrustedWriter, require_label
+from backstay.repository.trust.revocation import ArchiveLoss, archive_loss, put_revocation
 from backstay.suggest import suggest
 
 
@@ -57,50 +58,21 @@ def admit(call: RepositoryCall, *, root_key: Path, writer: str, maintainer: bool
     with call.opened() as opened:
         state = call.state(opened)
         state = state.maintainer if maintainer else state
-        state.settle(opened)
-        known = opened.trust.writer(state.signing_key().public) if state.has_signing_key() else None
-        if known is not None and known.revoked is None:
-            raise errors.TARGET_EXISTS.error(
-                "the repository already trusts the key of this host",
-                where=opened.store.location,
-                next_step="nothing to do: `backstay backup REPO` signs with this key",
-            )
-        labels = {each.label for each in opened.trust.writers}
-        if label in labels and not writer:
-            taken, label = label, require_label(_free_label(label, labels))
+        plan = plan_admission(opened, state, label, may_number=not writer, is_maintainer=maintainer, entropy=os.urandom)
+        if plan.writer.label != label:
             call.reporting.note(
-                f"the repository has another key with the name `{taken}`; if it was lost: "
-                f"`{suggest('backstay revoke REPO {} --root-key KIT', taken)}`"
+                f"the repository has another key with the name `{label}`; if it was lost: "
+                f"`{suggest('backstay revoke REPO {} --root-key KIT', label)}`"
             )
-        if label in labels:
-            raise errors.USAGE.error(
-                f"the repository already has a host with the name `{label}`",
-                next_step="choose another name with --writer NAME",
-            )
-        key = SigningKey(os.urandom(SEED_SIZE))
-        only_backs_up: dict[str, int] | None = {} if opened.trust.has_roles and not maintainer else None
         if not call.dry_run:
-            # A prepared key is not used yet. After an error it is dropped, and after an interruption the next backup activates it.
-            state.prepare(key)
-            put_trust(
-                opened,
-                root,
-                now=call.now(),
-                writers=(*opened.trust.writers, TrustedWriter(key.public, label, None, only_backs_up)),
-            )
+            put_key(opened, state, root, plan, now=call.now(), entropy=os.urandom)
             remember_trust(call.access, opened)
-            state.settle(open_repository(opened.store, ()))
             state.pin(opened.description.root)
-    word = "Would admit" if call.dry_run else "Admitted"
+    word, admitted = "Would admit" if call.dry_run else "Admitted", plan.writer
     call.show(
-        {"label": label, "key": None if call.dry_run else key.public, "changed": not call.dry_run},
-        lambda: f"{word} {label}; its key is kept in {state.directory}",
+        {"label": admitted.label, "key": None if call.dry_run else admitted.key, "changed": not call.dry_run},
+        lambda: f"{word} {admitted.label}; its key is kept in {state.directory}",
     )
-
-
-def _free_label(label: str, labels: Collection[str]) -> str:
-    """`label` with the first number that makes it unique."""
-    return next(name for number in itertools.count(2) if (name := f"{label}-{number}") not in labels)
 
 
 _POINT = re.compile(r"([0-9a-f]{16})-([1-9][0-9]{0,15})")
@@ -123,22 +95,23 @@ _POINT = re.compile(r"([0-9a-f]{16})-([1-9][0-9]{0,15})")
 )
 @click.argument("writer")
 def revoke(call: RepositoryCall, *, writer: str, since: tuple[str, ...], root_key: Path) -> None:
-    """Stop trusting WRITER, a host by its label or key. Its earlier backups stay valid. With --from, only those
-    before the named backup stay valid.
+    """Stop trusting WRITER, a host by its label or key. Its earlier backups and archived changes stay valid.
+    With --from, only the backups before the named one stay valid, and the changes that these have taken over.
 
     Backups that are not trusted any more are not listed and not restored; their objects stay as evidence. Backups of
-    other hosts stay. Run it with --dry-run first: that lists the backups that would be lost.
+    other hosts stay. Run it with --dry-run first: that lists the backups and the times that would be lost.
     """
     root = read_root_key(root_key)
     with call.opened() as opened:
         require_root(opened, root)
         found = _writer(opened, writer)
-        plan = plan_revocation(read_catalogue(opened), found, _first_revoked(since))
+        catalogue = read_catalogue(opened)
+        plan = plan_revocation(catalogue, found, _first_revoked(since))
+        loss = archive_loss(opened, catalogue, plan.writer) if since else ArchiveLoss()
         if not call.dry_run:
-            writers = [plan.writer if each.key == found.key else each for each in opened.trust.writers]
-            put_trust(opened, root, now=call.now(), writers=writers)
+            put_revocation(opened, root, plan.writer, keeps_batches=not since, now=call.now(), entropy=os.urandom)
             remember_trust(call.access, opened)
-    call.show(_revoked_plain(plan, call.dry_run), lambda: _revoked_text(plan, call.dry_run))
+    call.show(_revoked_plain(plan, loss, call.dry_run), lambda: _revoked_text(plan, loss, call.dry_run))
 
 
 def _writer(repository: Repository, wanted: str) -> TrustedWriter:
@@ -170,23 +143,31 @@ def _first_revoked(since: tuple[str, ...]) -> dict[str, int]:
     return places
 
 
-def _revoked_plain(plan: Revocation, dry_run: bool) -> dict[str, Plain]:
+def _revoked_plain(plan: Revocation, loss: ArchiveLoss, dry_run: bool) -> dict[str, Plain]:
     return {
         "writer": plan.writer.label,
         "key": plan.writer.key,
         "revoked": dict(plan.writer.revoked or {}),
         "disbelieved": [each.id for each in plan.ignored],
+        "archive_lost": [*spans_plain(loss.spans)] if loss.is_known else None,
         "changed": not dry_run,
     }
 
 
-def _revoked_text(plan: Revocation, dry_run: bool) -> str:
+def _revoked_text(plan: Revocation, loss: ArchiveLoss, dry_run: bool) -> str:
     word = "Would revoke" if dry_run else "Revoked"
-    text = f"{word} {plan.writer.label}; {len(plan.ignored)} backups are no longer trusted"
-    if not plan.ignored:
-        return text
-    rows = [(each.id, time_plain(each.time), each.cluster) for each in plan.ignored]
-    return f"{text}\n\n{columns(('POINT', 'TIME', 'CLUSTER'), rows)}"
+    parts = [f"{word} {plan.writer.label}; {len(plan.ignored)} backups are no longer trusted"]
+    if plan.ignored:
+        rows = [(point.id, time_plain(point.time), point.cluster) for point in plan.ignored]
+        parts.append(columns(("POINT", "TIME", "CLUSTER"), rows))
+    if loss.spans:
+        parts += ["The archive loses these times, or a part of them:", spans_table(loss.spans)]
+    if not loss.is_known:
+        parts.append(
+            f"The archive loses all changes that {plan.writer.label} has stored, unless a trusted backup has taken them over. "
+            "To see the times, add --identity FILE to a dry run."
+        )
+    return "\n\n".join(parts)
 
 
 @repository_command(

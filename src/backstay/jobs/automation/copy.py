@@ -110,7 +110,9 @@ class CopyState:
     name_conflict: str = ""
     """The two clusters that are backed up to this copy under one name; empty if there is only one."""
     archived: datetime | None = None
-    """When the archive last stored changes in this copy; None without an archive."""
+    """The archive in this copy restores every change up to this time; None without an archive."""
+    archive_gap: str = ""
+    """Why newer changes in this copy cannot be restored; empty if nothing prevents that."""
     archive_problem: str = ""
     """The problem of the archive that this host writes to this copy; empty if it has none."""
     oldest: datetime | None = None

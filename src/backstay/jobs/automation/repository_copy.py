@@ -32,7 +32,7 @@ from backstay.policy.copies import CopyPlace
 from backstay.policy.retention.policy import Policy
 from backstay.policy.verification import Checked, due, oldest
 from backstay.quick_dataclass import dataclass
-from backstay.repository.archive.chains import newest_batch
+from backstay.repository.archive.timeline import Timeline
 from backstay.repository.lineage.catalogue import Catalogue, read_catalogue
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.notes.facts import (
@@ -166,9 +166,10 @@ class OpenRepositoryCopy:
         facts, points = read_facts(self._repository), self._points(catalogue)
         disputed = len(self._disputed(catalogue, facts, now))
         shared, best = conflicting_clusters(self._repository, points), newest_by_point(facts)
+        end = Timeline(self._repository, points).archive_end()
         return replace(
             copy_state_of(Heads.of(points), facts, now), points=len(points), disputed=disputed, name_conflict=shared,
-            archived=newest_batch(self._repository, points), oldest=min((each.time for each in points), default=None),
+            archived=end.time, archive_gap=end.problem, oldest=min((each.time for each in points), default=None),
             store_keys=newest_store_keys(self._repository, points),
             listed=tuple((each.id, each.time, best[each.id][1].level if each.id in best else "") for each in points),
         )  # fmt: skip

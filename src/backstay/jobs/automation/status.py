@@ -116,6 +116,12 @@ ARCHIVE_FAILING = declare(
     "solve the problem that this finding names; the archive tries again by itself, and continues without a gap if etcd still has "
     "the changes",
 )
+ARCHIVE_GAP = declare(
+    "archive-gap",
+    Severity.WARNING,
+    "A file of the archive is missing, damaged or forged. The changes after it cannot be restored until the next backup.",
+    "run `backstay backup REPO` on the host that keeps the archive: if it still has the changes, the new backup contains them",
+)
 _ARCHIVE_PAUSE = timedelta(minutes=2)
 
 _STATUSES = (
@@ -283,6 +289,8 @@ def _of_copy(copy: CopyStatus, promised: Promised | None, newest: datetime | Non
                 f"highest verification level that the backup {state.failed.point} passed: {state.failed.level}",
             )
         )
+    if state.archive_gap:
+        found.append(ARCHIVE_GAP.at(copy.name, state.archive_gap))
     if promised is None or newest is None:
         return found
     if not _keeps_up(copy, promised, newest):
@@ -299,7 +307,7 @@ def _of_copy(copy: CopyStatus, promised: Promised | None, newest: datetime | Non
             found.append(ARCHIVE_BEHIND.at(copy.name, "no changes were ever archived"))
         elif now - state.archived > _ARCHIVE_PAUSE:
             found.append(
-                ARCHIVE_BEHIND.at(copy.name, f"the last changes arrived {span_text(now - state.archived)} ago")
+                ARCHIVE_BEHIND.at(copy.name, f"the newest archived second was {span_text(now - state.archived)} ago")
             )
     if state.newest is not None and (state.verified is None or now - state.verified.time > promised.verified_within):
         last = "never verified" if state.verified is None else f"last verified on {state.verified.time:%Y-%m-%d}"

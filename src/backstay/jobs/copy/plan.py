@@ -18,7 +18,8 @@ from backstay.crypto.sealing import ObjectClass
 from backstay.crypto.signing import LARGEST_DOCUMENT
 from backstay.jobs.retention.judging import every_point
 from backstay.repository import names
-from backstay.repository.archive.chains import batches_in
+from backstay.repository.archive.garbage import garbage_batches
+from backstay.repository.archive.index import batches_in
 from backstay.repository.lineage.catalogue import Catalogue
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.lineage.point_states import as_stored
@@ -28,11 +29,6 @@ _STAYS = ("gc/", "pins/")
 """The beginnings of the names of leases and pins, which are not copied."""
 
 _RUN = re.compile(names.RUN)
-_LAST_BACKUPS = 4
-"""The archive's batches are copied if they are newer than the fourth newest backup of their lineage.
-
-The last backup alone is not enough: two hosts may take turns, and one of them may not have stored its newest backup yet.
-"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,7 +63,7 @@ def make_plan(repository: Repository, catalogue: Catalogue, target: BlobStore) -
     _refuse_diverged(catalogue, target, there, here.keys())
     sizes = {name: blob.size for name, blob in here.items()}
     needed = {run.name for point in every_point(catalogue, sizes) for run in point.runs}
-    kept = _runs_awaiting_sweep(catalogue, sizes) | _newest_batches(here, catalogue)
+    kept = _runs_awaiting_sweep(catalogue, sizes) | _batches(repository, catalogue, here, there)
     order = list(_order(here, catalogue, needed | kept))
     changed = [name for name in order if name in there and there[name].size != here[name].size]
     if changed:
@@ -87,14 +83,14 @@ def make_plan(repository: Repository, catalogue: Catalogue, target: BlobStore) -
     )
 
 
-def _newest_batches(here: Mapping[str, Blob], catalogue: Catalogue) -> set[str]:
-    """The batches of the archive that were stored since the last backups. Older changes are in the history of a backup."""
-    points: dict[str, list[Manifest]] = {}
-    for each in catalogue.points:
-        points.setdefault(each.lineage, []).append(each)
-    since = {lineage: own[-_LAST_BACKUPS:][0].time for lineage, own in points.items()}
+def _batches(
+    repository: Repository, catalogue: Catalogue, here: Mapping[str, Blob], there: Mapping[str, Blob]
+) -> set[str]:
+    """The batches of the archive that the timeline may need. Those that the target has already are not judged."""
     batches = batches_in(here.values(), catalogue.named_runs)
-    return {each.name for each in batches if each.modified >= since.get(each.name.split("/")[1], each.modified)}
+    new = [blob for blob in batches if blob.name not in there]
+    garbage = garbage_batches(repository, catalogue, list(here.values()), new)
+    return {blob.name for blob in batches} - {blob.name for blobs in garbage.values() for blob in blobs}
 
 
 def _runs_awaiting_sweep(catalogue: Catalogue, sizes: Mapping[str, int]) -> set[str]:
@@ -159,19 +155,18 @@ def _order(here: Mapping[str, Blob], catalogue: Catalogue, needed: Set[str]) -> 
     yield from sorted(name for name in here if names.trust_number(name) is not None)
     if names.DESCRIPTION in here:
         yield names.DESCRIPTION
+    yield from sorted(name for name in here if name.startswith(names.CONFIRMATIONS))
     yield from sorted(name for name in here if names.slot_kind(name) is not None)
     yield from sorted(name for name in here if name in needed)
     yield from (each.where for each in chain(catalogue) if each.where in here)
-    others = (names.TRUST, names.KEYS, names.RUNS, names.MANIFESTS)
+    others = (names.TRUST, names.CONFIRMATIONS, names.KEYS, names.RUNS, names.MANIFESTS)
     yield from sorted(name for name in here if name.startswith(names.PREFIXES) and not name.startswith(others))
 
 
 def _content(store: BlobStore, name: str) -> bytes | None:
     try:
         return read_all(store, name, limit_bytes=LARGEST_DOCUMENT)
-    except errors.BackstayError as problem:
-        if problem.kind is not errors.BLOB_NOT_FOUND:
-            raise
+    except errors.BlobNotFound:
         return None
 
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Callable, Iterator
-from contextlib import closing
+from contextlib import closing, suppress
 from dataclasses import dataclass
 
 from backstay import errors
@@ -72,9 +72,7 @@ def _copy(source: BlobStore, target: BlobStore, name: str, size: int, sha256: st
                     seen += len(chunk)
                     progress.advance(len(chunk))
                     yield chunk
-        except errors.BackstayError as problem:
-            if problem.kind is not errors.BLOB_NOT_FOUND:
-                raise
+        except errors.BlobNotFound as problem:
             raise missing(name, source) from problem  # a sweep may have deleted it since it was listed
         if seen != size or (sha256 and digest.hexdigest() != sha256):
             # This error reaches `put`, which then stores nothing.
@@ -89,11 +87,8 @@ def _copy(source: BlobStore, target: BlobStore, name: str, size: int, sha256: st
                 why=f"`{name}` now differs from the source",
             )
         return
-    try:
+    with suppress(errors.BlobExists):
         put_run(target, name, checked, size)
-    except errors.BackstayError as problem:
-        if problem.kind is not errors.BLOB_EXISTS:
-            raise
     if target.stat(name).size != size:
         raise errors.OBJECT_MISSING.error(
             f"`{name}` is missing or incomplete at the target, although the storage confirmed the upload",

@@ -82,7 +82,7 @@ OBJECTS_UNUSED = findings.declare(
     "nothing to do: the next `backstay retention sweep REPO` deletes the files when they are old enough",
 )
 
-_DAMAGE = (errors.OBJECT_DAMAGED, errors.OBJECT_MISSING, errors.CHAIN_BROKEN, errors.SIGNATURE_WRONG)
+_DAMAGE = (errors.ObjectDamaged, errors.ObjectMissing, errors.ChainBroken, errors.SignatureWrong)
 
 
 @dataclass(frozen=True, slots=True)
@@ -192,9 +192,7 @@ class PointVerifier:
                 for chunk in chunks:
                     digest.update(chunk)
                     self._progress.advance(len(chunk))
-        except errors.BackstayError as problem:
-            if problem.kind is not errors.BLOB_NOT_FOUND:
-                raise
+        except errors.BlobNotFound:
             return RUN_MISSING.at(name, "does not exist")
         if digest.hexdigest() != sha256:
             return RUN_CHANGED.at(name, f"its SHA-256 is {digest.hexdigest()}")
@@ -217,11 +215,9 @@ class PointVerifier:
     def _judged(self, check: Callable[[], None], subject: str) -> Finding | None:
         try:
             check()
-        except errors.BackstayError as problem:
-            if problem.kind is errors.KEY_UNAVAILABLE:
-                return POINT_SEALED.at(subject, str(problem))
-            if problem.kind not in _DAMAGE:
-                raise
+        except errors.KeyUnavailable as problem:
+            return POINT_SEALED.at(subject, str(problem))
+        except _DAMAGE as problem:
             return POINT_UNAUTHENTIC.at(subject, str(problem))
         return None
 
@@ -236,9 +232,7 @@ class PointVerifier:
                 revisions = point.proven_revisions()
             for _ in point.entries():
                 pass
-        except errors.BackstayError as problem:
-            if problem.kind not in (*_DAMAGE, errors.POINT_UNPROVEN):
-                raise
+        except (*_DAMAGE, errors.PointUnproven) as problem:
             return [POINT_INCOHERENT.at(manifest.where, str(problem))]
         floor = max(point.facts.compact_revision, 1)
         missing = point.facts.revision - floor - revisions
@@ -254,9 +248,7 @@ class PointVerifier:
         try:
             point = PointReader(self._repository, manifest, self.listed)
             rebuild(point, spill=self._spill, entropy=self._entropy, progress=self._progress)
-        except errors.BackstayError as problem:
-            if problem.kind not in (*_DAMAGE, errors.POINT_UNPROVEN, errors.FORMAT_INVALID):
-                raise
+        except (*_DAMAGE, errors.PointUnproven, errors.FormatInvalid) as problem:
             return [POINT_NOT_REBUILT.at(manifest.where, str(problem))]
         return []
 

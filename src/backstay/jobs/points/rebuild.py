@@ -45,6 +45,7 @@ class Rebuilt:
     file: CanonicalFile
     hash_kv: int
     records: int
+    keys: int
     missing_revisions: int
     """Main revisions above the compact revision without a record; 0 in a sound store."""
 
@@ -89,7 +90,7 @@ def rebuild(
         if is_promised:
             _compare(point, built, records.hash_kv)
         floor = max(facts.compact_revision, 1)
-        return Rebuilt(built, records.hash_kv, records.count, max(0, at - floor) - records.recent)
+        return Rebuilt(built, records.hash_kv, records.count, records.keys, max(0, at - floor) - records.recent)
 
 
 class _Records(Protocol):
@@ -98,6 +99,8 @@ class _Records(Protocol):
     def __iter__(self) -> Iterator[Element]: ...
     @property
     def count(self) -> int: ...
+    @property
+    def keys(self) -> int: ...
     @property
     def hash_kv(self) -> int: ...
     @property
@@ -185,21 +188,22 @@ class _Survivors:
         self._previous: StoredRecord | None = None
         self._superseded: set[tuple[int, int]] = set()
         self._mains: set[int] = set()
-        self._live = 0
+        self.live = 0
+        """How many keys exist."""
 
     def see(self, record: StoredRecord) -> None:
         previous = self._previous
         if previous is not None and previous.key == record.key:
-            self._live -= not previous.tombstone
+            self.live -= not previous.tombstone
             if previous.main <= self._compact:
                 self._superseded.add((previous.main, previous.sub))
-        self._live += not record.tombstone
+        self.live += not record.tombstone
         if record.main > max(self._compact, 1):
             self._mains.add(record.main)
         self._previous = record
 
     def counts(self, record: StoredRecord) -> bool:
-        if record.main > self._compact or not self._live:
+        if record.main > self._compact or not self.live:
             return True
         return not record.tombstone and (record.main, record.sub) not in self._superseded
 
@@ -214,7 +218,7 @@ class _Sorted:
 
     def __init__(self, records: RecordSorter, survivors: _Survivors, feed: HashFeed) -> None:
         self._records, self._survivors, self._feed = records, survivors, feed
-        self.count = records.count
+        self.count, self.keys = records.count, survivors.live
 
     @property
     def hash_kv(self) -> int:

@@ -14,7 +14,7 @@ from backstay.findings import Finding
 from backstay.jobs.points.levels import OBJECTS_UNUSED, POINT_UNAUTHENTIC, PointVerification, PointVerifier
 from backstay.quick_dataclass import dataclass
 from backstay.repository import names
-from backstay.repository.archive.chains import is_log
+from backstay.repository.archive.index import is_log
 from backstay.repository.lineage.catalogue import Catalogue
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.points.reading import PointReader
@@ -76,9 +76,7 @@ def verify(
             if clock is not None and level >= Level.REBUILT:
                 try:
                     pins.enter_context(pinned(repository, each, clock=clock, entropy=entropy))
-                except errors.BackstayError as problem:
-                    if problem.kind is not errors.POINT_NOT_FOUND:
-                        raise
+                except errors.PointNotFound:
                     continue
             began = clock.monotonic() if clock is not None else 0.0
             outcome = verifier.verify(each, level)
@@ -100,9 +98,7 @@ def _drilled(
 
     try:
         report = drill(PointReader(repository, verified.manifest, listed))
-    except errors.BackstayError as problem:
-        if problem.kind not in (errors.ETCD_DOES_NOT_START, errors.POINT_UNPROVEN, errors.SOURCE_UNSOUND):
-            raise
+    except (errors.EtcdDoesNotStart, errors.PointUnproven, errors.SourceUnsound) as problem:
         return replace(verified, findings=(failed(problem, verified.manifest.where),))
     found = finding_of(report, verified.manifest.where)
     return replace(verified, findings=() if found is None else (found,), server=report.server)

@@ -35,7 +35,7 @@ from backstay.policy.retention.guards import LARGEST_SHARE
 from backstay.policy.retention.policy import Policy
 from backstay.quick_dataclass import dataclass
 from backstay.repository import names
-from backstay.repository.archive.chains import batches_in
+from backstay.repository.archive.index import batches_in
 from backstay.repository.lineage.catalogue import Catalogue, read_catalogue
 from backstay.repository.lineage.changes import Sweep
 from backstay.repository.notes.facts import read_facts
@@ -48,7 +48,7 @@ from backstay.telemetry import Progress, SilentProgress
 
 BATCH = 100
 _ATTEMPTS = 5
-_LOCKED = (errors.BLOB_LOCKED, errors.STORAGE_DENIED)
+_LOCKED = (errors.BlobLocked, errors.StorageDenied)
 
 
 @dataclass(frozen=True, slots=True)
@@ -116,7 +116,7 @@ def plan_sweep(
         find_leftovers(repository, catalogue, lineages, around.stored, now),
         len(every),
         merges,
-        unneeded_batches(repository, catalogue, around.stored, now),
+        unneeded_batches(repository, catalogue, around.stored, around.pinned, now),
     )
 
 
@@ -160,8 +160,8 @@ def sweep(
             try:
                 _commit(repository, plan, key, lease, clock)
                 break
-            except errors.BackstayError as problem:
-                if problem.kind is not errors.RETENTION_CHANGED or attempt == _ATTEMPTS:
+            except errors.RetentionChanged:
+                if attempt == _ATTEMPTS:
                     raise
         swept = _Deleting(repository, lease, watch, only_declared=key is None).run(plan)
         keep_room(repository.store)
@@ -238,9 +238,7 @@ class _Deleting:
                 self._lease.check()
             try:
                 self._repository.store.delete(name)
-            except errors.BackstayError as problem:
-                if problem.kind not in _LOCKED:
-                    raise
+            except _LOCKED:
                 self._locked.append(name)
                 if stop_at_locked:
                     return

@@ -2,30 +2,27 @@
 
     backup at 100    L(100,140]    L(140,140]    L(140,205]    ...
 
-Several hosts may follow the same backup, each with batches of its own; the longest chain counts. A chain ends where a
-batch is missing, damaged or forged. No moment between the end of the chain and the next backup can be restored.
-`Chain.problem` has the reason.
+A follower that has lost its spool begins another chain after the same backup; the longest chain counts. A chain ends where a
+batch is missing, damaged or forged, and `Chain.problem` has the reason. No later moment can be restored from these batches.
+
+A batch of a revoked key counts if the root key has confirmed it at the revocation, or if a batch that counts continues it. A thief
+with the key can produce neither.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
-from datetime import datetime, timedelta
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import NamedTuple
 
 from backstay import errors
 from backstay.blobs.contract import Blob
 from backstay.blobs.wrappers.ahead import ahead
-from backstay.crypto.sealing import ObjectClass
-from backstay.repository import names
+from backstay.crypto.sealing import damaged
 from backstay.repository.archive.batches import Batch, open_batch
-from backstay.repository.lineage.catalogue import BROKEN
+from backstay.repository.archive.index import UNREADABLE, BatchIndex
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.repository import Repository
-
-_SLACK = timedelta(minutes=10)
-"""The clocks of the storage and of the host may differ by this much."""
 
 
 class Chain(NamedTuple):
@@ -34,56 +31,67 @@ class Chain(NamedTuple):
     batches: tuple[Batch, ...]
     end: int
     problem: errors.BackstayError | None = None
+    reach: int = 0
+    """The newest revision in any readable batch after the backup. It is above `end` if changes lie behind a gap."""
 
 
 def read_chain(
-    repository: Repository, point: Manifest, revision: int, stored: Iterable[Blob], until: datetime | None = None
+    repository: Repository,
+    point: Manifest,
+    revision: int,
+    stored: Sequence[Blob],
+    index: BatchIndex,
+    is_trusted: Callable[[Batch], bool],
 ) -> Chain:
-    """The batches that follow `point`, whose revision is `revision`. `stored` are the objects that `batches_in` returns.
-
-    Batches stored after `until` are not read. Raises `KEY_UNAVAILABLE` and the errors of the storage.
-    """
-    begin, end = point.time - _SLACK, None if until is None else until + _SLACK
-    wanted = [each for each in stored if each.modified >= begin and (end is None or each.modified <= end)]
-    calls = (partial(_opened, repository, each) for each in wanted if each.name.split("/")[1] == point.lineage)
-    found, problem = list[Batch](), None
-    for call in ahead(calls, repository.store.features().reads_at_once):
-        opened = call()
-        if isinstance(opened, errors.BackstayError):
-            problem = opened
-        elif opened.notes.root == point.sequence and not opened.notes.is_complete:
-            found.append(opened)
-    return longest(found, revision, problem)
-
-
-def batches_in(stored: Iterable[Blob], named: frozenset[str]) -> Sequence[Blob]:
-    """The batches among `stored` objects. `named` are the runs that manifests name; these are not batches."""
-    return [each for each in stored if is_log(each.name) and each.name not in named]
-
-
-def is_log(name: str) -> bool:
-    """Whether `name` is the name of a run of class `log`."""
-    return f"/{ObjectClass.LOG.label}/" in name and names.is_run(name)
+    """The chain that the batches `stored` form after `point`, whose revision is `revision`. Raises the errors of the storage."""
+    found, problem, seen = list[Batch](), None, {blob.name for blob in stored}
+    while stored:
+        known = len(found)
+        calls = (partial(checked_batch, repository, point, blob) for blob in stored)
+        for call in ahead(calls, repository.store.features().reads_at_once):
+            opened = call()
+            if isinstance(opened, errors.BackstayError):
+                problem = opened
+            else:
+                found.append(opened)
+        # A wrong clock may have put earlier batches into the folder of another day.
+        lacking = {batch.notes.before for batch in found[known:]} - {batch.sha256 for batch in found} - {""}
+        stored = [blob for blob in map(index.dated, sorted(lacking)) if blob is not None and blob.name not in seen]
+        seen.update(blob.name for blob in stored)
+    counting = _counting(found, is_trusted)
+    refused = [batch.reader.name for batch in found if batch.sha256 not in counting]
+    if refused and problem is None:
+        problem = errors.SIGNATURE_WRONG.error(
+            f"`{min(refused)}` is signed by a key that was revoked", where=min(refused)
+        )
+    chain = longest([batch for batch in found if batch.sha256 in counting], revision, problem)
+    return chain._replace(reach=max((batch.notes.end for batch in found), default=revision))
 
 
-def newest_batch(repository: Repository, points: Sequence[Manifest]) -> datetime | None:
-    """When the newest batch after `points` was stored, by the clock of the storage; None without a batch. Needs no identity."""
-    if not points:
-        return None
-    named = frozenset(run.name for point in points for run in point.runs)
-    stored = repository.store.list(f"{names.RUNS}{points[-1].lineage}/{ObjectClass.LOG.label}/")
-    return max((each.modified for each in batches_in(stored, named)), default=None)
+def checked_batch(repository: Repository, point: Manifest, blob: Blob) -> Batch | errors.BackstayError:
+    """Open a batch that is stored as one of `point`, or return why that fails. Raises the errors of the storage."""
+    try:
+        batch = open_batch(repository, blob.name, blob.size)
+        if batch.notes.root != point.sequence or batch.notes.is_complete:
+            raise damaged(blob.name, f"it does not follow the backup {point.id}")
+        writer = repository.trust.writer(batch.notes.writer)
+        # Only the hash in its name proves the batch of a revoked key. For a small batch the check costs no request.
+        if batch.reader.is_in_memory or writer is None or writer.revoked is not None:
+            batch.reader.require_name()
+    except errors.BackstayError as problem:
+        if problem.kind not in UNREADABLE:
+            raise
+        return problem
+    return batch
 
 
 def longest(batches: Sequence[Batch], revision: int, problem: errors.BackstayError | None = None) -> Chain:
     """The chain from `revision` with the highest end. `problem` is the error of a batch that could not be opened."""
-    by_hash = {each.sha256: each for each in batches}
+    by_hash = {batch.sha256: batch for batch in batches}
     best = Chain((), revision, problem or _swapped(by_hash))
-    for last in by_hash.keys() - {each.notes.before for each in batches}:
+    for last in sorted(by_hash.keys() - {batch.notes.before for batch in batches}):
         path, before = list[Batch](), last
-        while before in by_hash and len(path) < len(
-            by_hash
-        ):  # a batch that was copied over another one may follow itself
+        while before in by_hash and len(path) < len(by_hash):  # a batch that was copied over another may follow itself
             path.append(by_hash[before])
             before = path[-1].notes.before
         path.reverse()
@@ -100,40 +108,39 @@ def longest(batches: Sequence[Batch], revision: int, problem: errors.BackstayErr
     return best
 
 
+def _counting(batches: Sequence[Batch], is_trusted: Callable[[Batch], bool]) -> set[str]:
+    """The hashes of the trusted batches, and of the batches before them."""
+    before = {batch.sha256: batch.notes.before for batch in batches}
+    found = set[str]()
+    for batch in filter(is_trusted, batches):
+        sha256 = batch.sha256
+        while sha256 in before and sha256 not in found:
+            found.add(sha256)
+            sha256 = before[sha256]
+    return found
+
+
 def _continuous(path: Sequence[Batch], revision: int) -> list[Batch]:
     """The first batches of `path`, as long as each begins where the one before it ends."""
     found = list[Batch]()
-    for each in path:
-        if each.notes.start != revision or each.notes.end < revision:
+    for batch in path:
+        if batch.notes.start != revision or batch.notes.end < revision:
             break
-        revision = each.notes.end
-        found.append(each)
+        revision = batch.notes.end
+        found.append(batch)
     return found
 
 
 def _swapped(by_hash: Mapping[str, Batch]) -> errors.BackstayError | None:
     """The error of a batch that has the content of another batch; None if there is none.
 
-    The SHA-256 in a name would prove this too, but then every batch would have to be read completely.
+    The SHA-256 in a name would prove this too, but then every large batch would have to be read completely.
     """
-    for each in by_hash.values():
-        previous = by_hash.get(each.notes.before)
-        if previous is not None and (previous is each or previous.notes.end != each.notes.start):
-            names_of_both = " or ".join(sorted({f"`{previous.reader.name}`", f"`{each.reader.name}`"}))
+    for batch in by_hash.values():
+        previous = by_hash.get(batch.notes.before)
+        if previous is not None and (previous is batch or previous.notes.end != batch.notes.start):
+            names_of_both = " or ".join(sorted({f"`{previous.reader.name}`", f"`{batch.reader.name}`"}))
             return errors.CHAIN_BROKEN.error(
-                f"the archive has a gap: somebody replaced {names_of_both} with another file", where=each.reader.name
+                f"the archive has a gap: somebody replaced {names_of_both} with another file", where=batch.reader.name
             )
     return None
-
-
-def _opened(repository: Repository, blob: Blob) -> Batch | errors.BackstayError:
-    try:
-        batch = open_batch(repository, blob.name, blob.size)
-        writer = repository.trust.writer(batch.notes.writer)
-        if writer is None or writer.revoked is not None:
-            return errors.SIGNATURE_WRONG.error(f"`{blob.name}` is signed by a revoked key", where=blob.name)
-        return batch
-    except errors.BackstayError as problem:
-        if problem.kind not in (*BROKEN, errors.OBJECT_MISSING):
-            raise
-        return problem

@@ -16,20 +16,20 @@ from dataclasses import replace
 
 from backstay import errors
 from backstay.repository.archive.batches import require_content
+from backstay.repository.archive.timeline import State
 from backstay.repository.archive.windows import Window, new_runs
 from backstay.repository.lineage.catalogue import facts_of
 from backstay.repository.lineage.manifest import RunReference
 from backstay.repository.points import merging
-from backstay.repository.points.choosing import ArchivedChoice, Chosen
 from backstay.repository.points.reading import PointReader, vanished_records
 from backstay.repository.records import BucketElement, StoredRecord
 from backstay.repository.repository import Repository
 from backstay.repository.run.reader import RunReader
 
 
-def open_chosen(repository: Repository, chosen: Chosen) -> PointReader:
+def open_chosen(repository: Repository, chosen: State) -> PointReader:
     """The reader for a choice of `--at`, which may be a moment that only the archive has."""
-    if isinstance(chosen, ArchivedChoice):
+    if chosen.window is not None:
         return MomentReader(repository, chosen.window)
     return PointReader(repository, chosen.point)
 

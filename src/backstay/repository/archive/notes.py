@@ -15,7 +15,7 @@ No manifest names a batch, so the notes of a batch are signed. The signature als
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 from backstay import errors
 from backstay.crypto.sealing import damaged
@@ -101,6 +101,19 @@ def decode_notes(data: bytes, repository: Repository, where: str, *, is_named: b
     )
     fields.finish()
     return notes
+
+
+class Link(NamedTuple):
+    """The sequence of the backup that a run of class `log` follows, and whether the run has only the notes of a later backup."""
+
+    root: int
+    is_complete: bool = False
+
+
+def peek_link(data: bytes, where: str) -> Link:
+    """The link in the notes `data`, without a check of their signature. Raises `OBJECT_DAMAGED`."""
+    fields = Fields(read_document(data, where, is_checked=True).fields, where)
+    return Link(fields.number("root", 1), fields.flag("complete"))
 
 
 def _pairs(fields: Fields, name: str) -> tuple[Pair, ...]:

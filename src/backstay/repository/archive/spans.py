@@ -1,12 +1,13 @@
-"""The times that the archive covers without a gap, for `backstay list`."""
+"""The times that the archive covers without a gap: the rows of `backstay list`, and what a plan would lose."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
-from datetime import UTC, datetime
+from datetime import datetime
+from itertools import groupby, zip_longest
 
-from backstay.repository.archive.finding import Archive
+from backstay.repository.archive.timeline import Timeline, time_of
 from backstay.repository.archive.windows import Window
 
 
@@ -22,24 +23,63 @@ class ArchivedSpan:
     last: int
 
 
-def archived_spans(archive: Archive) -> Sequence[ArchivedSpan]:
-    """The spans of all clusters, oldest first. Raises `KEY_UNAVAILABLE` without an identity, if the repository is encrypted."""
-    if not archive.exists:
-        return ()
-    found: dict[str, list[ArchivedSpan]] = {}
-    for point in archive.points:
-        window = archive.behind(point)
-        if window is None or (window.end == window.start and not window.seconds):
-            continue
-        span, own = _span(window), found.setdefault(point.lineage, [])
-        if own and span.start <= own[-1].last:
-            before = own.pop()
-            span = replace(before, end=max(before.end, span.end), last=max(before.last, span.last))
-        own.append(span)
-    return sorted((each for own in found.values() for each in own), key=lambda each: each.begin)
+def archived_spans(timeline: Timeline) -> Sequence[ArchivedSpan]:
+    """The spans of each cluster, by their beginning. Parts of the archive that cannot be read are left out."""
+    pieces = [span for window in timeline.windows for span in _spans_of(window)]
+    found: list[ArchivedSpan] = []
+    for span in sorted(pieces, key=lambda span: (span.cluster, span.lineage, span.begin, span.start)):
+        if found and _touch(found[-1], span):
+            before = found.pop()
+            found.append(_joined(before, span))
+        else:
+            found.append(span)
+    return sorted(found, key=lambda span: (span.cluster, span.begin))
 
 
-def _span(window: Window) -> ArchivedSpan:
-    point = window.point
-    end = datetime.fromtimestamp(window.seconds[-1][0], UTC) if window.seconds else point.time
-    return ArchivedSpan(point.cluster, point.lineage, point.time, max(end, point.time), window.start, window.end)
+def gap_ends(spans: Sequence[ArchivedSpan]) -> Iterator[datetime | None]:
+    """For each of `spans`, when the gap after it ends; None if it is the last one, or if another span has the next second."""
+    covered: dict[str, datetime] = {}
+    for span, following in zip_longest(spans, spans[1:]):
+        end = covered[span.cluster] = max(span.end, covered.get(span.cluster, span.end))
+        is_gap = following and following.cluster == span.cluster and (following.begin - end).total_seconds() > 1
+        yield following.begin if is_gap else None
+
+
+def lost_spans(before: Timeline, after: Timeline) -> Sequence[ArchivedSpan]:
+    """The spans of `before` of which `after` lacks a part."""
+    kept = archived_spans(after)
+    return [span for span in archived_spans(before) if not any(_contains(other, span) for other in kept)]
+
+
+def _spans_of(window: Window) -> Iterator[ArchivedSpan]:
+    """One span for each row of consecutive seconds. Revisions between two rows belong to the later row."""
+    point, seconds = window.point, window.seconds
+    rows = [
+        [second for _, second in row] for _, row in groupby(enumerate(sorted(seconds)), lambda pair: pair[1] - pair[0])
+    ]
+    if not rows and window.end > window.start:
+        made = point.time.replace(microsecond=0)
+        yield ArchivedSpan(point.cluster, point.lineage, made, made, window.start, window.end)
+    ranges = sorted((max(map(seconds.__getitem__, row)), row[0], row) for row in rows)
+    start = window.start
+    for number, (highest, _, row) in enumerate(ranges, 1):
+        last = window.end if number == len(ranges) else highest
+        first = min(start, *map(seconds.__getitem__, row))
+        yield ArchivedSpan(point.cluster, point.lineage, time_of(row[0]), time_of(row[-1]), first, last)
+        start = last + 1
+
+
+def _touch(one: ArchivedSpan, later: ArchivedSpan) -> bool:
+    """Whether no second and no revision lies between the two spans."""
+    is_close = (
+        (later.begin - one.end).total_seconds() <= 1 and later.start <= one.last + 1 and one.start <= later.last + 1
+    )
+    return is_close and one.lineage == later.lineage
+
+
+def _joined(one: ArchivedSpan, later: ArchivedSpan) -> ArchivedSpan:
+    return replace(one, end=max(one.end, later.end), start=min(one.start, later.start), last=max(one.last, later.last))
+
+
+def _contains(span: ArchivedSpan, part: ArchivedSpan) -> bool:
+    return span.lineage == part.lineage and span.begin <= part.begin and _joined(span, part) == span

@@ -1,29 +1,24 @@
-"""A window contains all moments from one backup to the last change that the archive has after this backup.
+"""A window contains the moments from one backup to the last change that the archive has after this backup.
 
-The records come from the next backup if it has all of them, otherwise from the batches after the first backup. The notes turn a
-second into a revision: they have the newest revision of each second in which the follower asked etcd.
+The records come from the next backup if it has taken them over, otherwise from the batches after the first backup. The notes turn
+a second into a revision: they have the newest revision of each second in which the follower asked etcd.
 """
 
 from __future__ import annotations
 
-from bisect import bisect_left
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
-from datetime import datetime
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
 from functools import cached_property
-from math import ceil
+from itertools import takewhile
 
-from backstay.blobs.contract import Blob
+from backstay import errors
 from backstay.crypto.sealing import ObjectClass
-from backstay.repository.archive.batches import Batch, open_batch
-from backstay.repository.archive.chains import read_chain
+from backstay.repository.archive.batches import Batch
 from backstay.repository.archive.notes import Notes, Pair
-from backstay.repository.lineage.catalogue import facts_of
 from backstay.repository.lineage.manifest import Manifest, RunReference
-from backstay.repository.repository import Repository
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, eq=False)
 class Window:
     """Every revision after the backup `point` up to `end`. `start` is the revision of `point`.
 
@@ -36,50 +31,42 @@ class Window:
     notes: tuple[Notes, ...]
     batches: tuple[Batch, ...] = ()
     next: Manifest | None = None
-    problem: Exception | None = None
+    problem: errors.BackstayError | None = None
     """The error of a batch that cannot be used, so that the window ends at `end`; None if there is no such batch."""
+    reach: int = 0
+    """The newest revision in any readable batch after `point`. It is above `end` if changes lie behind a gap."""
 
     @cached_property
-    def seconds(self) -> Sequence[Pair]:
-        """Pairs of a second since 1970 and the newest revision that etcd had in this second, oldest first."""
-        return sorted({pair for each in self.notes for pair in each.seconds})
+    def seconds(self) -> Mapping[int, int]:
+        """The newest revision of each noted second since 1970. A second that a clock has shown twice has its later revision."""
+        found: dict[int, int] = {}
+        for notes in self.notes:
+            for second, revision in notes.seconds:
+                if found.get(second, self.start) <= revision <= self.end:
+                    found[second] = revision
+        return found
+
+    @cached_property
+    def last_noted(self) -> Pair | None:
+        """The second that was noted last, and its revision. After a clock was set back, it is not the highest second."""
+        if self.next is not None:  # a backup sorts the seconds, so only their revisions tell the order
+            return max(self.seconds.items(), key=lambda pair: pair[::-1], default=None)
+        return next((notes.seconds[-1] for notes in reversed(self.notes) if notes.seconds), None)
 
     @cached_property
     def leases(self) -> Mapping[int, int]:
         """The TTL in seconds of each new lease, by the id of the lease."""
-        return {lease: ttl for each in self.notes for lease, ttl in each.leases.items()}
+        return {lease: ttl for notes in self.notes for lease, ttl in notes.leases.items()}
 
-    def last_in(self, begin: datetime, end: datetime) -> Pair | None:
-        """The last second with a known revision, and this revision. The second is not before `begin`, and is before `end`."""
-        place = bisect_left(self.seconds, (ceil(end.timestamp()), 0)) - 1
-        found = self.seconds[place] if place >= 0 else None
-        return found if found is not None and found[0] >= int(begin.timestamp()) else None
+    def second_of(self, revision: int) -> int | None:
+        """The first noted second in which etcd had reached `revision`; None if there is none."""
+        reached = ((noted, second) for second, noted in self.seconds.items() if noted >= revision)
+        return min(reached, default=(0, None))[1]
 
-
-def complete_window(repository: Repository, point: Manifest, points: Mapping[str, Manifest]) -> Window | None:
-    """The window that ends at `point`, if this backup has all records since an earlier one. `points` has the backups by id."""
-    if point.is_state_only or not point.has_kind(ObjectClass.LOG):
-        return None
-    (named, *_) = point.of_kind(ObjectClass.LOG)
-    notes = open_batch(repository, named.name, named.size, is_named=True).notes
-    root = points.get(f"{point.lineage}-{notes.root}")
-    if not notes.is_complete or root is None or root.is_state_only:
-        return None
-    return Window(root, notes.start, notes.end, (notes,), next=point)
-
-
-def open_window(
-    repository: Repository, point: Manifest, batches: Sequence[Blob], until: datetime | None = None
-) -> Window | None:
-    """The window of the batches that follow `point` and were stored before `until`; None if there are no such batches."""
-    if point.is_state_only or not batches:
-        return None
-    revision = facts_of(repository, point).revision
-    chain = read_chain(repository, point, revision, batches, until)
-    if not chain.batches and chain.problem is None:
-        return None
-    notes = tuple(each.notes for each in chain.batches)
-    return Window(point, revision, chain.end, notes, chain.batches, problem=chain.problem)
+    def up_to(self, revision: int) -> Window:
+        """This window without the batches after `revision`, so that their damage does not prevent a restore."""
+        needed = tuple(takewhile(lambda batch: batch.notes.start < revision, self.batches))
+        return replace(self, batches=needed, end=needed[-1].notes.end) if needed else self
 
 
 def new_runs(window: Window) -> tuple[RunReference, ...]:

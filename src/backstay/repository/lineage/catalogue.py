@@ -108,15 +108,35 @@ class Catalogue:
         return frozenset(run.name for lineage in self.lineages for each in lineage.manifests for run in each.runs)
 
     def _ordered(self, chosen: Mapping[str, Sequence[Manifest]]) -> tuple[Manifest, ...]:
-        found = []
-        for lineage in self.lineages:
-            wanted = {each.sequence: each for each in chosen[lineage.id]}
-            latest = _NEVER
-            for each in lineage.manifests:
-                latest = max(latest, each.time)
-                if each.sequence in wanted:
-                    found.append((latest, each.lineage, each.sequence, wanted[each.sequence]))
-        return tuple(each[-1] for each in sorted(found, key=lambda each: each[:3]))
+        ranks = self._ranks
+        return tuple(
+            sorted((point for points in chosen.values() for point in points), key=lambda point: ranks[point.id])
+        )
+
+    @cached_property
+    def _ranks(self) -> Mapping[str, tuple[datetime, int, str, int]]:
+        """The sort key of each manifest, by its id.
+
+        A clock may have been set back, so times decide only where no signed link does. A manifest comes after its predecessor,
+        and a lineage comes after the point from which it has branched off.
+        """
+        found: dict[str, tuple[datetime, int, str, int]] = {}
+        waiting = {lineage.id: lineage for lineage in self.lineages}
+
+        def rank(lineage: Lineage) -> None:
+            latest, depth = _NEVER, 0
+            parent = next((manifest.parent for manifest in lineage.manifests if manifest.parent is not None), None)
+            if parent is not None and parent.lineage in waiting:
+                rank(waiting.pop(parent.lineage))
+            if parent is not None and (above := found.get(f"{parent.lineage}-{parent.sequence}")):
+                latest, depth = above[0], above[1] + 1
+            for manifest in lineage.manifests:
+                latest = max(latest, manifest.time)
+                found[manifest.id] = latest, depth, lineage.id, manifest.sequence
+
+        while waiting:
+            rank(waiting.popitem()[1])
+        return found
 
     @property
     def ignored(self) -> tuple[Manifest, ...]:

@@ -170,6 +170,18 @@ class RunReader:
         for _ in self._contents(is_hashed=False):
             pass
 
+    @property
+    def is_in_memory(self) -> bool:
+        """Whether the run is so small that it was fetched at once."""
+        return self._whole is not None
+
+    def require_name(self) -> None:
+        """Raise `OBJECT_DAMAGED` unless the SHA-256 of the object is the one in its name."""
+        digest = hashlib.sha256()
+        for offset in range(0, self.size, self._window):
+            digest.update(self._fetch(offset, min(self._window, self.size - offset)))
+        self._check_name(digest.hexdigest())
+
     def plain_sha256(self) -> str:
         """SHA-256 of the unpacked contents of its frames."""
         digest = hashlib.sha256()
@@ -185,7 +197,11 @@ class RunReader:
                 digest.update(window.sealed)
             yield from self._opened(window)
         digest.update(self._tail)
-        if is_hashed and digest.hexdigest() != names.run_sha256(self.name):
+        if is_hashed:
+            self._check_name(digest.hexdigest())
+
+    def _check_name(self, sha256: str) -> None:
+        if sha256 != names.run_sha256(self.name):
             raise damaged(self.name, "its SHA-256 is not the one in its name")
 
     def _windows(self, start: int, stop: int) -> Iterator[_Window]:

@@ -160,6 +160,7 @@ def _plan_plain(plan: SweepPlan) -> dict[str, Plain]:
         "waiting": [{"id": name, "why": why} for each in plan.lineages for name, why in each.waiting],
         "runs": [blob.name for each in plan.lineages for blob in each.runs],
         "manifests": [name for each in plan.lineages for name in each.manifests],
+        "batches": [blob.name for blob in plan.batches],
         "others": [*plan.orphans, *plan.leftovers],
         "freed_bytes": plan.freed_bytes,
         "changed": False,
@@ -173,8 +174,9 @@ def _plan_text(plan: SweepPlan) -> str:
     waiting = [f"{name} waits: {why}" for each in plan.lineages for name, why in each.waiting]
     fading = sum(len(each.fading) for each in plan.lineages)
     history = f" and the history of {fading}" if fading else ""
+    batches = f"{len(plan.batches)} files of the archive that no listed moment needs, " if plan.batches else ""
     first = (
-        f"Would remove {points} backups{history} for good: {runs} runs, {size_text(plan.freed_bytes)}, "
+        f"Would remove {points} backups{history} for good: {runs} runs, {batches}{size_text(plan.freed_bytes)}, "
         f"and {others} small objects"
     )
     return "\n".join([first, *waiting])

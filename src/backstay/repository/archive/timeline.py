@@ -1,0 +1,285 @@
+"""The timeline of a repository: the states that can be restored, and the gaps between them.
+
+Every command that lists, restores, verifies, copies or deletes archived changes asks this module, and has no rule of its own.
+`spans` turns it into the rows of `backstay list`, and `garbage` finds the batches that no state needs.
+
+    a state is      a backup, a revision in the history of a backup, or a revision in a window of the archive
+    a second is     restorable if a backup was made in it, or if a window has noted it
+    the order is    that of the backups in the catalogue, and then that of revisions
+
+The timeline is computed from signed contents and from names. Modification times are not used, and a time is only a label of a
+state: a clock may show the same second twice, and then the second means the later state.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from datetime import UTC, datetime
+from functools import cached_property
+from typing import NamedTuple
+
+from backstay import errors
+from backstay.repository.archive.reader import ArchiveReader, has_taken_over
+from backstay.repository.archive.windows import Window
+from backstay.repository.lineage.manifest import Manifest, PointFacts
+from backstay.repository.points.reading import PointReader
+from backstay.repository.points.store_keys import has_store_keys
+from backstay.repository.repository import Repository
+
+History = tuple[str, int]
+"""A lineage, and the number of a history in it."""
+
+
+class State(NamedTuple):
+    """A state that can be restored: the backup `point`, an older revision in its history, or a newer revision in `window`."""
+
+    point: Manifest
+    revision: int | None = None
+    """None for the revision of `point`."""
+    window: Window | None = None
+    time: datetime | None = None
+    """A second in which the archive saw this state, or the first one after it; None if only the time of `point` is known."""
+
+    @classmethod
+    def within(cls, window: Window, revision: int, second: int | None = None) -> State:
+        """The state at a revision of a window."""
+        second = window.second_of(revision) if second is None else second
+        time = None if second is None else time_of(second)
+        if revision == window.start:
+            return cls(window.point, time=time)
+        return cls(window.point, revision, window.up_to(revision), time)
+
+
+class Newest(NamedTuple):
+    """The newest state that can be restored. `problem` is the error of a batch behind which newer changes may lie."""
+
+    state: State
+    problem: errors.BackstayError | None = None
+
+
+class ArchiveEnd(NamedTuple):
+    """The archive has every change up to `time`, which is None without an archive. `problem` tells why it ends there."""
+
+    time: datetime | None = None
+    problem: str = ""
+
+
+def time_of(second: int) -> datetime:
+    """The time of a second since 1970."""
+    return datetime.fromtimestamp(second, UTC)
+
+
+class Timeline:
+    """The timeline of the backups `points`, which are in the order of the catalogue.
+
+    Everything is read when it is first needed, so all methods raise the errors of the storage. Damage is not raised: it shortens a
+    window, and is in `problems`.
+    """
+
+    def __init__(self, repository: Repository, points: Sequence[Manifest]) -> None:
+        self.repository, self.points = repository, points
+        self._archive = ArchiveReader(repository, points)
+
+    @property
+    def has_archive(self) -> bool:
+        """Whether changes between these backups were ever archived. Needs no identity."""
+        return self._archive.exists
+
+    @cached_property
+    def windows(self) -> Sequence[Window]:
+        """All windows, in the order of their backups."""
+        return self._archive.windows()
+
+    @cached_property
+    def seconds(self) -> Mapping[int, Window]:
+        """The window that restores each noted second."""
+        found: dict[int, Window] = {}
+        for window in self.windows:
+            found.update(dict.fromkeys(window.seconds, window))
+        return found
+
+    @property
+    def problems(self) -> Sequence[errors.BackstayError]:
+        """The damage in the parts of the archive that were read so far: missing, damaged and forged files."""
+        return [problem for problem in self._archive.problems if problem.kind is not errors.KEY_UNAVAILABLE]
+
+    @property
+    def missing_key(self) -> errors.BackstayError | None:
+        """The error of a part of the archive that no given identity decrypts; None if there was no such part so far."""
+        return next((problem for problem in self._archive.problems if problem.kind is errors.KEY_UNAVAILABLE), None)
+
+    def facts(self, point: Manifest) -> PointFacts:
+        """The facts of a backup. Raises `KEY_UNAVAILABLE`, `OBJECT_DAMAGED`."""
+        return self._archive.facts(point)
+
+    def after(self, point: Manifest) -> tuple[Window, ...]:
+        """The windows that begin at `point`."""
+        return self._archive.after(point)
+
+    def ending_at(self, point: Manifest) -> Window | None:
+        """The window whose records `point` has taken over; None if there is none."""
+        return self._archive.ending_at(point)
+
+    def at_second(self, second: int) -> State:
+        """The state of a second that is in `seconds`."""
+        window = self.seconds[second]
+        return State.within(window, window.seconds[second], second)
+
+    def at_revision(self, revision: int, points: Sequence[Manifest], *, only_backups: bool = False) -> list[State]:
+        """One state with this revision for each history that has it, in `points` or in the archive after them.
+
+        With `only_backups`, the revision must be that of a backup. Raises `KEY_UNAVAILABLE`.
+        """
+        found: dict[object, State] = {}
+        for point in points:
+            facts, history = self.facts(point), self.histories[point.id]
+            if facts.revision == revision:
+                found[history] = State(point)
+            elif max(1, facts.compact_revision) <= revision < facts.revision:
+                found.setdefault(history, State(point, revision))
+        if only_backups:
+            return list(found.values()) if any(state.revision is None for state in found.values()) else []
+        is_in_backup = bool(found)
+        for point in points if self.has_archive else ():
+            facts, history = self.facts(point), self.histories[point.id]
+            # A new key of a store that encrypts its values begins a lineage too, but the changes stay the same.
+            if facts.revision >= revision or (is_in_backup and has_store_keys(facts.source)):
+                continue
+            for window in self.after(point):
+                if revision > window.end:
+                    continue
+                other = found.get(history)
+                if other is None:
+                    found[history] = State.within(window, revision)
+                elif window.batches and not self.agrees(window, other, revision):
+                    found[point.id] = State.within(window, revision)
+                elif other.revision is not None and other.time is None:
+                    found[history] = other._replace(time=State.within(window, revision).time)
+        return list(found.values())
+
+    def hides_changes(self, state: State, second: int) -> bool:
+        """Whether a gap of the archive lies between `state` and `second`, so that etcd may have changed meanwhile.
+
+        The time after the newest state is no gap, and neither is the time between backups before or after the whole archive.
+        """
+        seen = int((state.time or state.point.time).timestamp())
+        if seen >= second:
+            return False
+        if any(window.problem is not None for window in self.after(state.point)):
+            return True
+        noted = min((other for other in self.seconds if other > second), default=None)
+        if state.time is None and (noted is None or min(self.seconds) > second):
+            return False
+        later = [State(point) for point in self.points if point.time.timestamp() >= second + 1][:1]
+        later += [] if noted is None else [self.at_second(noted)]
+        following = min(later, key=lambda other: other.time or other.point.time, default=None)
+        return following is not None and self._identity(following) != self._identity(state)
+
+    def newest(self) -> Newest:
+        """The newest state: the last backup, or the last archived revision that continues it. Raises `KEY_UNAVAILABLE`."""
+        last = self.points[-1]
+        best, end = State(last), self.facts(last).revision
+        own = self.after(last)
+        others = [window for point in self._beside_last() for window in self.after(point) if window.next is None]
+        for window in (*own, *others):
+            if (window in own or (window.end > end and self._continues(window, best, end))) and window.end >= end:
+                second, revision = window.last_noted or (None, 0)
+                best, end = State.within(window, window.end, second if revision == window.end else None), window.end
+        hiding = (*own, *(window for window in others if window.start <= end < window.reach))
+        return Newest(best, next((window.problem for window in hiding if window.problem is not None), None))
+
+    def archive_end(self) -> ArchiveEnd:
+        """How far the archive reaches. Without a key, the names of the batches tell that."""
+        if not self.has_archive:
+            return ArchiveEnd()
+        found = filter(None, map(self._end_after, reversed(self.points)))
+        if (end := next(found, None)) is None:
+            return ArchiveEnd()
+        others = filter(None, map(self._end_after, self._beside_last()))
+        times = [other.time for other in (end, *others) if other.time is not None]
+        return ArchiveEnd(max(times, default=None), end.problem)
+
+    @cached_property
+    def histories(self) -> Mapping[str, History]:
+        """The history of each backup, by its id. Raises `KEY_UNAVAILABLE`.
+
+        A writer that has lost its memory continues the newest lineage, even if the cluster was restored meanwhile. So a lineage can
+        contain several histories. A new history begins at a point that has a lower revision than the point before it, or the same
+        revision with a different state, or a different cluster id.
+        """
+        found: dict[str, History] = {}
+        before: dict[str, tuple[PointFacts, int]] = {}
+        for point in sorted(self.points, key=lambda point: (point.lineage, point.sequence)):
+            facts, number = self.facts(point), 0
+            if point.lineage in before:
+                earlier, number = before[point.lineage]
+                ids = {facts.source.get("cluster"), earlier.source.get("cluster")} - {None}
+                differs = facts.revision == earlier.revision and facts.state_digest != earlier.state_digest
+                number += facts.revision < earlier.revision or differs or len(ids) > 1
+            before[point.lineage] = facts, number
+            found[point.id] = point.lineage, number
+        return found
+
+    def agrees(self, window: Window, other: State, revision: int) -> bool:
+        """Whether `other` has the same records of `revision` as the batches of `window`.
+
+        Numbers prove nothing: a restored etcd uses the same revisions again.
+        """
+        batches = (batch for batch in window.batches if batch.notes.start < revision <= batch.notes.end)
+        records = [record for batch in batches for record in batch.reader.records() if record.main == revision]
+        if not records:  # `revision` is that of the backup below the window
+            return (
+                other.window is None and self.facts(other.point).state_digest == self.facts(window.point).state_digest
+            )
+        holder = other.point if other.window is None else other.window.next
+        if holder is not None:
+            reader = PointReader(self.repository, holder)
+            runs = [*reader.chain(), *reader.histories()]
+        else:
+            assert other.window is not None
+            runs = [batch.reader for batch in other.window.batches if batch.notes.start < revision <= batch.notes.end]
+        last = max(records, key=lambda record: record.sub)
+        theirs = [record for run in runs for record in run.of_key(last.key) if record.main == revision]
+        # Some releases of etcd drop the deletions of the revision at which they compact.
+        return last in theirs or (
+            last.tombstone and not theirs and self.facts(other.point).compact_revision == revision
+        )
+
+    def _identity(self, state: State) -> tuple[str, int]:
+        """The lineage and the revision of a state."""
+        return state.point.lineage, state.revision or self.facts(state.point).revision
+
+    def _beside_last(self) -> list[Manifest]:
+        """The backups whose batches may reach beyond the last one: the last two of each key, unless etcd left their lineage."""
+        last, left = self.points[-1], set[str]()
+        parents = {point.lineage: point.parent.lineage for point in self.points if point.parent is not None}
+        lineage = last.lineage
+        while (lineage := parents.get(lineage, "")) and lineage not in left:
+            left.add(lineage)
+        by_key: dict[tuple[str, str], list[Manifest]] = {}
+        for point in self.points:
+            if point.lineage not in left and point.cluster == last.cluster:
+                by_key.setdefault((point.lineage, point.writer), []).append(point)
+        return [point for own in by_key.values() for point in own[-2:] if point is not last]
+
+    def _continues(self, window: Window, best: State, revision: int) -> bool:
+        """Whether the batches of an earlier backup continue `best`, which is at `revision`."""
+        if window.start > revision or not self.agrees(window, best, revision):
+            return False
+        # If etcd was restored to this very revision, the records agree. But then the host made its backup after its last batch.
+        last, noted = self.points[-1], window.last_noted
+        return window.point.writer != last.writer or noted is None or noted[0] >= int(last.time.timestamp())
+
+    def _end_after(self, point: Manifest) -> ArchiveEnd | None:
+        """How far the archive reaches from `point` on; None if it has nothing there."""
+        windows = self.after(point)
+        if not self._archive.is_locked(point):
+            if not windows:
+                return ArchiveEnd(point.time) if has_taken_over(point) else None
+            noted = next(filter(None, (window.last_noted for window in reversed(windows))), None)
+            return ArchiveEnd(time_of(noted[0]) if noted else point.time, str(windows[-1].problem or ""))
+        index = self._archive.index(point.lineage)
+        if (end := index.named_end(point)) is None:
+            return ArchiveEnd(index.dated_arrival)
+        gap = f"the archive has a gap: file number {end.missing} after the backup {point.id} is missing"
+        return ArchiveEnd(time_of(end.second) if end.second else point.time, gap if end.missing else "")
