@@ -1,0 +1,22 @@
+"""Whatever `list` shows, `restore` returns: random lives of an archive among backups, keys, copies, maintenance and clocks."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from tests.model.archive_histories import Life
+from tests.support.sampling import few
+
+STEPS = 30
+
+
+@pytest.mark.parametrize("dated", [False, True], ids=["new", "begun by version 0.2"])
+@pytest.mark.parametrize("seed", few(range(300), 3))
+def test_every_listed_moment_is_restored_no_other_is_and_none_leaves_without_a_plan(
+    seed: int, dated: bool, tmp_path: Path
+) -> None:
+    life = Life(seed, tmp_path, dated=dated)
+    for _ in range(STEPS):
+        life.step()
