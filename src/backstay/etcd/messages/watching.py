@@ -72,8 +72,8 @@ class WatchRequest:
     `fragment` allows etcd to split responses of more than about 2 MiB. `progress_notify` requests regular progress reports
     while nothing changes, by default every 10 minutes.
 
-    With `sealed`, a `backstay serve` that encrypts its values sends them as they are stored. Then the events end at the newest
-    revision. Other servers ignore this.
+    With `sealed`, a `backstay serve` that encrypts its values sends them as they are stored. Then the events end when its keys
+    change, and up to version 0.2 at the newest revision. Other servers ignore this.
     """
 
     key: bytes

@@ -119,7 +119,8 @@ class Watcher(Iterator[WatchBatch]):
         now = self._clock.monotonic()
         if self._broken_since is None:
             self._broken_since = now
-        if now - self._broken_since >= self._caller.options.watch_resume_seconds:
+        most = self._caller.options.watch_resume_seconds
+        if now - self._broken_since >= most or most < RETRY_SECONDS[0]:
             raise problem
         self._is_cancelled.wait(RETRY_SECONDS[min(self._attempt, len(RETRY_SECONDS) - 1)])
         self._attempt += 1

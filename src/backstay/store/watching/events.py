@@ -12,7 +12,7 @@ from backstay.values import Revision
 class WatchSpec(NamedTuple):
     """A request to watch. `start_revision` 0 means from now on; with `watch_id` 0 the stream chooses the id.
 
-    With `sealed`, the events have the values as they are stored, also if they are encrypted, and end at the newest revision.
+    With `sealed`, the events have the values as they are stored, also if they are encrypted. They end when the keys change.
     """
 
     key: bytes = b""

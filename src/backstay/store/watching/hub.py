@@ -5,7 +5,8 @@ A watcher is in one of these states:
     synced       it has got all events so far, and gets those of each new revision
     behind       it gets older events from history, at most 1,000 revisions per batch, until it is synced
     future       its start revision does not exist yet
-    ended        the events that it needs next have been compacted, or it gets only the history (`WatchSpec.sealed`)
+    resting      it has got all events so far, and gets new ones from history, because it wants them as stored (`WatchSpec.sealed`)
+    ended        the events that it needs next have been compacted, or the keys of the store changed while it was resting
 
 A revision is never split into two batches, and never sent twice to a watcher.
 """
@@ -47,6 +48,8 @@ class WatchHub:
         self._behind: dict[Watcher, None] = {}
         self._future: dict[Watcher, None] = {}
         """Watchers that start at a future revision."""
+        self._resting: dict[Watcher, object] = {}
+        """Resting watchers, each with the keys that the store had when it began to rest."""
         self._count = 0
         """The number of the last event. It shows which watchers got no event since the last round of progress notifications."""
         self._ready: list[Delivery] = []
@@ -79,7 +82,7 @@ class WatchHub:
         stream.watchers[watch_id] = watcher
         watcher.last_round = self._count
         if spec.sealed and watcher.next_revision > current:
-            watcher.is_ended = True
+            self._resting[watcher] = self._state.sealing
         elif watcher.next_revision > current + 1:
             self._future[watcher] = None
         elif watcher.next_revision > current:
@@ -96,12 +99,14 @@ class WatchHub:
         self._index.remove(watcher)
         self._behind.pop(watcher, None)
         self._future.pop(watcher, None)
+        self._resting.pop(watcher, None)
         self._drop_ready(watcher)
         return True
 
     def fall_behind(self, watcher: Watcher, next_revision: int) -> None:
         """Send no new events to a watcher whose client is too slow. It gets the events since `next_revision` from history."""
         self._index.remove(watcher)
+        self._resting.pop(watcher, None)
         self._drop_ready(watcher)
         watcher.next_revision = next_revision
         watcher.backlog.clear()
@@ -186,6 +191,8 @@ class WatchHub:
         """The batches to send now, in order. Some of the watchers that are behind get one batch each, in turns."""
         self._prepare_puts()
         ready, self._ready = self._ready, []
+        if self._resting:
+            self._wake_resting()
         if self._behind:
             waiting = (watcher for watcher in self._behind if not watcher.stream.is_stalled)
             for watcher in list(islice(waiting, CATCHING_UP_AT_ONCE)):
@@ -193,6 +200,14 @@ class WatchHub:
                 self._behind[watcher] = None  # put it at the end of the queue
                 ready += self._catch_up(watcher)
         return ready
+
+    def _wake_resting(self) -> None:
+        """Let resting watchers read new revisions. A change of keys changes every stored value, so it ends them."""
+        for watcher in [watcher for watcher in self._resting if watcher.next_revision <= self._state.revision]:
+            if self._resting.pop(watcher) is self._state.sealing:
+                self._behind[watcher] = None
+            else:
+                watcher.is_ended = True
 
     @property
     def has_more(self) -> bool:
@@ -261,7 +276,7 @@ class WatchHub:
             if watcher.backlog_end == current:
                 self._behind.pop(watcher)
                 if watcher.spec.sealed:
-                    watcher.is_ended = True
+                    self._resting[watcher] = self._state.sealing
                 else:
                     self._index.add(watcher)
         if not events:
