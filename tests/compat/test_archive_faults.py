@@ -20,14 +20,18 @@ from backstay.crypto.sealing import ObjectClass
 from backstay.crypto.signing import SigningKey
 from backstay.errors import BackstayError
 from backstay.etcd import Client, ConnectionOptions
-from backstay.jobs.archive.following import State
+from backstay.jobs.archive import working
+from backstay.jobs.archive.following import FollowerStatus, State
 from backstay.jobs.archive.working import ArchiveJob, keep_archive
+from backstay.repository.archive.batches import open_batch
 from backstay.repository.archive.moments import open_chosen
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.points.choosing import choose
 from backstay.repository.repository import Repository
+from backstay.store.sealing.key_file import new_key_file
+from backstay.testing import Etcd as Served
 from tests.conftest import StartEtcd
-from tests.support.archiving import CLUSTER, QUICK, Following, followed, local_place, state_of
+from tests.support.archiving import CLUSTER, QUICK, Following, archived, followed, local_place, state_of
 from tests.support.backing_up import Place
 from tests.support.etcd_process import EtcdCluster, EtcdProcess
 from tests.support.peers import Peer
@@ -153,13 +157,108 @@ def test_a_problem_is_not_called_over_before_changes_arrive_again(
     with client_of(etcd) as client, followed(repository, state, etcd.endpoint, tmp_path, pace=pace) as following:
         write(client, b"0")
         following.until(lambda status: status.known is not None)
-        while not any(status.problem for status in following.statuses):  # until a compaction overtakes the archive
-            client.kv.compact(write(client, b"1", b"2", b"3")[-1])
+        while not any(status.problem for status in following.statuses):  # until a backup is due within the pause
+            # Once the value is compacted, nobody can tell whether the store has encrypted it with a new key.
+            client.kv.compact(write(client, b"k8s:enc:aesgcm:v1:%s:..." % os.urandom(4).hex().encode(), b"1")[-1])
         following.until(lambda _: len(read_catalogue(repository).points) == 2)
         write(client, b"4")
         following.reach(client)
     states = [status.problem is not None for status in following.statuses]
     assert [has_problem for has_problem, _ in groupby(states)] == [False, True, False]
+
+
+def test_compactions_at_the_newest_revision_cost_nothing(
+    etcd_peer: Peer, start_etcd: StartEtcd, tmp_path: Path, place: Place
+) -> None:
+    follow_compactions(start_etcd(etcd_peer).endpoint, place, tmp_path)
+
+
+@pytest.mark.parametrize("is_encrypted", [False, True])
+def test_compactions_at_the_newest_revision_of_our_server_cost_nothing(
+    tmp_path: Path, place: Place, is_encrypted: bool
+) -> None:
+    (tmp_path / "keys").write_text(new_key_file(bytes(range(32))))
+    with Served(flags={"encryption-config": str(tmp_path / "keys")} if is_encrypted else {}) as server:
+        follow_compactions(server.endpoint, place, tmp_path)
+
+
+def follow_compactions(endpoint: str, place: Place, directory: Path) -> None:
+    repository, state = place.repository(), state_of(place, directory / "state")
+    with Client(ConnectionOptions.of([endpoint])) as client:
+        write(client, b"0")
+        with followed(repository, state, endpoint, directory, pace=replace(QUICK, look=10.0)) as following:
+            following.until(lambda status: status.known is not None)
+            for _ in range(10):
+                client.kv.compact(write(client, b"1", b"2", b"3")[-1])
+            assert following.reach(client) == archived(repository)
+    assert len(read_catalogue(repository).points) == 1
+
+
+def test_a_backlog_becomes_small_batches_and_waits_for_a_healthy_repository(
+    newest_peer: Peer, start_etcd: StartEtcd, tmp_path: Path, place: Place
+) -> None:
+    repository, state, etcd = place.repository(), state_of(place, tmp_path / "state"), start_etcd(newest_peer)
+    with client_of(etcd) as client:
+        with followed(repository, state, etcd.endpoint, tmp_path) as following:
+            following.until(lambda status: status.known is not None)
+        write(client, *(os.urandom(500_000) for _ in range(48)))
+        with followed(repository, state, etcd.endpoint, tmp_path, most_bytes=1 << 20) as following:
+            assert following.reach(client) == archived(repository)
+    assert max(blob.size for blob in place.store.list("runs/")) < 11 << 20
+    assert len(read_catalogue(repository).points) == 1
+
+
+def test_a_batch_that_cannot_be_replaced_is_a_problem_until_a_new_backup_has_its_changes(
+    newest_peer: Peer, start_etcd: StartEtcd, tmp_path: Path, place: Place
+) -> None:
+    repository, state, etcd = place.repository(), state_of(place, tmp_path / "state"), start_etcd(newest_peer)
+    options = ConnectionOptions.of([etcd.endpoint])
+    job = ArchiveJob(CLUSTER, lambda: nullcontext(repository), lambda _: state, options, tmp_path, QUICK)
+    deadline, statuses, needed, revisions = time.monotonic() + 60, list[FollowerStatus](), list[str](), list[int]()
+
+    def is_over() -> bool:
+        if not revisions and statuses and statuses[-1].until is not None:
+            first = tmp_path / "place" / next(blob.name for blob in place.store.list("runs/") if "/log/" in blob.name)
+            first.unlink()
+            first.mkdir()
+            revisions.extend(write(client, b"1", b"2"))
+        return (bool(needed) and statuses[-1].problem is None) or time.monotonic() > deadline
+
+    with client_of(etcd) as client:
+        keep_archive(
+            job, is_over, clock=SystemClock(), entropy=os.urandom, report=statuses.append, backed_up=needed.append,
+            began=lambda _: None,
+        )  # fmt: skip
+    assert {status.problem.kind for status in statuses if status.problem} == {errors.ARCHIVE_STOPPED}
+    assert (len(needed), statuses[-1].problem) == (1, None)
+    assert value_at(repository, str(revisions[0])) == b"1"
+
+
+def test_every_second_is_noted_also_while_the_repository_is_opened_again(
+    newest_peer: Peer, start_etcd: StartEtcd, tmp_path: Path, place: Place, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    repository, state, etcd = place.repository(), state_of(place, tmp_path / "state"), start_etcd(newest_peer)
+    statuses, revisions = list[FollowerStatus](), list[int]()
+
+    @contextmanager
+    def opened() -> Iterator[Repository]:
+        if statuses and statuses[-1].known and len(revisions) < 6:  # the second time, no follower is open
+            revisions.extend(write(client, b"1", b"2", b"3"))
+            client.kv.compact(revisions[-1])
+            time.sleep(2 - time.time() % 1 if len(revisions) == 6 else 0)  # a whole second passes
+        yield repository
+
+    monkeypatch.setattr(working, "_RENEWED_AFTER", 0.5)
+    job = ArchiveJob(CLUSTER, opened, lambda _: state, ConnectionOptions.of([etcd.endpoint]), tmp_path, QUICK)
+    with client_of(etcd) as client:
+        keep_archive(
+            job, lambda: len(revisions) == 6 and statuses[-1].stored >= revisions[-1], clock=SystemClock(),
+            entropy=os.urandom, report=statuses.append, backed_up=lambda _: None,
+        )  # fmt: skip
+    assert len(read_catalogue(repository).points) == 1
+    batches = [open_batch(repository, *blob[:2]) for blob in place.store.list("runs/") if "/log/" in blob.name]
+    seconds = {second for batch in batches for second, _ in batch.notes.seconds}
+    assert len(seconds) == max(seconds) - min(seconds) + 1 > 2
 
 
 def test_a_member_that_slept_leaves_out_nothing(newest_peer: Peer, tmp_path: Path, place: Place) -> None:

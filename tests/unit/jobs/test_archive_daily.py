@@ -13,7 +13,6 @@ from backstay.clock import SystemClock
 from backstay.etcd.connection import ConnectionOptions
 from backstay.jobs.archive import working
 from backstay.jobs.archive.following import Pace
-from backstay.jobs.archive.roots import archive_directory
 from tests.support.archiving import CLUSTER, state_of
 from tests.support.backing_up import Place
 
@@ -25,12 +24,12 @@ def test_the_archive_is_not_opened_again_while_its_daily_backup_is_made(
 ) -> None:
     place = Place(spill=tmp_path)
     repository, state = place.repository(), state_of(place, tmp_path / "state")
-    directory = archive_directory(state.directory, CLUSTER)
-    directory.mkdir()
-    (directory / "root-of-yesterday").touch()
     begun, ended, followed = threading.Event(), threading.Event(), list[bool]()
 
     class Follower:
+        def wants_backup(self) -> bool:
+            return True
+
         def run(self, is_over: Callable[[], bool], _: object) -> None:
             assert begun.wait(SECONDS)
             followed.append(not is_over())
@@ -46,10 +45,10 @@ def test_the_archive_is_not_opened_again_while_its_daily_backup_is_made(
 
     monkeypatch.setattr(working, "_RENEWED_AFTER", 0.0)
     monkeypatch.setattr(working, "opened_follower", opened_follower)
-    monkeypatch.setattr(working, "_make_backup", make_backup)
+    monkeypatch.setattr(working._Backups, "make_beside", make_backup)
     job = working.ArchiveJob(
         CLUSTER, lambda: nullcontext(repository), lambda _: state, ConnectionOptions.of(["localhost:2379"]), tmp_path,
-        Pace(renew=0.01),
+        Pace(ask=0.01),
     )  # fmt: skip
     working.keep_archive(
         job, ended.is_set, clock=SystemClock(), entropy=place.entropy, report=lambda _: None, backed_up=lambda _: None

@@ -3,18 +3,25 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from types import SimpleNamespace
 from typing import Any, cast
+from unittest.mock import patch
 
 import pytest
 
 from backstay import errors
+from backstay.clock import SystemClock
 from backstay.errors import BackstayError
 from backstay.etcd.client import Client
+from backstay.etcd.connection import ConnectionOptions
 from backstay.etcd.messages.results import Header, KeyValue
 from backstay.etcd.messages.watching import Event, EventType, WatchBatch
+from backstay.jobs.archive import members
 from backstay.jobs.archive.events import Numbering
-from backstay.jobs.archive.looking import OtherHistoryError, look
+from backstay.jobs.archive.looking import OtherHistoryError
+from backstay.jobs.archive.pace import Pace
 from backstay.jobs.archive.roots import end_of
+from backstay.jobs.archive.watch import Watch
 from backstay.repository.records import StoredRecord
 from backstay.values import ClusterId, LeaseId, MemberId, Revision
 
@@ -31,35 +38,44 @@ HISTORY = [put(5), put(6), put(7), put(7, b"b"), put(8)]
 
 
 class Relay:
-    """A client whose watch tells `events` in one message."""
+    """A client whose watch sends `events` as fragments of `size` events, and which is at revision `newest`."""
 
-    def __init__(self, events: Sequence[Event]) -> None:
-        self._events = events
+    def __init__(self, events: Sequence[Event], size: int, newest: int) -> None:
+        self._events, self._size = events, size
+        self.kv = SimpleNamespace(range=lambda *_, **__: SimpleNamespace(header=SimpleNamespace(revision=newest)))
 
     def watch(self, *_: Any, **__: Any) -> Relay:
         return self
 
-    def __enter__(self) -> Relay:
-        return self
-
-    def __exit__(self, *_: object) -> None:
+    def close(self) -> None:
         pass
 
     def cancel(self) -> None:
         pass
 
     def __iter__(self) -> Iterator[WatchBatch]:
-        yield WatchBatch(HEADER, tuple(self._events))
+        for start in range(0, len(self._events), self._size):
+            stop = start + self._size
+            yield WatchBatch(HEADER, tuple(self._events[start:stop]), stop < len(self._events))
 
 
-def seen(events: Sequence[Event], newest: int = 8) -> list[StoredRecord]:
-    """Look at these events, after revision 5."""
-    last = end_of(5, Numbering().records(HISTORY[:1]))
-    return look(cast(Client, Relay(events)), last, newest, patience_seconds=5)
+def seen(events: Sequence[Event], newest: int = 8, size: int = 100) -> list[StoredRecord]:
+    """Read these events, after revision 5."""
+    end, found = end_of(5, Numbering().records(HISTORY[:1])), list[StoredRecord]()
+    with (
+        patch.object(members, "Client", lambda _: Relay(events, size, newest)),
+        members.Members(ConnectionOptions.of(["127.0.0.1:1"]), SystemClock(), Pace()) as cluster,
+    ):
+        while end.revision < newest or not found:
+            if (changes := cluster.read(end, 0.01)) and changes.records:
+                found += changes.records
+                end = end_of(found[-1].main, found)
+    return found
 
 
-def test_an_undisturbed_history_is_taken_with_its_order_inside_a_revision() -> None:
-    assert [(each.main, each.sub, each.key) for each in seen(HISTORY)] == [
+@pytest.mark.parametrize("size", [1, 3, 100])
+def test_an_undisturbed_history_is_taken_with_its_order_inside_a_revision(size: int) -> None:
+    assert [(each.main, each.sub, each.key) for each in seen(HISTORY, size=size)] == [
         (6, 0, b"a"),
         (7, 0, b"a"),
         (7, 1, b"b"),
@@ -91,3 +107,8 @@ def test_another_last_revision_is_another_history(events: Sequence[Event]) -> No
 def test_a_lower_revision_is_another_history() -> None:
     with pytest.raises(OtherHistoryError):
         seen(HISTORY, newest=4)
+
+
+def test_a_revision_is_taken_only_when_its_last_fragment_has_come() -> None:
+    with Watch(cast(Client, Relay(HISTORY, 3, 8)), 5, buffer_bytes=1) as watch:
+        assert [[record.main for record in watch.take(30)] for _ in range(2)] == [[5, 6], [7, 7, 8]]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from datetime import timedelta
 from pathlib import Path
 
 from backstay.clock import Clock
@@ -12,6 +13,7 @@ from backstay.jobs.backup.computing import Computing
 from backstay.jobs.backup.reading import saved_cluster
 from backstay.jobs.backup.run import BackupReport, BackupWish
 from backstay.jobs.backup.state import WriterState
+from backstay.repository.points.continuing import BaseRule
 from backstay.repository.repository import Entropy, Repository
 from backstay.snapshot.opened import open_file
 from backstay.telemetry import SilentProgress
@@ -28,15 +30,18 @@ def make_base(
     scratch: Path,
     differs: str = "",
     waits_for_archive: bool = False,
+    is_full: bool = False,
 ) -> BackupReport:
     """Back up the cluster, in a new lineage if its history `differs` from that of the last backup.
 
     With `waits_for_archive`, the backup gets all records since the last one. The follower must be running in another thread.
+    With `is_full`, the backup uses no file of earlier backups.
 
     Raises the errors of reading the cluster, and the errors of `jobs.backup.run`.
     """
     backing_up.trusted_key(repository, state)  # check the key first, because reading the cluster may take minutes
     taken, silent = clock.now(), SilentProgress()
+    rule = BaseRule(max_age=timedelta(0)) if is_full else BaseRule()
     with (
         scratch_directory(scratch) as place,
         Computing() as computing,
@@ -47,7 +52,7 @@ def make_base(
         open_file(saved.path) as store,
     ):
         return backing_up.run(
-            repository, store, BackupWish(cluster, described), state,
+            repository, store, BackupWish(cluster, described, rule=rule), state,
             clock=clock, entropy=entropy, spill=place, progress=silent, proven=saved.hash_kv, taken=taken,
             computing=computing, waits_for_archive=waits_for_archive, differs=differs,
         )  # fmt: skip

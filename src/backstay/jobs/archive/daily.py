@@ -1,4 +1,4 @@
-"""Makes a backup if nobody else has made one on this host for a day.
+"""Makes a backup while the follower goes on: if nobody else has made one for a day, or if the storage has lost a batch for good.
 
 The batches stay on this host until the next backup, and a restore must read all of them. So without backups, the state directory
 would grow for ever. Usually `backstay run` or a timer makes backups more often, and this thread does nothing.
@@ -7,23 +7,22 @@ would grow for ever. Usually `backstay run` or a timer makes backups more often,
 from __future__ import annotations
 
 import threading
-import time
 from collections.abc import Callable
-from pathlib import Path
 
 from backstay import errors
 from backstay.closing import Closing
-from backstay.jobs.archive.roots import newest_root_time
+from backstay.jobs.archive.pace import Pace
+from backstay.jobs.automation.workers import unexpected
 
-_LOOKS = 100
-"""How often the age of the last backup is checked within `every_seconds`."""
+_LONGEST_PAUSE = 16
+"""If backups do not help, the pause between them doubles, up to this multiple of `Pace.back_up`."""
 
 
 class DailyBackups(Closing):
-    """Calls `make_backup` when the newest root in `directory` is older than `every_seconds`. Use it as a context manager."""
+    """Calls `make_backup` whenever `is_due`. Use it as a context manager."""
 
-    def __init__(self, directory: Path, make_backup: Callable[[], None], every_seconds: float) -> None:
-        self._directory, self._make_backup, self._every_seconds = directory, make_backup, every_seconds
+    def __init__(self, is_due: Callable[[], bool], make_backup: Callable[[], None], pace: Pace) -> None:
+        self._is_due, self._make_backup, self._pace = is_due, make_backup, pace
         self._is_over = threading.Event()
         self.problem: errors.BackstayError | None = None
         """The error of the last attempt; None if it succeeded."""
@@ -38,15 +37,16 @@ class DailyBackups(Closing):
         self._thread.join()
 
     def _run(self) -> None:
-        while not self._is_over.wait(self._every_seconds / _LOOKS):
-            made = newest_root_time(self._directory)
-            if made is None or time.time() - made < self._every_seconds:
-                self.problem = None
+        pauses = 0
+        while not self._is_over.wait(self._pace.ask + pauses * self._pace.back_up):
+            if not self._is_due():
+                self.problem, pauses = None, 0
                 continue
-            self.is_working = True
+            self.is_working, pauses = True, min(2 * pauses or 1, _LONGEST_PAUSE)
             try:
                 self._make_backup()
-            except errors.BackstayError as problem:
-                self.problem = problem
+                self.problem = None
+            except Exception as defect:  # any error: without this thread, no further backup would be made
+                self.problem = defect if isinstance(defect, errors.BackstayError) else unexpected(defect)
             finally:
                 self.is_working = False

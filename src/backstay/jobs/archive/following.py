@@ -1,9 +1,9 @@
-"""The follower: it reads new changes from etcd every two seconds, and writes them as a batch every eight seconds.
+"""The follower: it watches etcd, and writes the changes as a batch every eight seconds.
 
-    start   find the last backup of this host, and the batches after it         -> look, or base if there is no backup
+    start   find the last backup of this host, and the batches after it         -> read, or base if there is no backup
     base    make a backup, from which the archive can continue                  -> start
-    look    read the new changes, and check that they continue the known ones   -> look, cut, or base
-    cut     write a batch to the spool; `sending` copies it to the repository   -> look
+    read    take the changes of a second from the watch                         -> read, cut, or base
+    cut     write a batch to the spool; `sending` copies it to the repository   -> read
 
 Changes that are not in a batch yet are only in memory. After a crash, the follower reads them from etcd again. The
 follower never writes to etcd, compacts it, or creates a lease.
@@ -11,6 +11,7 @@ follower never writes to etcd, compacts it, or creates a lease.
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable
 from datetime import datetime
 from enum import Enum
@@ -19,11 +20,14 @@ from backstay import errors
 from backstay.clock import Clock
 from backstay.jobs.archive.looking import HistoryEndsError, OtherHistoryError
 from backstay.jobs.archive.members import Members
+from backstay.jobs.archive.pace import Pace
 from backstay.jobs.archive.sending import Sender
 from backstay.jobs.archive.spool import MOST_BYTES, Spool
 from backstay.jobs.archive.store_keys import KeyCheck
 from backstay.jobs.archive.tail import Cutter, Tail
 from backstay.quick_dataclass import dataclass
+
+__all__ = ["Follower", "FollowerStatus", "Pace", "State"]
 
 _MOST_WRONG = 3
 """After this many wrong answers in a row, a new backup is made."""
@@ -35,36 +39,6 @@ class State(Enum):
     STARTING = "starting"
     BACKING_UP = "backing up"
     FOLLOWING = "following"
-
-
-@dataclass(frozen=True, slots=True)
-class Pace:
-    """The pauses of the follower, in seconds.
-
-    `ask` is the pause between two requests for the newest revision, `look` between two readings of changes, `cut` between two
-    batches, `retry` before a failed step is repeated, and `back_up` between two backups, each of which reads the whole cluster.
-    A batch that has `cut_bytes` is written at once. After `renew`, the archive makes a backup if nobody else has made one.
-    """
-
-    ask: float = 1.0
-    look: float = 2.0
-    cut: float = 8.0
-    retry: float = 1.0
-    back_up: float = 60.0
-    renew: float = 86_400.0
-    cut_bytes: int = 4 << 20
-
-    def faster(self, times: float) -> Pace:
-        """This pace, with all pauses divided by `times`."""
-        return Pace(
-            self.ask / times,
-            self.look / times,
-            self.cut / times,
-            self.retry / times,
-            self.back_up / times,
-            self.renew / times,
-            self.cut_bytes,
-        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,6 +56,8 @@ class FollowerStatus:
     waiting: int
     waiting_bytes: int
     problem: errors.BackstayError | None
+    resent: int = 0
+    """How many files the storage had lost or cut short, and has got again from this follower."""
 
 
 class Follower:
@@ -109,7 +85,7 @@ class Follower:
         self._tail: Tail | None = None
         self._state = State.STARTING
         self._problem: errors.BackstayError | None = None
-        self._looked_at = self._cut_at = clock.monotonic()
+        self._cut_at = clock.monotonic()
         self._backed_up_at = float("-inf")
         self._wrong = self._stored = 0
         self._until: datetime | None = None
@@ -117,8 +93,8 @@ class Follower:
     @property
     def status(self) -> FollowerStatus:
         """The present progress."""
-        waiting = self._sender.waiting()
-        if not waiting:
+        waiting, unsent = self._sender.waiting(), self._sender.problem
+        if not waiting and unsent is None:
             self._stored, self._until = self._cutter.last_revision, self._cutter.last_second
         return FollowerStatus(
             self._state,
@@ -127,31 +103,49 @@ class Follower:
             None if self._tail is None else self._tail.known,
             self._until,
             len(waiting),
-            sum(each.size for each in waiting),
-            self._problem or self._sender.problem,
+            sum(entry.size for entry in waiting),
+            self._problem or unsent,
+            self._sender.resent,
         )
+
+    def has_lost_batch(self) -> bool:
+        """Whether the storage has lost a batch after the last backup, and does not take it again."""
+        tail, lost = self._tail, {(entry.lineage, entry.root) for entry in self._sender.given_up()}
+        return tail is not None and (tail.root.lineage, tail.root.sequence) in lost
+
+    def wants_backup(self) -> bool:
+        """Whether a backup should be made while the follower goes on. Another thread may call this."""
+        tail = self._tail
+        if tail is None or not (tail.batches * self._pace.cut >= self._pace.renew or self.has_lost_batch()):
+            return False
+        return not self._cutter.has_newer_root(tail)
 
     def run(self, is_over: Callable[[], bool], report: Callable[[FollowerStatus], None] = lambda _: None) -> None:
         """Follow the cluster until `is_over` returns true. It is called before each step.
 
         `report` is called with the status after each step. After an error of etcd or of the storage, the step is repeated, and the
-        status has the error until changes can be read again.
+        status has the error until changes can be read again. Raises `WRITER_REVOKED`.
         """
         while not is_over():
             try:
                 self._step()
+            except errors.WriterRevoked:
+                raise
             except errors.BackstayError as problem:
                 self._problem = problem
                 self._wrong += problem.kind is errors.EVENTS_WRONG
-                self._members.use_next()
                 self._clock.sleep(self._pace.retry)
             report(self.status)
         if self._tail is not None:
             self._cutter.cut(self._tail)
             self._sender.finish()
+            if self._sender.held is not None:
+                self._cutter.follow_trust(self._tail)
+                self._sender.finish()
             report(self.status)
 
     def _step(self) -> None:
+        self._cutter.follow_trust(self._tail)
         if self._tail is None:
             self._tail = self._start()
             return
@@ -182,38 +176,44 @@ class Follower:
                 why=reason,
             )
         self._backed_up_at = now
+        self._members.watch_from_now()
         self._make_backup(reason if is_other else "")
 
     def _follow(self, tail: Tail) -> None:
-        """Ask for the newest revision. If it is time for that, also read the changes and write a batch."""
-        self._state = State.FOLLOWING
-        pace, now = self._pace, self._clock.monotonic()
-        newest = self._members.newest_revision()
-        tail.ask(self._clock.now(), newest)
-        if tail.size >= pace.cut_bytes:
-            self._cut(tail)  # before more is read: on a full disk, this fails, and the tail must not grow in memory
-        if now - self._looked_at >= pace.look:
-            records = self._members.look(tail.end, newest)
-            self._keys.require_named(records, tail.root)
-            tail.add(records, self._members.granted_seconds)
-            self._problem, self._wrong = (
-                None,
-                0,
-            )  # only now, because a step that leads to the same problem again may succeed too
-            self._looked_at = now
-            self._tail = tail = self._cutter.rebased(tail)
-        if now - self._cut_at >= pace.cut or tail.size >= pace.cut_bytes:
-            self._cut(tail)
-        self._clock.sleep(pace.ask - self._clock.now().timestamp() % pace.ask)
+        """Read the changes of a second, and write a batch if it is time for that."""
+        self._state, pace = State.FOLLOWING, self._pace
+        self._cut_if_due(tail)  # before more is read: on a full disk, this fails, and the tail must not grow in memory
+        if self._is_spool_full(tail):
+            self._clock.sleep(pace.ask)
+            return
+        changes = self._members.read(tail.end, min(pace.ask, self._cut_at + pace.cut - self._clock.monotonic()))
+        if changes is None:
+            return
+        self._keys.require_named(changes.records, tail.root)
+        tail.add(changes.records, changes.seconds, self._members.granted_seconds)
+        self._tail = tail = self._cutter.rebased(tail)
+        self._cut_if_due(tail)
+        self._problem = None  # only now, because a step that leads to the same problem again may succeed too
+        if changes.records:
+            self._wrong = 0
 
-    def _cut(self, tail: Tail) -> None:
+    def _cut_if_due(self, tail: Tail) -> None:
+        now = self._clock.monotonic()
+        if now - self._cut_at >= self._pace.cut or tail.size >= self._pace.cut_bytes:
+            self._cutter.cut(tail)
+            self._cut_at = now
+
+    def _is_spool_full(self, tail: Tail) -> bool:
+        """Whether the follower must wait for the sender. Raises `HistoryEndsError` if the repository takes nothing."""
+        if sum(entry.size for entry in self._sender.waiting()) <= self._most_bytes:
+            return False
+        since = self._sender.failing_since
+        if since is None or time.monotonic() - since < self._pace.back_up:
+            return True
+        # Delete all batches in the spool: one long gap is clearer than many short ones.
         self._cutter.cut(tail)
-        self._cut_at = self._clock.monotonic()
-        self._sender.wake()
-        if sum(each.size for each in self._sender.waiting()) > self._most_bytes:
-            # Delete all batches in the spool: one long gap is clearer than many short ones.
-            self._spool.remove([each.name for each in self._spool.stored()])
-            raise HistoryEndsError(
-                f"more than {self._most_bytes >> 20} MiB of changes were waiting to be sent to the repository, so "
-                "backstay deleted these changes"
-            )
+        self._spool.remove(self._spool.entries()[::-1])
+        raise HistoryEndsError(
+            f"more than {self._most_bytes >> 20} MiB of changes were waiting to be sent to the repository, so "
+            "backstay deleted these changes"
+        )

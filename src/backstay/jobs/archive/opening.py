@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from pathlib import Path
 
 from backstay.clock import Clock
@@ -26,7 +26,7 @@ def opened_follower(
     repository: Repository,
     state: WriterState,
     cluster: str,
-    options: ConnectionOptions,
+    options: ConnectionOptions | Members,
     make_backup: Callable[[str], None],
     *,
     clock: Clock,
@@ -37,6 +37,8 @@ def opened_follower(
 ) -> Iterator[Follower]:
     """The follower of `cluster`. `state` must exist. See `Follower` for `make_backup`. The spool holds at most `most_bytes`.
 
+    `options` may be open `Members`, whose watch then outlives this follower.
+
     Raises `RUN_AT_WORK` if another process follows the cluster, and the errors of the state directory.
     """
     directory = archive_directory(state.directory, cluster)
@@ -45,8 +47,14 @@ def opened_follower(
     descriptor = lock_file(directory / "lock")
     try:
         spool = Spool(directory, repository)
-        with Members(options) as members, Sender(repository, spool) as sender:
-            cutter = Cutter(repository, state, spool, sender, clock=clock, entropy=entropy, spill=spill)
+        pace = pace or Pace()
+        with (
+            nullcontext(options) if isinstance(options, Members) else Members(options, clock, pace) as members,
+            Sender(repository, spool, retry_seconds=5 * pace.retry, check_seconds=pace.cut) as sender,
+        ):
+            cutter = Cutter(
+                repository, state, spool, sender, clock=clock, entropy=entropy, spill=spill, cut_bytes=pace.cut_bytes
+            )
             yield Follower(members, spool, sender, cutter, make_backup, clock=clock, pace=pace, most_bytes=most_bytes)
     finally:
         if descriptor is not None:

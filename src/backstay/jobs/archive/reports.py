@@ -12,9 +12,13 @@ import json
 from collections.abc import Mapping
 from datetime import UTC, datetime
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from backstay.durable import LocalDisk, rewrite
 from backstay.quick_dataclass import dataclass
+
+if TYPE_CHECKING:
+    from backstay.jobs.archive.following import FollowerStatus
 
 _MODE = 0o600
 _FRESH_SECONDS = 100.0
@@ -32,6 +36,15 @@ class ArchiveReport:
     waiting_bytes: int = 0
     holes: int = 0
     problem: str = ""
+
+
+def resent_text(before: FollowerStatus | None, status: FollowerStatus) -> str:
+    """A warning about the files that were sent again since the status `before`; empty if there are none."""
+    count = status.resent - (0 if before is None else before.resent)
+    if count <= 0:
+        return ""
+    files, them = ("a file", "it") if count == 1 else (f"{count} files", "them")
+    return f"the storage had lost {files} or cut {them} short, so the archive has sent {them} again"
 
 
 def put_report(state: Path, cluster: str, copy: str, report: ArchiveReport) -> None:

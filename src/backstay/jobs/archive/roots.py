@@ -1,23 +1,24 @@
 """The root: the backup that the batches of this host follow. Every backup of this host becomes the next root.
 
-    STATE/<repository>/archive-<cluster>/root-<lineage>-<sequence>     JSON: revision, hashes of the records of that revision
+    STATE/<repository>/archive-<cluster>/root-<lineage>-<sequence>     JSON: number, revision, hashes of its records
 
 `jobs.backup` writes the file after each commit, if the directory exists. So the follower learns of backups that another process
 makes, and can compare its records with them. The file contains no keys and no values.
+
+Within a lineage, the sequence orders the roots. `number` orders lineages: each file has a higher one than all files before it.
 """
 
 from __future__ import annotations
 
-import contextlib
 import hashlib
 import json
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import NamedTuple
 
 from backstay import errors
-from backstay.durable import Disk, write_durable
+from backstay.durable import Disk, translated, write_durable
 from backstay.quick_dataclass import dataclass
 from backstay.repository import names
 from backstay.repository.records import StoredRecord
@@ -80,6 +81,7 @@ def put_root(
         return
     end = end_of(revision, records)
     value = {
+        "number": max((file.number for file in _files(directory)), default=0) + 1,
         "revision": revision,
         "records": sorted(each.hex() for each in end.hashes),
         "deletion": end.is_deletion,
@@ -92,9 +94,34 @@ def put_root(
             raise
 
 
+def read_roots(directory: Path) -> list[Root]:
+    """All roots, oldest first. Unreadable files are ignored."""
+    files = list(_files(directory))
+    # Files of version 0.2 have no number. Only their times tell which of two lineages came later.
+    lineages = {file.root.lineage: file[:2] for file in sorted(files, key=lambda file: file[:2])}
+    return sorted((file.root for file in files), key=lambda root: (lineages[root.lineage], root.lineage, root.sequence))
+
+
 def newest_root(directory: Path) -> Root | None:
-    """The root that was written last. Unreadable files are ignored."""
-    found = []
+    """The root of the last backup of this host."""
+    return next(reversed(read_roots(directory)), None)
+
+
+def forget_roots_before(directory: Path, root: Root) -> None:
+    """Remove the files of older roots."""
+    roots = read_roots(directory)
+    with translated(directory):
+        for old in roots[: roots.index(root)] if root in roots else ():
+            (directory / f"root-{old.lineage}-{old.sequence:016d}").unlink(missing_ok=True)
+
+
+class _File(NamedTuple):
+    number: int
+    written: int
+    root: Root
+
+
+def _files(directory: Path) -> Iterator[_File]:
     for path in directory.glob("root-*"):
         match = _NAME.fullmatch(path.name)
         if match is None:
@@ -104,25 +131,7 @@ def newest_root(directory: Path) -> Root | None:
             prints = frozenset(map(bytes.fromhex, value["records"]))
             end = End(int(value["revision"]), prints, bool(value["deletion"]))
             keys = frozenset(map(str, value["keys"])) if "keys" in value else None
+            number = int(value.get("number", 0))
         except (OSError, ValueError, TypeError, KeyError):
             continue
-        found.append((written, int(match[2]), Root(match[1], int(match[2]), end, keys)))
-    return max(found, key=lambda each: each[:2])[2] if found else None
-
-
-def newest_root_time(directory: Path) -> float | None:
-    """When the root that was written last was written, in seconds since 1970; None without a root."""
-    found = []
-    for path in directory.glob("root-*"):
-        with contextlib.suppress(FileNotFoundError):  # removed since the directory was read
-            found.append(path.stat().st_mtime)
-    return max(found, default=None)
-
-
-def forget_roots_before(directory: Path, root: Root) -> None:
-    """Remove the files of older roots."""
-    with contextlib.suppress(FileNotFoundError):
-        written = (directory / f"root-{root.lineage}-{root.sequence:016d}").stat().st_mtime_ns
-        for path in directory.glob("root-*"):
-            if path.stat().st_mtime_ns < written:
-                path.unlink()
+        yield _File(number, written, Root(match[1], int(match[2]), end, keys))

@@ -1,39 +1,78 @@
-"""Copies the batches of the spool to the repository, oldest first, in a separate thread.
+"""Copies the batches of the spool to the repository in a separate thread, and checks that the repository keeps them.
 
 A batch counts as sent when the repository has an object with its name and size. After a failure the same batch is tried again, so
-that the repository never has a batch without the ones before it.
+that the repository never gets a batch before the ones that it continues. Before each batch, the sender looks for a new trust
+document. It never sends a batch with outdated keys: the cutter writes such a batch again.
+
+Every few seconds, a listing shows whether the storage has lost a batch of the spool or cut it short. Such a batch is sent again.
 """
 
 from __future__ import annotations
 
 import threading
-from collections.abc import Sequence
+import time
+from collections import Counter
+from collections.abc import Mapping, Sequence
 from functools import partial
 
 from backstay import errors
-from backstay.blobs.contract import Blob, BlobStore
 from backstay.closing import Closing
-from backstay.jobs.archive.spool import Spool
-from backstay.repository import names
-from backstay.repository.lineage.commit import put_run, put_slots
+from backstay.crypto.sealing import EpochId
+from backstay.jobs.archive.objects import size_in, store_again, store_new
+from backstay.jobs.archive.slots import create_slots, restore_slots
+from backstay.jobs.archive.spool import Entry, Spool
+from backstay.jobs.archive.trust import refresh_trust
+from backstay.jobs.automation.workers import unexpected
 from backstay.repository.repository import Repository
 
 RETRY_SECONDS = 5.0
+CHECK_SECONDS = 8.0
 _FINISH_SECONDS, _POLL_SECONDS = 10.0, 0.05
+_LISTED_AT_ONCE = 2000
+"""A check of this many batches takes two requests to S3. With more batches, checks become rarer, so their cost stays the same."""
+_LONGEST_CHECK_PAUSE = 6
+"""The pause between two checks grows at most by this factor."""
+_ATTEMPTS = 3
+"""After this many failed attempts to replace a lost file, the archive needs a new backup."""
 
 
 class Sender(Closing):
     """Sends the batches of the spool. Call `wake` after each new batch. Use it as a context manager, which ends the thread."""
 
-    def __init__(self, repository: Repository, spool: Spool, *, retry_seconds: float = RETRY_SECONDS) -> None:
-        self._repository, self._spool, self._retry_seconds = repository, spool, retry_seconds
-        self._sent: set[str] | None = None
-        self._epochs: set[str] = set()
+    def __init__(
+        self,
+        repository: Repository,
+        spool: Spool,
+        *,
+        retry_seconds: float = RETRY_SECONDS,
+        check_seconds: float = CHECK_SECONDS,
+    ) -> None:
+        self._repository, self._spool = repository, spool
+        self._retry_seconds, self._check_seconds = retry_seconds, check_seconds
+        self._sent = set[str]()
+        """The batches that the repository has, or had once."""
+        self._lost: Mapping[str, errors.BackstayError] = {}
+        """The sent batches that cannot be restored now, each with the reason."""
+        self._failures = Counter[str]()
+        self._epochs = set[EpochId]()
+        self._check_at = float("-inf")
         self._wake, self._is_closed = threading.Event(), threading.Event()
-        self.problem: errors.BackstayError | None = None
-        """The error of the last attempt; None if it succeeded."""
+        self._problem: errors.BackstayError | None = None
+        self.failing_since: float | None = None
+        """Since when nothing could be sent, by `time.monotonic`; None if the last attempt succeeded."""
+        self.held: Entry | None = None
+        """The next batch, if it cannot be sent because its keys are outdated."""
+        self.resent = 0
+        """How many files the storage had lost or cut short, and has again."""
+        self.sending = threading.Lock()
+        """The cutter holds this lock while it replaces batches, so that no batch is chosen meanwhile."""
         self._thread = threading.Thread(target=self._run, name="backstay-sending", daemon=True)
         self._thread.start()
+
+    @property
+    def problem(self) -> errors.BackstayError | None:
+        """The error of the last attempt, or of a file that is still lost; None if the repository has all that was sent."""
+        return self._problem or next(iter(self._lost.values()), None)
 
     def wake(self) -> None:
         """Send the new batches now."""
@@ -43,7 +82,8 @@ class Sender(Closing):
         """Wait a few seconds for the waiting batches to be sent. If an attempt fails, leave the rest to the next process."""
         self.wake()
         for _ in range(int(_FINISH_SECONDS / _POLL_SECONDS)):
-            if not self.waiting() or self.problem is not None:
+            waiting = self.waiting()
+            if not waiting or self._problem is not None or self.held in waiting:
                 return
             self._is_closed.wait(_POLL_SECONDS)
 
@@ -53,59 +93,120 @@ class Sender(Closing):
         self._wake.set()
         self._thread.join()
 
-    def waiting(self) -> Sequence[Blob]:
-        """The batches that the repository does not have yet, in the order in which they were written."""
-        sent = self._sent or set()
-        return sorted((each for each in self._spool.stored() if each.name not in sent), key=lambda each: each.modified)
+    def waiting(self) -> Sequence[Entry]:
+        """The batches that were not sent yet, in the order of sending."""
+        return [entry for entry in self._spool.entries() if entry.name not in self._sent]
 
     def is_sent(self, name: str) -> bool:
-        """Whether the repository has the batch."""
-        return self._sent is not None and name in self._sent
+        """Whether the batch was sent."""
+        return name in self._sent
 
-    def send(self) -> None:
-        """Send everything that is waiting. Raises the errors of the storage."""
-        if self._sent is None:
-            sizes = {each.name: each.size for each in self._spool.stored()}
-            lineages = {name.split("/")[1] for name in sizes}
-            there = (self._repository.store.list(f"{names.RUNS}{each}/log/") for each in lineages)
-            self._sent = {
-                blob.name for blobs in there for blob in blobs if blob.size == sizes.get(blob.name, blob.size)
-            }
-        for blob in self.waiting():
-            if self._is_closed.is_set():
-                return
-            self._put_slots()
-            send_run(self._repository.store, self._spool.store, blob)
-            self._sent.add(blob.name)
+    def given_up(self) -> Sequence[Entry]:
+        """The batches that are lost in the repository, after several attempts to replace them."""
+        lost = {name for name in self._lost if self._failures[name] >= _ATTEMPTS}
+        return [entry for entry in self._spool.entries() if entry.name in lost] if lost else []
 
     def _run(self) -> None:
         while not self._is_closed.is_set():
             self._wake.clear()
             try:
-                self.send()
-                self.problem = None
+                self._send_waiting()
+                self._problem = self.failing_since = None
+                pause = self._check_at - time.monotonic()
+            except Exception as defect:  # any error: without this thread, nothing would be sent and nothing reported
+                self._problem = defect if isinstance(defect, errors.BackstayError) else unexpected(defect)
+                self.failing_since, pause = self.failing_since or time.monotonic(), self._retry_seconds
+            self._wake.wait(pause)
+
+    def _send_waiting(self) -> None:
+        while not self._is_closed.is_set():
+            if time.monotonic() >= self._check_at:
+                self._check()
+            if not self.waiting():
+                return
+            refresh_trust(self._repository)
+            with self.sending:
+                entry = next(iter(self.waiting()), None)
+                self.held = entry if entry is not None and self._spool.is_outdated(entry) else None
+            if entry is None or entry is self.held:
+                return
+            self._send(entry)
+            self._problem = self.failing_since = None
+
+    def _send(self, entry: Entry) -> None:
+        self._create_slots(entry.epoch)
+        store, content = self._repository.store, partial(self._spool.content, entry)
+        if not self._spool.is_intact(entry) or store_new(store, entry.name, content, entry.size) != entry.size:
+            try:
+                self._send_again(entry)
+            except errors.BackstayError as problem:  # waiting would not help, so the batches after it go on
+                self._lost = {**self._lost, entry.name: _loss(f"`{entry.name}`", problem)}
+        self._sent.add(entry.name)
+
+    def _create_slots(self, epoch: EpochId) -> None:
+        if epoch not in self._epochs:
+            self.resent += restore_slots(self._repository, self._spool, epoch)
+            create_slots(self._repository, self._spool, epoch)
+            self._epochs.add(epoch)
+
+    def _check(self) -> None:
+        """Compare the spool with the repository, and send again what the repository has lost."""
+        began, entries = time.monotonic(), self._spool.entries()
+        directories = sorted({entry.name.rpartition("/")[0] for entry in entries})
+        sizes = {blob.name: blob.size for path in directories for blob in self._repository.store.list(f"{path}/")}
+        listed = time.monotonic() - began
+        refresh_trust(self._repository)
+        self._sent = _sent_of(entries, self._sent | sizes.keys())
+        sent = [entry for entry in entries if entry.name in self._sent]
+        lost: dict[str, errors.BackstayError] = {}
+        for epoch, last in {entry.epoch: entry for entry in sent}.items():
+            try:
+                self._create_slots(epoch)
+                self.resent += restore_slots(self._repository, self._spool, epoch)
             except errors.BackstayError as problem:
-                self.problem = problem
-            self._wake.wait(None if self.problem is None else self._retry_seconds)
+                lost[last.name] = _loss(f"a key slot in `keys/{epoch}/`", problem)
+        for entry in sent:
+            try:
+                if sizes.get(entry.name) != entry.size and not self._is_closed.is_set():
+                    self._send_again(entry)
+            except errors.BackstayError as problem:
+                lost[entry.name] = _loss(f"`{entry.name}`", problem)
+                if problem.kind.retryable:
+                    break  # each further batch would wait for the same timeout
+        # While the storage takes no new batches either, a backup would not help.
+        counts = Counter({name: self._failures[name] + (self._problem is None) for name in lost})
+        self._failures, self._lost = counts, lost
+        # Listings take a tenth of the time at most, because some storages list slowly.
+        longer = max(1.0, len(sizes) / _LISTED_AT_ONCE, 10 * listed / self._check_seconds)
+        self._check_at = time.monotonic() + self._check_seconds * min(longer, _LONGEST_CHECK_PAUSE)
 
-    def _put_slots(self) -> None:
-        """Store the key slots first, because nobody can open a batch without them."""
-        for key in self._spool.epochs():
-            if str(key.id) not in self._epochs:
-                put_slots(self._repository, key)
-                self._epochs.add(str(key.id))
+    def _send_again(self, entry: Entry) -> None:
+        size = size_in(self._repository.store, entry.name)  # a listing may be out of date
+        if size == entry.size:
+            return
+        if self._spool.is_intact(entry):
+            content = partial(self._spool.content, entry)
+            store_again(self._repository.store, entry.name, content, entry.size, replaces=size is not None)
+            self.resent += 1
+        elif entry in self._spool.entries():
+            raise errors.OBJECT_DAMAGED.error(
+                "its copy in the state directory is missing or damaged too", where=str(self._spool.directory)
+            )
 
 
-def send_run(target: BlobStore, source: BlobStore, blob: Blob) -> None:
-    """Copy a run, and check its size: a storage may consider an upload complete although it timed out."""
-    try:
-        put_run(target, blob.name, partial(source.get, blob.name), blob.size)
-    except errors.BackstayError as problem:
-        if problem.kind is not errors.BLOB_EXISTS:
-            raise
-    if target.stat(blob.name).size != blob.size:
-        raise errors.OBJECT_DAMAGED.error(
-            f"the file `{blob.name}` in the storage does not have the {blob.size} bytes that backstay sent",
-            where=target.location,
-            next_step="check the free space and the log of the storage, which may have cut the upload short",
-        )
+def _sent_of(entries: Sequence[Entry], stored: set[str]) -> set[str]:
+    """The names of the `entries` that are `stored`, or that come before a stored one: these were sent, even if they are missing."""
+    sent, needed = set[str](), set[str]()
+    for entry in reversed(entries):
+        if entry.name in stored or entry.sha256 in needed:
+            sent.add(entry.name)
+            needed.add(entry.before)
+    return sent
+
+
+def _loss(what: str, problem: errors.BackstayError) -> errors.BackstayError:
+    return errors.ARCHIVE_STOPPED.error(
+        f"{what} is missing or damaged in the storage, and backstay cannot replace it, so later changes cannot be "
+        "restored until the next backup, which backstay makes itself",
+        why=str(problem),
+    )

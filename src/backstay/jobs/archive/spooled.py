@@ -7,13 +7,15 @@ follower, or if that takes too long, the backup is made without these records, a
 from __future__ import annotations
 
 import os
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from backstay import errors
 from backstay.clock import Clock
-from backstay.jobs.archive.spool import Spool
+from backstay.jobs.archive.spool import Entry, Spool
 from backstay.jobs.automation.journal import lock_file
 from backstay.quick_dataclass import dataclass
+from backstay.repository.archive.batches import Batch
 from backstay.repository.archive.history import Archived
 from backstay.repository.points.memory import WriterMemory
 from backstay.repository.repository import Repository
@@ -35,18 +37,28 @@ class SpooledHistory:
         """All records after the last backup, which `memory` describes, up to `revision`; None if a record is missing."""
         if not self.directory.is_dir():
             return None
-        spool, seen = Spool(self.directory, self.repository), -1
-        end = self.clock.monotonic() + self.patience_seconds
+        spool = Spool(self.directory, self.repository)
+        deadline = self.clock.monotonic() + self.patience_seconds
         while True:
-            count = len(spool.stored())
-            if count != seen:
-                seen = count
-                chain = spool.chain(memory.lineage, memory.sequence, memory.revision)
-                if chain.end >= revision:
-                    return Archived(chain.batches)
-            if self.clock.monotonic() >= end or not _is_followed(self.directory):
+            chain = spool.chain(memory.lineage, memory.sequence, memory.revision)
+            end = chain[-1].end if chain else memory.revision
+            if end >= revision:
+                return Archived(_Opened(spool, chain))
+            if self.clock.monotonic() >= deadline or not _is_followed(self.directory):
                 return None
             self.clock.sleep(_LOOK_SECONDS)
+            spool.refresh()
+
+
+@dataclass(frozen=True, slots=True)
+class _Opened:
+    """Opens the batches of a chain one at a time, whenever it is iterated."""
+
+    spool: Spool
+    chain: Sequence[Entry]
+
+    def __iter__(self) -> Iterator[Batch]:
+        return map(self.spool.open, self.chain)
 
 
 def _is_followed(directory: Path) -> bool:

@@ -1,7 +1,7 @@
 """Keeps one archive up to date for as long as its process runs. Used by `backstay archive` and `backstay run`.
 
-Every hour the repository is opened again, so that the follower learns of new recipients, revoked writers and changed
-credentials. If that fails, the follower continues with the repository that is open, and the spool keeps what cannot be sent.
+Every hour the repository is opened again, so that the follower learns of changed credentials. The watch stands meanwhile. If
+the repository cannot be opened, the follower continues with the one that is open, and the spool keeps what cannot be sent.
 """
 
 from __future__ import annotations
@@ -18,9 +18,11 @@ from backstay.clock import Clock
 from backstay.etcd.connection import ConnectionOptions
 from backstay.jobs.archive.basing import make_base
 from backstay.jobs.archive.daily import DailyBackups
-from backstay.jobs.archive.following import FollowerStatus, Pace
+from backstay.jobs.archive.following import Follower, FollowerStatus, Pace
+from backstay.jobs.archive.members import Members
 from backstay.jobs.archive.opening import opened_follower
-from backstay.jobs.archive.roots import archive_directory
+from backstay.jobs.archive.roots import archive_directory, newest_root
+from backstay.jobs.archive.trust import refresh_trust
 from backstay.jobs.backup.run import trusted_key
 from backstay.jobs.backup.state import WriterState
 from backstay.quick_dataclass import dataclass
@@ -51,59 +53,82 @@ def keep_archive(
     entropy: Entropy,
     report: Callable[[FollowerStatus], None],
     backed_up: Callable[[str], None],
+    began: Callable[[str], None] | None = None,
 ) -> None:
     """Follow the cluster until `is_stopped`.
 
     `report` is called with each status, and `backed_up` with the id of each backup that was needed because the archive could not
-    continue.
+    continue. If `began` is given, it gets the first backup of an archive instead.
 
     Raises the errors of opening the repository for the first time, and of the key and the state of this host.
     """
-    while not is_stopped():
-        with job.opened() as repository:
-            state = job.state_of(repository)
-            state.pin(repository.description.root)
-            trusted_key(repository, state)
-
-            make = partial(_make_backup, job, repository, state, clock=clock, entropy=entropy, backed_up=backed_up)
-            renewal, pace = _Renewal(job, clock, is_stopped), job.pace or Pace()
-            with (
-                opened_follower(
-                    repository, state, job.cluster, job.options, make,
-                    clock=clock, entropy=entropy, spill=job.scratch, pace=pace,
-                ) as follower,
-                DailyBackups(
-                    archive_directory(state.directory, job.cluster), partial(make, "", waits_for_archive=True), pace.renew
-                ) as daily,
-            ):  # fmt: skip
-
-                def tell(status: FollowerStatus, daily: DailyBackups = daily) -> None:
-                    report(replace(status, problem=status.problem or daily.problem))
-
-                def is_over(renewal: _Renewal = renewal, daily: DailyBackups = daily) -> bool:
-                    # `daily.close` waits for a running backup, and meanwhile nobody would follow the cluster.
-                    return (is_stopped() or not daily.is_working) and renewal.is_due()
-
-                follower.run(is_over, tell)
+    pace = job.pace or Pace()
+    with Members(job.options, clock, pace) as members:
+        while not is_stopped():
+            with job.opened() as repository:
+                backups = _Backups(job, repository, job.state_of(repository), clock, entropy, backed_up, began)
+                _follow(backups, members, pace, is_stopped, report)
 
 
-def _make_backup(
-    job: ArchiveJob,
-    repository: Repository,
-    state: WriterState,
-    differs: str,
-    *,
-    clock: Clock,
-    entropy: Entropy,
-    backed_up: Callable[[str], None],
-    waits_for_archive: bool = False,
+@dataclass(frozen=True, slots=True)
+class _Backups:
+    """Makes and reports the backups of one archive."""
+
+    job: ArchiveJob
+    repository: Repository
+    state: WriterState
+    clock: Clock
+    entropy: Entropy
+    backed_up: Callable[[str], None]
+    began: Callable[[str], None] | None
+
+    def make_base(self, differs: str) -> None:
+        """Make a backup while the follower waits for it."""
+        is_first = newest_root(archive_directory(self.state.directory, self.job.cluster)) is None
+        (self.began if is_first and self.began else self.backed_up)(self._make(differs, waits_for_archive=False))
+
+    def make_beside(self, follower: Follower) -> None:
+        """Make a backup that takes over the batches of the running `follower`."""
+        is_needed = follower.has_lost_batch()
+        if is_needed:
+            self.state.end_epoch()  # the lost file may be a slot of today's key, which the last backup needs too
+        made = self._make("", waits_for_archive=True, is_full=is_needed)
+        if is_needed:
+            self.backed_up(made)
+
+    def _make(self, differs: str, *, waits_for_archive: bool, is_full: bool = False) -> str:
+        refresh_trust(self.repository)
+        made = make_base(
+            self.repository, self.state, self.job.cluster, self.job.options, clock=self.clock, entropy=self.entropy,
+            scratch=self.job.scratch, differs=differs, waits_for_archive=waits_for_archive, is_full=is_full,
+        )  # fmt: skip
+        return made.point.manifest.id
+
+
+def _follow(
+    backups: _Backups,
+    members: Members,
+    pace: Pace,
+    is_stopped: Callable[[], bool],
+    report: Callable[[FollowerStatus], None],
 ) -> None:
-    made = make_base(
-        repository, state, job.cluster, job.options,
-        clock=clock, entropy=entropy, scratch=job.scratch, differs=differs, waits_for_archive=waits_for_archive,
-    )  # fmt: skip
-    if not waits_for_archive:
-        backed_up(made.point.manifest.id)
+    """Follow the cluster until `is_stopped`, or until it is time to open the repository again."""
+    job, repository, state = backups.job, backups.repository, backups.state
+    state.pin(repository.description.root)
+    trusted_key(repository, state)
+    renewal = _Renewal(job, backups.clock, is_stopped)
+    with (
+        opened_follower(
+            repository, state, job.cluster, members, backups.make_base,
+            clock=backups.clock, entropy=backups.entropy, spill=job.scratch, pace=pace,
+        ) as follower,
+        DailyBackups(follower.wants_backup, partial(backups.make_beside, follower), pace) as daily,
+    ):  # fmt: skip
+        follower.run(
+            # `daily.close` waits for a running backup, and meanwhile nobody would follow the cluster.
+            lambda: (is_stopped() or not daily.is_working) and renewal.is_due(),
+            lambda status: report(replace(status, problem=status.problem or daily.problem)),
+        )
 
 
 class _Renewal:

@@ -92,7 +92,8 @@ class WriterState:
         if repository.trust.writer(key.public) is None:
             return
         try:
-            os.replace(self._next, self._directory / "signing.key")
+            with contextlib.suppress(FileNotFoundError):  # a running archive has just done the same
+                os.replace(self._next, self._directory / "signing.key")
             self._disk.sync_directory(self._directory)
         except OSError as problem:
             raise self._unusable(self._next, problem) from problem
@@ -158,6 +159,11 @@ class WriterState:
             self._make()
             write_durable(self._disk, self._directory / f"epoch-{found.id}", content)
         return found
+
+    def end_epoch(self) -> None:
+        """Remove the key of today, so that the next backup or batch gets a new one."""
+        for path in self._files(_EPOCH):
+            self._remove(path)
 
     def lend_epochs(self, repository: Repository) -> None:
         """Let `repository` decrypt the descriptions of the backups that this host has made today."""

@@ -7,7 +7,7 @@ needed.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
 from backstay.repository.archive.batches import Batch
@@ -19,7 +19,8 @@ from backstay.repository.records import StoredRecord, digest_of
 class Archived(NamedTuple):
     """The batches that follow the last backup, at least up to the revision of the new one."""
 
-    batches: Sequence[Batch]
+    batches: Iterable[Batch]
+    """They are iterated several times."""
 
     def records(self, start: int, end: int) -> Iterator[StoredRecord]:
         """Every record above `start` up to `end`."""
@@ -29,9 +30,10 @@ class Archived(NamedTuple):
 
     def notes(self, lineage: str, root: int, start: int, end: int, records: int) -> Notes:
         """The seconds and leases of the batches, for a backup that has all `records` of these revisions."""
-        own = [each.notes for each in self.batches if each.notes.start <= end]
-        seconds = sorted({pair for each in own for pair in each.seconds if start <= pair[1] <= end})
-        leases = {lease: seconds for each in own for lease, seconds in each.leases.items()}
+        own = [batch.notes for batch in self.batches if batch.notes.start <= end]
+        # The seconds keep the order in which they were noted, because the clock of the host may have been set back.
+        seconds = dict.fromkeys(pair for notes in own for pair in notes.seconds if start <= pair[1] <= end)
+        leases = {lease: ttl for notes in own for lease, ttl in notes.leases.items()}
         return Notes(lineage, start, end, "", root, records, tuple(seconds), leases, is_complete=True)
 
 

@@ -12,12 +12,13 @@ from collections.abc import Iterator
 from datetime import datetime
 from typing import NamedTuple
 
-from backstay import native
+from backstay import errors, native
 from backstay.blobs.contract import StagingStore
 from backstay.crypto.sealing import SALT_SIZE, ObjectClass
 from backstay.repository import names
 from backstay.repository.archive.batches import Sealing, write_batch
 from backstay.repository.archive.history import Archived, is_same_history, without_state
+from backstay.repository.archive.notes import Notes
 from backstay.repository.lineage.commit import put_run, put_slots
 from backstay.repository.lineage.manifest import RunReference, SlotReference
 from backstay.repository.points.companions import CompanionsDraft
@@ -65,7 +66,7 @@ class NewRuns:
         """The slots of the key that seals the runs."""
         self.complete: RunReference | None = None
         """The run that has every record since the last point; None if no such run was stored."""
-        self._archived_count = 0
+        self._notes: Notes | None = None
 
     def __enter__(self) -> NewRuns:
         return self
@@ -85,7 +86,7 @@ class NewRuns:
             since = self._sorter()
             for _, record in self._records(memory.revision + 1):
                 since.add(record)
-            if (archived := self._compared(memory.revision, since)) is not None:
+            if (archived := self._compared(memory, since)) is not None:
                 histories += self._complete_history(archived, memory.revision)
         return RecordRuns(base, self._writer.now, (), histories)
 
@@ -101,7 +102,7 @@ class NewRuns:
             after = self._classification.state_digest
             facts = RunFacts(ObjectClass.STATE, self._lineage, before, revision, memory.state_digest, after, vanished)
             chain += (self._run(newest, facts),)
-        archived = self._compared(before, newest, others)
+        archived = self._compared(memory, newest, others)
         if archived is None:
             return RecordRuns(memory.base, memory.based_at, chain, memory.histories + self._history(others, before))
         rest = self._sorter()
@@ -109,12 +110,11 @@ class NewRuns:
             rest.add(record)
         return RecordRuns(memory.base, memory.based_at, chain, memory.histories + self._complete_history(rest, before))
 
-    def archive_notes(self, memory: WriterMemory | None) -> tuple[RunReference, ...]:
+    def archive_notes(self) -> tuple[RunReference, ...]:
         """Store the notes of the archive, if this point has all of the archive's records; otherwise return nothing."""
-        if memory is None or self._archived is None or self.complete is None:
+        writer, notes = self._writer, self._notes
+        if notes is None or self.complete is None:
             return ()
-        writer, revision = self._writer, self._source.revision
-        notes = self._archived.notes(self._lineage, memory.sequence, memory.revision, revision, self._archived_count)
         sealing = Sealing(self._repository.id, writer.epoch, writer.key)
         written = write_batch((), notes, sealing, salt=writer.entropy(SALT_SIZE), spill=writer.spill)
         return (self._put(ObjectClass.LOG, written),)
@@ -170,14 +170,17 @@ class NewRuns:
     def _rule(self) -> CompactionRule:
         return CompactionRule(self._source.compact_revision, self._classification.keeps_tombstones)
 
-    def _compared(self, start: int, *source: RecordSorter) -> RecordSorter | None:
-        """The archived records above revision `start`; None if a compaction would not turn them into the records in `source`."""
+    def _compared(self, memory: WriterMemory, *source: RecordSorter) -> RecordSorter | None:
+        """The archived records since `memory`; None if a compaction would not turn them into the records in `source`."""
         if self._archived is None:
             return None
-        archived = self._sorter()
-        for record in self._archived.records(start, self._source.revision):
-            archived.add(record)
-        self._archived_count = archived.count
+        archived, root, start = self._sorter(), memory.sequence, memory.revision
+        try:
+            for record in self._archived.records(start, self._source.revision):
+                archived.add(record)
+            self._notes = self._archived.notes(self._lineage, root, start, self._source.revision, archived.count)
+        except (errors.ObjectMissing, errors.ObjectDamaged, errors.KeyUnavailable):
+            return None  # a damaged spool must not prevent the backup
         wanted = digest_of(record for records in source for record in records)
         return archived if is_same_history(archived, self._rule, wanted) else None
 

@@ -124,7 +124,7 @@ def _make(
             each for each in records.histories if each.end > source.compact_revision or each.run == new.complete
         )
         companions = new.companions(draft.companions, records.base.name)
-        notes = new.archive_notes(memory)
+        notes = new.archive_notes()
         runs = (records.base, *records.chain, *(each.run for each in histories), *notes, entries, *companions)
         _require_runs(repository, runs, tip)
         facts = PointFacts(
