@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import subprocess
 import sys
 import time
@@ -12,8 +13,11 @@ from pathlib import Path
 
 import pytest
 
+from backstay import errors
+from backstay.blobs.local import LocalStore
 from backstay.cli.main import run
 from backstay.etcd import Client, ConnectionOptions
+from backstay.repository.repository import open_repository
 from backstay.snapshot.opened import open_file
 from backstay.testing import Etcd as Served
 from tests.conftest import StartEtcd
@@ -58,12 +62,12 @@ def configured(directory: Path, endpoints: str) -> tuple[Path, list[str]]:
 
 
 @contextmanager
-def archived(command: str, common: Sequence[str]) -> Iterator[None]:
+def archived(command: str, common: Sequence[str]) -> Iterator[subprocess.Popen[bytes]]:
     """`backstay run` or `backstay archive` works while the block runs."""
     words = [sys.executable, "-m", "backstay", command, "--cluster", "payments", "--scale", "10", *common]
     process = subprocess.Popen(words, stdout=subprocess.DEVNULL)
     try:
-        yield
+        yield process
     finally:
         process.terminate()
         process.wait()
@@ -104,6 +108,48 @@ def test_a_deleted_namespace_comes_back_from_the_second_before(
         assert found is not None
         assert found.value == b"here"
     assert run(["restore", "near", "--to", str(tmp_path / "no.db"), "--at", "2026-01-01T00:00:00", *common], {}) == 5
+
+
+def test_run_sends_an_alert_about_its_archive_and_ends_cleanly(
+    newest_peer: Peer, start_etcd: StartEtcd, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    etcd, alerts, hook = start_etcd(newest_peer), tmp_path / "alerts", tmp_path / "hook"
+    _, common = configured(tmp_path, etcd.endpoint)
+    alerts.touch()
+    hook.write_text(f"#!/bin/sh\necho $BACKSTAY_ALERT_STATE $(cat) >> {alerts}\n")
+    hook.chmod(0o700)
+    monkeypatch.setenv("BACKSTAY_ALERT", str(hook))
+    with archived("run", common) as process:
+        until(lambda: any((tmp_path / "near").glob("runs/*/log")))
+        etcd.kill()
+        until(lambda: bool(re.search("^failing .* the archive in near fails", alerts.read_text(), re.MULTILINE)))
+        etcd.launch()
+        until(lambda: bool(re.search("^ok .* the archive stores", alerts.read_text(), re.MULTILINE)))
+    assert process.returncode == 0
+
+
+def test_a_running_archive_follows_new_keys_and_ends_when_its_key_is_revoked(
+    newest_peer: Peer, start_etcd: StartEtcd, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    etcd = start_etcd(newest_peer)
+    identity, common = configured(tmp_path, etcd.endpoint)
+    kit = ["--root-key", str(tmp_path / "kit"), *common]
+
+    def put_and_wait(value: bytes) -> None:
+        at = ["--at", str(client.kv.put(KEY.encode(), value).header.revision), "--identity", str(identity)]
+        until(lambda: run(["get", "near", KEY, *at, *common], {}) == 0)
+        assert value.decode() in capsys.readouterr().out
+
+    with archived("archive", common) as process, Client(ConnectionOptions.of([etcd.endpoint])) as client:
+        until(lambda: any((tmp_path / "near").glob("runs/*/log")))
+        put_and_wait(b"before")
+        assert run(["recipient", "rotate", "near", "--writer-key", *kit], {}) == 0
+        stored = len(list((tmp_path / "near").glob("runs/*/log/*/*/*/*")))
+        until(lambda: len(list((tmp_path / "near").glob("runs/*/log/*/*/*/*"))) > stored + 1)
+        assert len(list((tmp_path / "near").glob("manifests/*/*"))) == 1, "no new backup was needed"
+        writer = open_repository(LocalStore(tmp_path / "near"), ()).trust.writers[-1]
+        assert run(["revoke", "near", writer.label, *kit], {}) == 0
+        assert process.wait(SECONDS) == errors.WRITER_REVOKED.exit_status
 
 
 def test_status_tells_that_the_archive_cannot_read_a_cluster_without_a_leader(

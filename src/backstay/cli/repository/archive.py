@@ -24,6 +24,7 @@ from backstay.cli.repository.backup import USUAL_CLUSTER
 from backstay.cli.repository.rendering import time_plain
 from backstay.config.reading import load
 from backstay.jobs.archive.following import FollowerStatus, Pace
+from backstay.jobs.archive.reports import resent_text
 from backstay.jobs.archive.roots import archive_directory, newest_root
 from backstay.jobs.archive.working import ArchiveJob, keep_archive
 from backstay.repository.lineage.manifest import require_cluster
@@ -97,8 +98,9 @@ def command(
     reports = _Reports(call, cluster)
     job = ArchiveJob(cluster, call.opened, call.state, options, call.access.scratch(scratch), Pace().faster(scale))
     keep_archive(
-        job, stopped.is_set, clock=call.clock, entropy=os.urandom, report=reports.status, backed_up=reports.backup
-    )
+        job, stopped.is_set, clock=call.clock, entropy=os.urandom, report=reports.status, backed_up=reports.backup,
+        began=reports.first_backup,
+    )  # fmt: skip
     reports.finish()
     call.show(reports.as_data(), reports.as_text)
 
@@ -118,6 +120,7 @@ def _keep_configured(
 ) -> None:
     """Archive the clusters of the configuration until the command is stopped. Raises `USAGE` if no tier has an archive."""
     from backstay.assembly.copies import Wiring, promised_to, usual_tools
+    from backstay.cli.run.alerts import archive_alarm
     from backstay.cli.run.archives import Archives, reached_options
     from backstay.cli.run.keys import signing_keys
 
@@ -142,8 +145,11 @@ def _keep_configured(
     with Archives(call.reporting, call.clock, scale=scale) as archives:
         for each in archived:
             copies = wiring.copies(each, promised_to(each, scale))
-            archives.keep(each.name, copies, partial(reached_options, each, connection, access), access.state_directory)
-        stopped.wait()
+            reached = partial(reached_options, each, connection, access)
+            tell = archive_alarm(configuration, each.name, access, call.reporting)
+            archives.keep(each.name, copies, reached, access.state_directory, tell)
+        while not stopped.wait(1):
+            archives.require_trusted()
     call.show({"clusters": names}, lambda: f"Followed {', '.join(names)}")
 
 
@@ -158,6 +164,10 @@ class _Reports:
         is_drawn = sys.stderr.isatty() and call.reporting.log_format is LogFormat.TEXT
         self._progress = call.reporting.watch() if is_drawn else SilentProgress()
 
+    def first_backup(self, point: str) -> None:
+        """Report the backup with which the archive begins."""
+        self._call.reporting.note(f"the archive of {self._cluster} begins with a backup, so backstay made one: {point}")
+
     def backup(self, point: str) -> None:
         """Report a new backup, which was needed because the archive could not continue."""
         self._call.reporting.note(
@@ -166,6 +176,8 @@ class _Reports:
 
     def status(self, status: FollowerStatus) -> None:
         """Draw the status on a terminal. Report each new problem once, and its end."""
+        if resent := resent_text(self._status, status):
+            self._call.reporting.warn(resent, code=errors.OBJECT_MISSING.code)
         self._status = status
         self._progress.finish()
         if status.known is not None:

@@ -1,8 +1,11 @@
-"""Sends a message about the end of a run to the address `alert` in backstay.toml. If sending fails, the run only warns."""
+"""Sends a message about the end of a run, or about an archive, to the address `alert` in backstay.toml.
+
+If sending fails, the run only warns.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 
 from backstay import errors
@@ -13,7 +16,7 @@ from backstay.config.configuration import Configuration
 from backstay.durable import LocalDisk
 from backstay.errors import ExitStatus
 from backstay.jobs.automation.agent import AgentReport
-from backstay.jobs.automation.alerting import Alarm, Trouble, trouble_of, trouble_with
+from backstay.jobs.automation.alerting import ARCHIVE, Alarm, Trouble, trouble_of, trouble_with
 from backstay.jobs.automation.calling import Message, send
 from backstay.jobs.automation.maintainer import MaintenanceReport
 from backstay.jobs.automation.receivers import VARIABLE, Receiver, meant_receiver, read_receiver
@@ -41,6 +44,24 @@ def send_test(receiver: Receiver, cluster: str, environment: Mapping[str, str], 
         return False
     reporting.note(f"a test alert was sent to {receiver}")
     return True
+
+
+def archive_alarm(
+    configuration: Configuration, cluster: str, access: Access, reporting: Reporting
+) -> Callable[[Trouble], None]:
+    """The function that sends the due alert about the archives of `cluster`. Raises `USAGE`."""
+    receiver = chosen_receiver(configuration, access.environment)
+    file = access.state_directory / "clusters" / cluster / "alert-archive"
+
+    def tell(trouble: Trouble) -> None:
+        if receiver is None:
+            return
+        try:
+            Alarm(receiver, file, cluster, LocalDisk(), ARCHIVE).tell(trouble, SystemClock().now(), access.environment)
+        except errors.BackstayError as problem:
+            reporting.warn(str(problem), code=problem.kind.code)
+
+    return tell
 
 
 class Alerts:

@@ -24,7 +24,7 @@ from backstay.cli.options.repository import repository_options
 from backstay.cli.options.shared import Format, chosen_file, connection_options
 from backstay.cli.render.show import show
 from backstay.cli.reporting import Reporting
-from backstay.cli.run.alerts import Alerts
+from backstay.cli.run.alerts import Alerts, archive_alarm
 from backstay.cli.run.archives import Archives, reached_options
 from backstay.cli.run.keys import signing_keys
 from backstay.cli.run.reports import (
@@ -37,6 +37,7 @@ from backstay.cli.run.reports import (
     rebuilds_plain,
     rebuilds_text,
 )
+from backstay.cli.run.service import serve
 from backstay.clock import SystemClock
 from backstay.cluster.etcd_program import find_etcd
 from backstay.config.configuration import Cluster
@@ -53,7 +54,7 @@ from backstay.jobs.automation.metrics import AGENT, LAST_SUCCESS, MAINTAINER, ex
 from backstay.jobs.automation.promised import Promised
 from backstay.jobs.automation.publishing import push, series_beside, write_textfile
 from backstay.jobs.automation.repository_copy import Tools
-from backstay.jobs.automation.workers import ThreadedWorkers, unexpected
+from backstay.jobs.automation.workers import ThreadedWorkers
 from backstay.jobs.backup.reading import CompanionsWish, ReadCluster, read_cluster
 from backstay.jobs.points.drill import drill_point
 from backstay.jobs.points.verify import Drill
@@ -61,8 +62,6 @@ from backstay.policy.copies import CopyPlace
 
 if TYPE_CHECKING:
     from backstay.jobs.points.restore import RestoredPoint
-
-_LOOK_SECONDS = 60.0
 
 
 @own_command(
@@ -178,28 +177,8 @@ def command(
     keep_small_blocks()
     if once or tests or is_requested or call.dry_run:
         return run_once()
-    with _only_one(cluster, access), Archives(call.reporting, call.clock, scale=scale) as archives:
-        run_once(archives=archives)
-        while True:
-            call.clock.sleep(_LOOK_SECONDS / scale)
-            try:
-                run_once(tells_idle=False, archives=archives)
-            except Exception as defect:  # any error: the command must survive one failed check
-                problem = defect if isinstance(defect, errors.BackstayError) else unexpected(defect)
-                call.reporting.warn(
-                    f"this run failed, and backstay tries again in a minute: {problem}", code=problem.kind.code
-                )
-
-
-@contextmanager
-def _only_one(cluster: str, access: Access) -> Iterator[None]:
-    """Let one process on this host stay and make the backups: cron would start one more each time. Raises `RUN_AT_WORK`."""
-    file = chosen_file(access.config)
-    configuration = load(file)
-    configured = named_cluster(configuration, cluster, file)
-    journal = RunJournal(access.of(configuration).state_directory, configured.name, LocalDisk())
-    with journal.staying(file, is_maintainer=access.is_given):
-        yield
+    serve(run_once, cluster, access, call.reporting, call.clock, scale)
+    return ExitStatus.OK
 
 
 def _run(
@@ -265,7 +244,8 @@ def _run(
             tools.progress.finish()
         if archives is not None and not is_maintainer and configured.tier.archive is not None:
             reached = functools.partial(reached_options, configured, connection, access)
-            archives.keep(configured.name, copies, reached, access.state_directory)
+            tell = archive_alarm(configuration, configured.name, access, reporting)
+            archives.keep(configured.name, copies, reached, access.state_directory, tell)
         data, text = (
             (agent_plain(report, *restored), agent_text(report, *restored))
             if isinstance(report, AgentReport)

@@ -5,6 +5,7 @@ which nothing was due has no news, so it sends at most the daily reminder.
 
     STATE/clusters/<cluster>/alert-agent          JSON: the failures in the agent's last message, and the time of the message
     STATE/clusters/<cluster>/alert-maintainer     the same for the maintainer
+    STATE/clusters/<cluster>/alert-archive        the same for the archives
 """
 
 from __future__ import annotations
@@ -34,6 +35,23 @@ class Trouble:
 
     codes: tuple[str, ...] = ()
     lines: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class Topic:
+    """The words of the messages about one kind of work. The titles have a place for the cluster, and `ok_text` for the host."""
+
+    failing: str
+    ok: str
+    ok_text: str
+
+
+BACKUPS = Topic(
+    "Backups of {} fail", "Backups of {} work again", "The last run on {} saved and verified everything that was due.\n"
+)
+ARCHIVE = Topic(
+    "The archive of {} fails", "The archive of {} works again", "On {}, the archive stores every change again.\n"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,31 +88,34 @@ def trouble_with(problem: errors.BackstayError) -> Trouble:
     return Trouble((problem.kind.code,), (str(problem), f"Next: {problem.next_step}"))
 
 
-def due_message(cluster: str, trouble: Trouble | None, told: Told, now: datetime) -> Message | None:
+def due_message(
+    cluster: str, trouble: Trouble | None, told: Told, now: datetime, topic: Topic = BACKUPS
+) -> Message | None:
     """The message that is due now, if any."""
     if trouble is None:
         if not told.codes or told.time is None or now - told.time < REMIND_AFTER:
             return None
         trouble = Trouble(told.codes, ("Backups still fail, as the last message said.",))
     if not trouble.codes:
-        text = f"The last run on {socket.gethostname()} saved and verified everything that was due.\n"
-        return Message(cluster, "ok", f"Backups of {cluster} work again", text) if told.codes else None
+        text = topic.ok_text.format(socket.gethostname())
+        return Message(cluster, "ok", topic.ok.format(cluster), text) if told.codes else None
     if trouble.codes == told.codes and told.time is not None and now - told.time < REMIND_AFTER:
         return None
     look = suggest("backstay status --cluster {}", cluster)
     text = "\n".join([f"On {socket.gethostname()}:", *trouble.lines, "", f"The state of all copies: {look}", ""])
-    return Message(cluster, "failing", f"Backups of {cluster} fail", text)
+    return Message(cluster, "failing", topic.failing.format(cluster), text)
 
 
 class Alarm:
     """Sends the alerts about one cluster to `receiver`, and stores the last one in `file`."""
 
-    def __init__(self, receiver: Receiver, file: Path, cluster: str, disk: Disk) -> None:
+    def __init__(self, receiver: Receiver, file: Path, cluster: str, disk: Disk, topic: Topic = BACKUPS) -> None:
+        self._topic = topic
         self._receiver, self._file, self._cluster, self._disk = receiver, file, cluster, disk
 
     def tell(self, trouble: Trouble | None, now: datetime, environment: Mapping[str, str]) -> None:
         """Send the message that is due, if any. Raises `ALERT_UNSENT`; then the next run tries again."""
-        message = due_message(self._cluster, trouble, self._told(), now)
+        message = due_message(self._cluster, trouble, self._told(), now, self._topic)
         if message is None:
             return
         send(self._receiver, message, environment)
