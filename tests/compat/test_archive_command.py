@@ -144,8 +144,7 @@ def test_a_running_archive_follows_new_keys_and_ends_when_its_key_is_revoked(
         until(lambda: any((tmp_path / "near").glob("runs/*/log")))
         put_and_wait(b"before")
         assert run(["recipient", "rotate", "near", "--writer-key", *kit], {}) == 0
-        stored = len(list((tmp_path / "near").glob("runs/*/log/*/*/*/*")))
-        until(lambda: len(list((tmp_path / "near").glob("runs/*/log/*/*/*/*"))) > stored + 1)
+        put_and_wait(b"after")
         assert len(list((tmp_path / "near").glob("manifests/*/*"))) == 1, "no new backup was needed"
         writer = open_repository(LocalStore(tmp_path / "near"), ()).trust.writers[-1]
         assert run(["revoke", "near", writer.label, *kit], {}) == 0

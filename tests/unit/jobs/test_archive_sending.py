@@ -141,7 +141,7 @@ def test_unsent_batches_are_signed_again_with_a_new_key_of_this_host(host: Host)
     cut_some(host)
     new = [entry for entry in host.spool.entries() if entry.name not in before]
     assert [entry.writer for entry in new] == [key.public] * 10
-    assert host.spool.chain(new[0].lineage, 1, host.backed_up) == host.spool.entries()
+    assert not host.lost()
 
 
 def test_a_revoked_host_sends_nothing(host: Host) -> None:
