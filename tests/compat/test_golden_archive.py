@@ -43,7 +43,7 @@ def host(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> GoldenDesk:
     return GoldenDesk(tmp_path, capsys)
 
 
-@pytest.mark.parametrize("times", few(["kept", "lost"], 1))
+@pytest.mark.parametrize("times", few(["lost", "kept"], 1))
 def test_every_revision_and_every_second_has_its_content(host: GoldenDesk, times: str) -> None:
     if times == "lost":  # as after `cp -r`
         for path in sorted(host.place.rglob("*"), reverse=True):
