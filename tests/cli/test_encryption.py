@@ -138,6 +138,7 @@ def test_a_restore_and_a_drill_name_the_key_and_suggest_no_real_etcd(
     for command in (
         ("snapshot", "restore", tmp_path / "data", "--data-dir", tmp_path / "one"),
         ("restore", desk.place, "--to", f"{tmp_path}/two/", "-i", desk.key),
+        ("restore", desk.place, "--to", tmp_path / "three.db", "-i", desk.key),
         ("drill", tmp_path / "data"),
     ):
         assert desk.run(*command) in (0, errors.ExitStatus.WARNINGS), desk.err

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -15,12 +16,16 @@ from backstay.etcd import Client, ConnectionOptions
 from backstay.etcd.messages.watching import WatchCompacted
 from backstay.formats.hashkv import CURRENT_RULE, rule_of
 from backstay.jobs.points.restore import RestoredPoint, plan_restore, restore
+from backstay.repository.archive.moments import open_chosen
+from backstay.repository.points.choosing import choose
 from backstay.snapshot.hash import hash_kv_of
 from backstay.snapshot.opened import open_file
+from backstay.snapshot.restore import Changes
 from backstay.telemetry import SilentProgress
 from backstay.testing import Etcd
 from backstay.values import Revision
 from tests.conftest import StartEtcd
+from tests.support.archiving import Writing
 from tests.support.backing_up import Cluster, Place, small_history
 from tests.support.peers import Peer
 from tests.support.restoring import one_directory
@@ -149,3 +154,25 @@ def test_a_revision_that_is_not_held_is_refused(place: Place, revision: int, tmp
         restored(place, tmp_path / "target", revision=revision)
     assert raised.value.kind is errors.POINT_NOT_FOUND
     assert not (tmp_path / "target").exists()
+
+
+@pytest.mark.parametrize("last", [b"kept", None], ids=["a put", "a deletion"])
+def test_a_compacted_moment_opens_in_every_release_with_its_content(
+    etcd_peer: Peer, start_etcd: StartEtcd, tmp_path: Path, last: bytes | None
+) -> None:
+    place, cluster, target = Place(spill=tmp_path), small_history(), tmp_path / "data"
+    writing = Writing(place, place.back_up(cluster))
+    for value in (b"1", b"2", last):
+        cluster.write([(b"often", value)])
+    writing.cut(cluster)
+    reader = open_chosen(
+        place.repository(), choose(place.repository(), place.catalogue().points, str(cluster.revision))
+    )
+    wish = replace(one_directory(target), changes=Changes(keep_revision=True))
+    plan = plan_restore(reader, target, directory=wish, revision=cluster.revision)
+    restore(reader, plan, disk=LocalDisk(), clock=SystemClock(), entropy=place.entropy, progress=SilentProgress())
+    with Client(ConnectionOptions.of([start_etcd(etcd_peer, target).endpoint])) as client:
+        assert {item.key: item.value for item in client.kv.range(b"\0", range_end=b"\0").items} == cluster.live()
+        with pytest.raises(errors.RevisionCompacted):
+            client.kv.range(b"often", revision=cluster.revision - 1)
+        assert client.kv.put(b"often", b"3").header.revision == cluster.revision + 1

@@ -31,7 +31,9 @@ from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.points.candidates import read_candidates
 from backstay.repository.points.choosing import LATEST, choose, choose_newest
 from backstay.repository.points.reading import PointReader
+from backstay.repository.points.store_keys import store_keys
 from backstay.repository.repository import Repository
+from backstay.snapshot.restore.plan import encryption_notice
 from backstay.suggest import suggest
 from backstay.telemetry import Progress
 from backstay.values import size_text
@@ -254,6 +256,7 @@ def as_data(restored: RestoredPoint, state: State) -> dict[str, Plain]:
         "records": restored.rebuilt.records,
         "hash": restored.rebuilt.file.hash,
         "hash_kv": restored.rebuilt.hash_kv,
+        "compact_revision": restored.compact_revision,
         "seconds": round(restored.seconds, 3),
         "data_directory": None
         if directory is None
@@ -290,9 +293,13 @@ def as_text(restored: RestoredPoint, state: State) -> str:
         rows.append(("Server", f"must answer HashKV {made.hash} at revision {made.hash_revision}"))
     text = pairs([*rows, ("Seconds", f"{restored.seconds:.1f}")])
     notes = [_OF_HISTORY] if plan.is_of_history else []
-    directory_plan = restored.directory_plan
+    if restored.compact_revision > plan.facts.compact_revision:
+        notes.append(f"the history before revision {restored.compact_revision} is left out: etcd may have compacted it")
+    directory_plan, keys = restored.directory_plan, store_keys(plan.facts.source)
     if directory_plan is not None:
         notes += [*directory_plan.changes, *directory_plan.notices]
+    elif keys:
+        notes.append(encryption_notice(keys))
     parts = [text, *([f"Note:\n{bullets(notes)}"] if notes else [])]
     if directory_plan is not None:
         from backstay.cli.snapshot.restore import next_steps
@@ -301,7 +308,8 @@ def as_text(restored: RestoredPoint, state: State) -> str:
     else:
         recover = suggest("sudo backstay recover --from {}", plan.target)
         unpack = suggest("backstay snapshot restore {} --data-dir NEW", plan.target)
-        parts.append(f"Next: on a control plane, `{recover}`; elsewhere, `{unpack}` makes a data directory for etcd")
+        for_etcd = f"on a control plane, `{recover}`; elsewhere, `{unpack}` makes a data directory for etcd"
+        parts.append(f"Next: `{unpack}` makes a data directory for `backstay serve`" if keys else f"Next: {for_etcd}")
     return "\n\n".join(parts)
 
 

@@ -75,6 +75,8 @@ class RestoredPoint:
     rebuilt: Rebuilt
     sha256: str
     seconds: float
+    compact_revision: int
+    """That of the restored records; above that of the backup for a moment of the archive."""
     directory_plan: RestorePlan | None = None
     directory: RestoreResult | None = None
 
@@ -112,10 +114,11 @@ def restore(
     """
     began = clock.monotonic()
     point = point.to_restore(plan.revision)
+    compact = point.facts.compact_revision
     _require_room(plan, 0 if native.absent else spilled_bytes(point))
     if plan.directory is None:
         rebuilt, sha256 = _write(point, plan, disk=disk, entropy=entropy, progress=progress)
-        return RestoredPoint(plan, rebuilt, sha256.hex(), clock.monotonic() - began)
+        return RestoredPoint(plan, rebuilt, sha256.hex(), clock.monotonic() - began, compact)
     wish = plan.directory
     with ExitStack() as stack:
         place = wish.parent or plan.target
@@ -129,7 +132,7 @@ def restore(
             store, directory_plan, wish.cluster, wish.targets, disk=disk, progress=progress, parent=wish.parent
         )
     seconds = clock.monotonic() - began
-    return RestoredPoint(plan, private.rebuilt, private.sha256.hex(), seconds, directory_plan, result)
+    return RestoredPoint(plan, private.rebuilt, private.sha256.hex(), seconds, compact, directory_plan, result)
 
 
 def _require_room(plan: PointPlan, spilled: int) -> None:

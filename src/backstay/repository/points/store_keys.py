@@ -28,8 +28,13 @@ def has_store_keys(source: Mapping[str, str]) -> bool:
     return _FIELD in source
 
 
+def store_keys(source: Mapping[str, str]) -> tuple[str, ...]:
+    """The names of the keys that a restore of a backup needs. `source` is that of the backup."""
+    return tuple(source.get(_FIELD, "").split())
+
+
 def newest_store_keys(repository: Repository, points: Sequence[Manifest]) -> tuple[str, ...]:
     """The names of the keys that a restore of the last of `points` needs. Empty if no identity can open this point."""
     with contextlib.suppress(errors.BackstayError):
-        return tuple(facts_of(repository, points[-1]).source.get(_FIELD, "").split()) if points else ()
+        return store_keys(facts_of(repository, points[-1]).source) if points else ()
     return ()
