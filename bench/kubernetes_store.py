@@ -18,8 +18,9 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from backstay.formats import bbolt, mvcc, protowire, schema
+from backstay.formats.kubernetes_storage import PROTOBUF_MAGIC
 from backstay.formats.mvcc import KeyValue, Record, RevisionKey
-from backstay.kube.envelope import PROTOBUF_MAGIC, open_envelope
+from backstay.kube.envelope import open_envelope
 from backstay.sources import Selection, open_direct
 from tests.support.kubernetes_cases import ROOT
 

@@ -17,10 +17,11 @@ import pytest
 from backstay import errors
 from backstay.crypto import sealing, signing
 from backstay.errors import BackstayError
+from backstay.formats import cbor
 from backstay.formats.mvcc import KeyValue
 from backstay.jobs.companions import collecting
 from backstay.jobs.retention import closure
-from backstay.kube.decode import ObjectDecoder, cbor, text_json
+from backstay.kube.decode import ObjectDecoder, text_json
 from backstay.kube.keys import Layout
 from backstay.kube.release import Release
 from backstay.repository.compression import pack, unpack

@@ -20,11 +20,9 @@ from typing import NamedTuple
 
 from backstay.errors import FormatError
 from backstay.formats import protowire
+from backstay.formats.kubernetes_storage import CBOR_MAGIC, PROTOBUF_MAGIC
 from backstay.kube.values import Encoding
 
-PROTOBUF_MAGIC = b"k8s\x00"
-CBOR_MAGIC = b"\xd9\xd9\xf7"
-"""Tag 55799: CBOR follows."""
 ENCRYPTED_MAGIC = b"k8s:enc:"
 _BASE64_MAGIC = b"azhzAA"
 _WHITE_SPACE = b" \t\r\n"

@@ -14,8 +14,9 @@ import functools
 import re
 
 from backstay.errors import FormatError
+from backstay.formats.kubernetes_storage import PROTOBUF_MAGIC
 from backstay.kube.decode.special import CONVERTED
-from backstay.kube.envelope import PROTOBUF_MAGIC, open_envelope
+from backstay.kube.envelope import open_envelope
 from backstay.kube.release import Release
 from backstay.kube.schema import message_name, shipped_table
 from backstay.kube.values import UNDECODED

@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 
 from backstay.errors import FormatError
-from backstay.formats import protowire
+from backstay.formats import cbor, protowire
 from backstay.formats.protowire import bytes_field, int_field
-from backstay.kube.decode import ValueDecoder, cbor, special
+from backstay.kube.decode import ValueDecoder, special
 from backstay.kube.decode.generic import fields_by_number
 from backstay.kube.decode.plan import Plans
 from backstay.kube.release import Release

@@ -10,12 +10,12 @@ import json
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
+from backstay.formats.kubernetes_storage import PROTOBUF_MAGIC
 from backstay.formats.mvcc import KeyValue
 from backstay.formats.protowire import bytes_field, int_field
 from backstay.kube.decode import ObjectDecoder
 from backstay.kube.encryption import Decryption
 from backstay.kube.encryption.providers import KeyProvider, NamedKey
-from backstay.kube.envelope import PROTOBUF_MAGIC
 from backstay.kube.keys import Layout
 from backstay.kube.objects.evidence import Evidence
 from backstay.kube.redaction import redact

@@ -110,6 +110,9 @@ def command(
     `before-delete:KEY`. If exactly that state is not stored, the command names the nearest ones and restores
     nothing. It overwrites nothing. The result appears only after every hash in it was compared with the recorded one.
 
+    `before-delete:KEY` is the last state before the deletion began, in which a Kubernetes object is not Terminating
+    yet. The exit status is 3 if its namespace is, or if an encrypted value does not show it.
+
     In a data directory with Kubernetes' keys the revision is raised, so that controllers list all objects again.
 
     --companions DIR also restores the files that `backup --with-companions` stored, each at its path below DIR.
@@ -153,6 +156,9 @@ def command(
             restored = _restore(call, opened, choice, point, plan, progress, beside)
             data, text = {**as_data(restored, state), **_data(beside)}, as_text(restored, state) + _text(beside)
     call.show(data, lambda: text)
+    if state.doubt:
+        call.reporting.warn(state.doubt)
+        return ExitStatus.WARNINGS
     if choice.problem is None or not (target or only_plan):
         return ExitStatus.OK
     until = time_plain(state_time(state) or state.point.time)

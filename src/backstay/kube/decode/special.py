@@ -23,9 +23,9 @@ from collections.abc import Callable
 from typing import Any
 
 from backstay.errors import FormatError
-from backstay.formats import protowire
-from backstay.kube.decode import cbor, text_json
-from backstay.kube.envelope import CBOR_MAGIC
+from backstay.formats import cbor, protowire
+from backstay.formats.kubernetes_storage import CBOR_MAGIC
+from backstay.kube.decode import text_json
 
 Convert = Callable[[bytes, int, int], Any]
 

@@ -11,9 +11,9 @@ from typing import Any, NamedTuple
 
 from backstay import native
 from backstay.errors import FormatError
-from backstay.formats import protowire
+from backstay.formats import cbor, protowire
 from backstay.kube import crds
-from backstay.kube.decode import cbor, text_json, text_yaml
+from backstay.kube.decode import text_json, text_yaml
 from backstay.kube.decode.generic import fields_by_number
 from backstay.kube.decode.message import MessageReader
 from backstay.kube.decode.native_message import NativeReader

@@ -16,8 +16,9 @@ from collections.abc import Iterable
 
 from backstay.errors import FormatError
 from backstay.formats import protowire
+from backstay.formats.kubernetes_storage import PROTOBUF_MAGIC
 from backstay.formats.mvcc import KeyValue
-from backstay.kube.envelope import PROTOBUF_MAGIC, open_envelope
+from backstay.kube.envelope import open_envelope
 from backstay.kube.release import OLDEST, Release
 from backstay.kube.schema import Table, message_name
 

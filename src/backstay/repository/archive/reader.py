@@ -98,12 +98,6 @@ class ArchiveReader:
             self._windows[point.id] = tuple(filter(None, (complete, chain)))
         return self._windows[point.id]
 
-    def ending_at(self, point: Manifest) -> Window | None:
-        """The window whose records `point` has taken over; None if there is none."""
-        notes = self._notes_of(point) if has_taken_over(point) else None
-        roots = (root for root in self._lineages[point.lineage] if notes is not None and root.sequence == notes.root)
-        return next(map(self._complete, roots), None)
-
     def needs_batches(self, point: Manifest) -> bool:
         """Whether the batches after `point` may hold a state that nothing else holds. In doubt, and without a key, they do."""
         complete = self._complete(point)

@@ -39,6 +39,8 @@ class State(NamedTuple):
     window: Window | None = None
     time: datetime | None = None
     """A second in which the archive saw this state, or the first one after it; None if only the time of `point` is known."""
+    doubt: str = ""
+    """Why the state may not be the one that the user wants, although it fits `--at`."""
 
     @classmethod
     def within(cls, window: Window, revision: int, second: int | None = None) -> State:
@@ -115,10 +117,6 @@ class Timeline:
     def after(self, point: Manifest) -> tuple[Window, ...]:
         """The windows that begin at `point`."""
         return self._archive.after(point)
-
-    def ending_at(self, point: Manifest) -> Window | None:
-        """The window whose records `point` has taken over; None if there is none."""
-        return self._archive.ending_at(point)
 
     def at_second(self, second: int) -> State:
         """The state of a second that is in `seconds`."""

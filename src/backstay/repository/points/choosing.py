@@ -11,8 +11,7 @@
     yesterday                 the newest point of that day
     yesterday 07:00, 2h       the data at that moment; `2h` is two hours ago
     before 2026-11-25         the data at the end of the day before; also `before friday`
-    before-delete:KEY         the revision before the key was deleted, if a history has this revision; else the last point
-                              that has the key
+    before-delete:KEY         the last state before the deletion of the key began (`before_delete`)
 
 The timeline decides what can be restored. If nothing matches exactly, or if a moment lies in a gap of the archive, the error names
 the nearest states. If the points belong to several clusters, only an id is accepted.
@@ -29,13 +28,11 @@ from math import ceil
 from backstay import errors
 from backstay.clock import SystemClock
 from backstay.formats.times import Span, read_relative, read_time
-from backstay.repository import names
 from backstay.repository.archive.timeline import Newest, State, Timeline, time_of
 from backstay.repository.lineage.catalogue import facts_of
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.notes.tags import read_tags
-from backstay.repository.points.key_history import KeyHistory, before_last_deletion, by_revision
-from backstay.repository.points.reading import PointReader
+from backstay.repository.points.before_delete import before_delete
 from backstay.repository.repository import Repository
 from backstay.suggest import suggest
 
@@ -82,7 +79,7 @@ def choose(
     if found := _EARLIER.fullmatch(wanted):
         return _earlier(_of_one_cluster(points), int(found[1]))
     if found := _BEFORE_DELETE.fullmatch(wanted):
-        return _before_delete(repository, _of_one_cluster(points), found[1], timeline)
+        return before_delete(Timeline(repository, _of_one_cluster(points)), found[1], only_backups=not within_history)
     if _REVISION.fullmatch(wanted):
         if (day := _day(wanted)) and int(wanted) > max(facts_of(repository, each).revision for each in points):
             return _at_time(_of_one_cluster(points), wanted, day, timeline, now)
@@ -157,49 +154,6 @@ def _own_tags(repository: Repository, point: Manifest) -> Sequence[str]:
         return facts_of(repository, point).tags
     except errors.KeyUnavailable:
         return ()
-
-
-def _before_delete(repository: Repository, points: Sequence[Manifest], key: str, timeline: Timeline | None) -> State:
-    sought = key.encode("utf-8", "surrogateescape")
-    if timeline is not None and (found := _deleted_since(timeline, sought)):
-        return found
-    history = KeyHistory(repository, sought)
-    stored = {blob.name: blob.size for blob in repository.store.list(names.RUNS)}
-    for number, point in enumerate(reversed(points)):
-        reader = PointReader(repository, point, stored)
-        if history.exists(reader):
-            if number == 0:
-                raise errors.POINT_NOT_FOUND.error(
-                    f"the key `{key}` was not deleted",
-                    why="the newest backup contains the key",
-                    next_step="restore the newest backup with `--at latest`",
-                )
-            return State(point)
-        if timeline is None:
-            continue
-        window = timeline.ending_at(point)
-        floor = reader.facts.compact_revision
-        before = history.last_existed(reader, floor if window is None else min(window.start, floor))
-        if before is not None:
-            own = [each for each in points if each.lineage == point.lineage]
-            return _at_revision(repository, own[: own.index(point) + 1], before, timeline)
-    raise errors.POINT_NOT_FOUND.error(
-        f"no backup contains the key `{key}`",
-        next_step="check the name of the key: `backstay keys REPO` lists the keys of the newest backup",
-    )
-
-
-def _deleted_since(timeline: Timeline, key: bytes) -> State | None:
-    """The state before the deletion of `key`, if it was deleted after the newest backup."""
-    window = timeline.newest().state.window if timeline.has_archive else None
-    if window is None:
-        return None
-    after = sorted((record for batch in window.batches for record in batch.reader.of_key(key)), key=by_revision)
-    if not after or not after[-1].tombstone:
-        return None
-    before = PointReader(timeline.repository, window.point).newest(key)
-    revision = before_last_deletion([*(() if before is None else (before,)), *after], window.start)
-    return None if revision is None else State.within(window, revision)
 
 
 def _with_id(points: Sequence[Manifest], wanted: str) -> list[Manifest]:

@@ -1,64 +1,121 @@
-"""The records of one key in the runs of several points: when it existed, and when it was deleted."""
+"""The versions of one key in a repository, newest first: in its backups, in their histories, and in the archive."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence, Set
+from functools import partial
+from itertools import chain
 from typing import NamedTuple
 
 from backstay.crypto.sealing import ObjectClass
-from backstay.repository.lineage.manifest import RunReference
+from backstay.formats import mvcc
+from backstay.repository import names
+from backstay.repository.archive.timeline import State, Timeline
+from backstay.repository.archive.windows import Window, new_runs
+from backstay.repository.lineage.manifest import Manifest, RunReference
 from backstay.repository.points.reading import PointReader
 from backstay.repository.records import StoredRecord
-from backstay.repository.repository import Repository
+
+_CHAIN = (ObjectClass.BASE, ObjectClass.STATE, ObjectClass.MERGED)
+Position = tuple[int, int]
+"""The main and the sub revision of a record."""
+
+
+class Version(NamedTuple):
+    """A version of the key, or None for its absence, and the last restorable state that has it."""
+
+    item: mvcc.KeyValue | None
+    state: State
 
 
 class KeyHistory:
-    """The records of one key. Each run is read only once, because points share most of their runs."""
+    """The versions of one key. Each run is read only once, because backups share most of their runs.
 
-    def __init__(self, repository: Repository, key: bytes) -> None:
-        self._repository, self._key = repository, key
-        self._read: dict[str, _RunRecords] = {}
-
-    def exists(self, point: PointReader) -> bool:
-        """Whether the key exists at the point's own revision."""
-        records, vanished = self._of(point, point.manifest.of_kind(*_CHAIN))
-        return bool(records) and not records[-1].tombstone and records[-1][1:3] not in vanished
-
-    def last_existed(self, point: PointReader, floor: int) -> int | None:
-        """The revision just before the key's last deletion; None if the key was not deleted above revision `floor`."""
-        records, _ = self._of(point, point.manifest.of_kind(*_CHAIN, ObjectClass.HISTORY))
-        return before_last_deletion(records, floor)
-
-    def _of(self, point: PointReader, runs: Sequence[RunReference]) -> tuple[list[StoredRecord], set[tuple[int, int]]]:
-        """The key's records in some runs, oldest first, and the records that these runs list as vanished."""
-        for run in runs:
-            if run.name not in self._read:
-                reader = point.run(run)
-                self._read[run.name] = _RunRecords(tuple(reader.of_key(self._key)), reader.footer.vanished)
-        found = [self._read[run.name] for run in runs]
-        records = sorted({record[1:3]: record for each in found for record in each.records}.values(), key=by_revision)
-        return records, {gone for each in found for gone in each.vanished}
-
-
-def before_last_deletion(records: Sequence[StoredRecord], floor: int) -> int | None:
-    """The revision just before the last deletion of a key; None if the key was not deleted above revision `floor`.
-
-    `records` are all records of the key, oldest first.
+    All methods raise the errors of reading, and `KEY_UNAVAILABLE`.
     """
-    for before, record in zip(reversed(records[:-1]), reversed(records[1:]), strict=True):
-        if record.tombstone and not before.tombstone and before.main < record.main and record.main > floor:
-            return record.main - 1
-    return None
+
+    def __init__(self, timeline: Timeline, key: bytes) -> None:
+        self._timeline, self._key = timeline, key
+        self._sizes = {blob.name: blob.size for blob in timeline.repository.store.list(names.RUNS)}
+        self._runs: dict[str, tuple[Sequence[StoredRecord], Sequence[Position]]] = {}
+
+    def versions(self, *, only_backups: bool = False) -> Iterator[Version]:
+        """The versions from the newest state back. A version appears once for each backup and each window that has it."""
+        timeline = self._timeline
+        newest = None if only_backups or not timeline.has_archive else timeline.newest().state.window
+        if newest is not None:
+            yield from self._in_window(newest, newest.end)
+        for number in reversed(range(len(timeline.points))):
+            point = timeline.points[number]
+            if number < len(timeline.points) - 1 and not only_backups:
+                for window in sorted(timeline.after(point), key=lambda window: window.end, reverse=True):
+                    yield from self._in_window(window, window.end)
+            reader = self._reader(point)
+            last = reader.facts.revision
+            yield from self._in_backup(reader, point, last if only_backups else self._first_own(reader, number), last)
+
+    def at(self, state: State) -> mvcc.KeyValue | None:
+        """The version in one state."""
+        reader = self._reader(state.point)
+        revision = state.revision or reader.facts.revision
+        if state.window is not None:
+            return next(self._in_window(state.window, revision)).item
+        return next(self._in_backup(reader, state.point, revision, revision)).item
+
+    def _first_own(self, reader: PointReader, number: int) -> int:
+        """The oldest revision that a backup has and the backup before it lacks."""
+        facts = reader.facts
+        if reader.manifest.is_state_only:
+            return facts.revision
+        first = max(1, facts.compact_revision)
+        if number and (before := self._timeline.points[number - 1]).lineage == reader.manifest.lineage:
+            earlier = self._reader(before)
+            if not earlier.manifest.is_state_only and earlier.facts.revision <= facts.revision:
+                first = max(first, earlier.facts.revision + 1)
+        return min(first, facts.revision)
+
+    def _in_backup(self, reader: PointReader, point: Manifest, first: int, last: int) -> Iterator[Version]:
+        def state_at(revision: int) -> State:
+            return State(point, None if revision == reader.facts.revision else revision)
+
+        records, vanished = self._records(reader, reader.manifest.of_kind(*_CHAIN, ObjectClass.HISTORY))
+        return _versions(records, vanished, first, last, state_at)
+
+    def _in_window(self, window: Window, last: int) -> Iterator[Version]:
+        reader = self._reader(window.point)
+        older, vanished = self._records(reader, reader.manifest.of_kind(*_CHAIN))
+        newer: Iterable[StoredRecord]
+        if window.next is None:
+            newer = (record for batch in window.batches[::-1] for record in batch.reader.of_key(self._key)[::-1])
+        else:
+            records, _ = self._records(self._reader(window.next), new_runs(window))
+            newer = (record for record in records if record.main > window.start)
+        return _versions(chain(newer, older), vanished, window.start + 1, last, partial(State.within, window))
+
+    def _reader(self, point: Manifest) -> PointReader:
+        return PointReader(self._timeline.repository, point, self._sizes)
+
+    def _records(self, reader: PointReader, runs: Sequence[RunReference]) -> tuple[list[StoredRecord], Set[Position]]:
+        """The key's records in some runs, newest first, and the records that these runs list as vanished."""
+        for run in runs:
+            if run.name not in self._runs:
+                opened = reader.run(run)
+                self._runs[run.name] = opened.of_key(self._key), opened.footer.vanished
+        found = [self._runs[run.name] for run in runs]
+        records = sorted({record for records, _ in found for record in records}, reverse=True)
+        return records, {position for _, vanished in found for position in vanished}
 
 
-class _RunRecords(NamedTuple):
-    records: tuple[StoredRecord, ...]
-    vanished: tuple[tuple[int, int], ...]
-
-
-def by_revision(record: StoredRecord) -> tuple[int, int]:
-    """The sort key for the order in which etcd wrote the records."""
-    return record.main, record.sub
-
-
-_CHAIN = (ObjectClass.BASE, ObjectClass.STATE, ObjectClass.MERGED)
+def _versions(
+    records: Iterable[StoredRecord], vanished: Set[Position], first: int, last: int, state_at: Callable[[int], State]
+) -> Iterator[Version]:
+    """The versions in the revisions from `last` back to `first`. `records` are newest first."""
+    for record in records:
+        if last < first:
+            return
+        if record.main <= last:
+            is_gone = record.tombstone or (record.main, record.sub) in vanished
+            yield Version(None if is_gone else mvcc.decode_key_value(record.value), state_at(last))
+            last = record.main - 1
+    if last >= first:
+        yield Version(None, state_at(last))

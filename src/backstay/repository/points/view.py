@@ -16,10 +16,10 @@ from itertools import groupby, repeat
 from backstay.formats import mvcc
 from backstay.formats.mvcc import KeyValue
 from backstay.repository.points import merging
-from backstay.repository.points.key_history import by_revision
 from backstay.repository.points.reading import PointReader, vanished_records
 from backstay.repository.records import StoredRecord
 from backstay.repository.run.reader import RunReader
+from backstay.repository.sorting import by_revision
 
 _NEAR_FRAMES = 4
 """Reading this many frames costs no more than a second search in every run."""

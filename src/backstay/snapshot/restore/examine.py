@@ -16,6 +16,7 @@ from backstay import errors
 from backstay.findings import Finding, Severity
 from backstay.formats import schema
 from backstay.formats.hashkv import RecordPage, user_key
+from backstay.formats.kubernetes_storage import KUBERNETES_PREFIXES
 from backstay.formats.membership import Member
 from backstay.quick_dataclass import dataclass
 from backstay.snapshot.contents import Contents
@@ -27,9 +28,6 @@ from backstay.snapshot.verify import Level, judge
 from backstay.suggest import suggest
 from backstay.telemetry import Progress
 from backstay.values import Revision
-
-KUBERNETES_PREFIXES = (b"/registry/", b"/kubernetes.io/", b"/openshift.io/")
-"""The prefixes of the keys under which API servers store objects: the default of Kubernetes, and two prefixes of OpenShift."""
 
 _HARMLESS = frozenset(("bbolt-freelist-damaged", "bbolt-page-lost"))
 """Errors in the list of free pages. They do not matter, because a restore never reads that list."""

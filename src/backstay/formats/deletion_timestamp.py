@@ -1,0 +1,45 @@
+"""Reads whether Kubernetes has begun to delete an object: the API server sets `metadata.deletionTimestamp` first.
+
+    6b 38 73 00  12 len { 0a len { ... 4a len TIME } }      protobuf: 2 the object, 1 its metadata, 9 deletionTimestamp
+    {"metadata":{"deletionTimestamp":"..."}}                JSON, and the same map in CBOR after d9 d9 f7
+
+The numbers of these fields are the same in every type, so no schema is needed.
+"""
+
+from __future__ import annotations
+
+import json
+
+from backstay.errors import FormatError
+from backstay.formats import cbor, protowire
+from backstay.formats.kubernetes_storage import CBOR_MAGIC, KUBERNETES_PREFIXES, PROTOBUF_MAGIC
+from backstay.formats.mvcc import KeyValue
+from backstay.formats.sealing_note import KEY_PREFIX, MARK, name_of
+
+_FIELD = "deletionTimestamp"
+_PROTOBUF_PATH = (2, 1, 9)
+
+
+def is_terminating(item: KeyValue) -> bool | None:
+    """Whether the value is an object with a deletionTimestamp; None if it may be one, but is encrypted or damaged."""
+    value = item.value
+    if value.startswith(MARK):
+        is_other_data = name_of(value).startswith(KEY_PREFIX) and not item.key.startswith(KUBERNETES_PREFIXES)
+        return False if is_other_data or item.version == 1 else None  # the API server creates no object with this field
+    try:
+        if value.startswith(PROTOBUF_MAGIC):
+            return _has_path(value[len(PROTOBUF_MAGIC) :])
+        if _FIELD.encode() not in value or not value.lstrip().startswith((b"{", CBOR_MAGIC)):
+            return False
+        document = cbor.decode(value) if value.startswith(CBOR_MAGIC) else json.loads(value)
+    except (FormatError, ValueError, RecursionError):
+        return None
+    metadata = document.get("metadata") if isinstance(document, dict) else None
+    return isinstance(metadata, dict) and bool(metadata.get(_FIELD))
+
+
+def _has_path(message: bytes) -> bool:
+    for wanted in _PROTOBUF_PATH:
+        found = (content for number, _, content in protowire.read_fields(message) if number == wanted)
+        message = next((content for content in found if isinstance(content, bytes)), b"")
+    return bool(message)

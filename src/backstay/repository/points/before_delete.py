@@ -1,0 +1,109 @@
+"""Finds the state for `--at before-delete:KEY`: the last one before the deletion of the key began.
+
+Kubernetes deletes many objects in steps. It sets `deletionTimestamp`, deletes what the object contains, and removes its key last.
+In any state in between, the object is Terminating, and a restored cluster would finish the deletion. An encrypted value does not
+show the timestamp; then the result says so, or is refused.
+"""
+
+from __future__ import annotations
+
+import re
+
+from backstay import errors
+from backstay.formats.deletion_timestamp import is_terminating
+from backstay.formats.kubernetes_storage import KUBERNETES_PREFIXES
+from backstay.formats.mvcc import KeyValue
+from backstay.repository.archive.timeline import State, Timeline
+from backstay.repository.points.key_history import KeyHistory, Version
+from backstay.suggest import suggest
+
+_CONTAINER = re.compile(rb"/(namespaces|apiextensions\.k8s\.io/customresourcedefinitions)/[^/]+$")
+"""The keys of objects that are always Terminating before they are removed, while their contents are deleted."""
+_SHOWN = 5
+
+
+def before_delete(timeline: Timeline, name: str, *, only_backups: bool = False) -> State:
+    """The last state in which the key `name` exists and is not Terminating. With `only_backups`, it is that of a backup.
+
+    Raises `POINT_NOT_FOUND`, `KEY_UNAVAILABLE`, and the errors of reading.
+    """
+    key = name.encode("utf-8", "surrogateescape")
+    versions = KeyHistory(timeline, key).versions(only_backups=only_backups)
+    terminating: KeyValue | None = None
+    for number, (item, state) in enumerate(versions):
+        # An older object with the same name is not the one that was deleted.
+        if item is None or (terminating is not None and item.create_revision != terminating.create_revision):
+            continue
+        verdict = is_terminating(item)
+        if verdict:
+            terminating = item
+        elif verdict is None and _CONTAINER.search(key):
+            raise _unreadable(timeline, name, item, [Version(item, state), *versions])
+        elif number == 0:
+            raise _not_deleted(timeline, name, item, only_backups=only_backups)
+        else:
+            return state._replace(doubt=_doubt(timeline, name, item, state))
+    if terminating is not None:
+        raise errors.POINT_NOT_FOUND.error(
+            f"no stored state is older than the deletion of `{name}`",
+            why=f"the object is Terminating in all of them, since revision {terminating.mod_revision} or earlier",
+            next_step="use an older backup from another repository, or choose a state from `backstay list REPO`",
+        )
+    raise errors.POINT_NOT_FOUND.error(
+        f"no backup contains the key `{name}`",
+        next_step="check the name of the key: `backstay keys REPO` lists the keys of the newest backup",
+    )
+
+
+def _doubt(timeline: Timeline, name: str, item: KeyValue, state: State) -> str:
+    """Why a restored cluster may delete the object again; empty if it does not."""
+    if is_terminating(item) is None:
+        return (
+            f"the value of `{name}` is encrypted or damaged, so the object may already be Terminating in this state; "
+            f"it was last changed at revision {item.mod_revision}"
+        )
+    key = _namespace_key(item.key)
+    namespace = None if key is None else KeyHistory(timeline, key).at(state)
+    if namespace is None or is_terminating(namespace) is False:
+        return ""
+    other = f"before-delete:{namespace.key.decode('utf-8', 'surrogateescape')}"
+    return (
+        f"the namespace of `{name}` {'is' if is_terminating(namespace) else 'may be'} Terminating in this state, "
+        f"and Kubernetes deletes the objects of such a namespace; to restore all of it, use `{suggest('--at {}', other)}`"
+    )
+
+
+def _namespace_key(key: bytes) -> bytes | None:
+    """The key of the namespace, if `key` has the form PREFIX/RESOURCE/NAMESPACE/NAME."""
+    prefix = next((prefix for prefix in KUBERNETES_PREFIXES if key.startswith(prefix)), None)
+    parts = key.removeprefix(prefix or b"").split(b"/")
+    return prefix + b"namespaces/" + parts[-2] if prefix is not None and parts[2:] else None
+
+
+def _not_deleted(timeline: Timeline, name: str, item: KeyValue, *, only_backups: bool) -> errors.BackstayError:
+    why = f"the newest {'backup' if only_backups or not timeline.has_archive else 'state'} contains the key"
+    if is_terminating(item) is None:
+        why += "; its value is encrypted or damaged, so the object may be Terminating"
+    if not only_backups and timeline.has_archive and (problem := timeline.newest().problem) is not None:
+        why += f"; newer changes cannot be read: {problem}"
+    return errors.POINT_NOT_FOUND.error(
+        f"the key `{name}` was not deleted", why=why, next_step="restore the newest backup with `--at latest`"
+    )
+
+
+def _unreadable(timeline: Timeline, name: str, item: KeyValue, versions: list[Version]) -> errors.BackstayError:
+    """The refusal for an object whose deletion began with one of its changes. It names the last state of each version."""
+    states: dict[int, str] = {}
+    for version, state in versions:
+        if version is not None and version.create_revision == item.create_revision:
+            revision = state.revision or timeline.facts(state.point).revision
+            states.setdefault(version.version, f"{state.point.lineage}@{revision}")
+    listed = ", ".join(f"version {number} until {at}" for number, at in list(states.items())[:_SHOWN])
+    step = "choose a time before the deletion; `backstay kube history` with --encryption-config shows when it began"
+    if 1 in states:
+        step += f"; `{suggest('--at {}', states[1])}` is certainly before it"
+    return errors.POINT_NOT_FOUND.error(
+        f"backstay cannot tell when the deletion of `{name}` began",
+        why=f"Kubernetes marks such an object as Terminating first, but the value is encrypted or damaged: {listed}",
+        next_step=step,
+    )
