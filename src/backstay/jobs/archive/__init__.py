@@ -2,7 +2,7 @@
 
 working      runs the follower until its process ends
 following    the follower: it decides when to write a batch, and when to make a backup
-members      reads the changes from one member: `watch` has the records, `seconds` their times, `looking` the proof of the history
+members      reads the changes from one member: `watch` has the records, `seconds` their times, `continuity` the proof
 tail         writes these changes as batches
 spool        keeps the batches on this host
 sending      copies the batches and their `slots` to the repository, and replaces those that the storage loses

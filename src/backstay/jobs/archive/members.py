@@ -30,8 +30,9 @@ from backstay.values import Revision
 _NO_RESUME_SECONDS = 0.001
 """This time is so short that a broken watch ends. A watch must not continue on another connection, whose history may differ."""
 _PATIENCE_SECONDS, _MOST_PATIENCE_SECONDS = 10.0, 320.0
-"""How long a member may take to send the next changes. The time doubles after each failure, because etcd reads a whole backlog
-before it sends the first part."""
+"""How long a member may take to send the next changes. The time doubles after each failure."""
+_REVISIONS_A_SECOND = 100
+"""A member gets one more second for this many missing revisions, because etcd reads a whole backlog before it sends any."""
 
 
 class Changes(NamedTuple):
@@ -74,8 +75,8 @@ class Members(Closing):
         try:
             return self._read(end, seconds)
         except WatchCompacted as problem:
-            self._close_watch()
-            if problem.compact_revision <= end.revision:  # the watch had begun before `end`
+            if self._watch is not None and self._watch.start < end.revision and problem.compact_revision <= end.revision:
+                self._close_watch()  # a new watch can begin at `end`
                 return None
             self.close()
             raise HistoryEndsError(
@@ -170,12 +171,13 @@ class Members(Closing):
     def _check_silence(self, watch: Watch, reached: int, newest: int) -> None:
         """End a watch that sends nothing although it has only `reached` a revision before `newest`."""
         now, (responses, since) = self._clock.monotonic(), self._heard
+        patience = min(self._patience_seconds + (newest - reached) // _REVISIONS_A_SECOND, _MOST_PATIENCE_SECONDS)
         if reached >= newest or watch.responses != responses:
             self._heard = (watch.responses, now)
         elif reached >= self._opened_at and now - since >= self._pace.look:
             self._close_watch()  # `backstay serve` ends a sealed watch without a message (see `WatchRequest`)
-        elif now - since >= self._patience_seconds:
-            what = f"etcd did not send the changes up to revision {newest} within {self._patience_seconds:g} seconds"
+        elif now - since >= patience:
+            what = f"etcd did not send the changes up to revision {newest} within {patience:g} seconds"
             watch.end(errors.MEMBER_LAGS.error(what, why=f"the last revision that etcd sent is {reached}"))
             self._patience_seconds = min(2 * self._patience_seconds, _MOST_PATIENCE_SECONDS)
 

@@ -158,6 +158,7 @@ class Sender(Closing):
         refresh_trust(self._repository)
         self._sent = _sent_of(entries, self._sent | sizes.keys())
         sent = [entry for entry in entries if entry.name in self._sent]
+        self._epochs &= {entry.epoch for entry in entries}
         lost: dict[str, errors.BackstayError] = {}
         for epoch, last in {entry.epoch: entry for entry in sent}.items():
             try:
@@ -173,6 +174,8 @@ class Sender(Closing):
                 lost[entry.name] = _loss(f"`{entry.name}`", problem)
                 if problem.kind.retryable:
                     break  # each further batch would wait for the same timeout
+        # The cutter may have removed batches and their keys meanwhile.
+        lost = {entry.name: lost[entry.name] for entry in self._spool.entries() if entry.name in lost}
         # While the storage takes no new batches either, a backup would not help.
         counts = Counter({name: self._failures[name] + (self._problem is None) for name in lost})
         self._failures, self._lost = counts, lost
@@ -184,14 +187,13 @@ class Sender(Closing):
         size = size_in(self._repository.store, entry.name)  # a listing may be out of date
         if size == entry.size:
             return
-        if self._spool.is_intact(entry):
-            content = partial(self._spool.content, entry)
-            store_again(self._repository.store, entry.name, content, entry.size, replaces=size is not None)
-            self.resent += 1
-        elif entry in self._spool.entries():
+        if not self._spool.is_intact(entry):
             raise errors.OBJECT_DAMAGED.error(
                 "its copy in the state directory is missing or damaged too", where=str(self._spool.directory)
             )
+        content = partial(self._spool.content, entry)
+        store_again(self._repository.store, entry.name, content, entry.size, replaces=size is not None)
+        self.resent += 1
 
 
 def _sent_of(entries: Sequence[Entry], stored: set[str]) -> set[str]:

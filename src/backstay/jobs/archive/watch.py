@@ -8,6 +8,7 @@ of any size needs one watch and a few MiB. It must be one watch, because etcd re
 from __future__ import annotations
 
 import threading
+import time
 
 from backstay import errors
 from backstay.closing import Closing
@@ -21,12 +22,15 @@ FIRST_KEY = b"\0"
 BUFFER_BYTES = 4 << 20
 _RECORD_COST = 200
 """The memory of a record without its key and value."""
+_WAITED_SECONDS, _GATHER_SECONDS = 0.001, 0.05
+"""After the thread had to wait for a response, it lets the connection gather the next ones: waking up costs more than a revision."""
 
 
 class Watch(Closing):
     """All records from revision `start` on. A compaction may have removed the records of `start` itself."""
 
     def __init__(self, client: Client, start: int, *, buffer_bytes: int = BUFFER_BYTES) -> None:
+        self.start = start
         self.taken = start - 1
         """The last revision that `take` has returned."""
         self.responses = 0
@@ -70,10 +74,15 @@ class Watch(Closing):
 
     def _run(self) -> None:
         try:
+            asked_at = time.monotonic()
             for response in self._watcher:
+                has_waited = time.monotonic() - asked_at > _WAITED_SECONDS
                 if response.events:
                     self.responses += 1
                     self._add(self._whole_revisions(response))
+                if has_waited and not response.is_fragment:
+                    time.sleep(_GATHER_SECONDS)
+                asked_at = time.monotonic()
         except Exception as problem:  # any error: `take` raises it in the thread of the follower
             self.end(problem)
 
