@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from backstay.durable import LocalDisk
-from backstay.jobs.archive.looking import HistoryEndsError
+from backstay.jobs.archive.continuity import HistoryEndsError
 from backstay.jobs.archive.roots import Root, newest_root, put_root
 from backstay.jobs.archive.store_keys import KeyCheck, lacks_keys
 from backstay.repository.records import StoredRecord, record_of

@@ -18,7 +18,7 @@ from enum import Enum
 
 from backstay import errors
 from backstay.clock import Clock
-from backstay.jobs.archive.looking import HistoryEndsError, OtherHistoryError
+from backstay.jobs.archive.continuity import HistoryEndsError, OtherHistoryError
 from backstay.jobs.archive.members import Members
 from backstay.jobs.archive.pace import Pace
 from backstay.jobs.archive.sending import Sender

@@ -18,7 +18,7 @@ from backstay.closing import Closing
 from backstay.etcd.client import Client
 from backstay.etcd.connection import ConnectionOptions
 from backstay.etcd.messages.watching import WatchCompacted
-from backstay.jobs.archive.looking import HistoryEndsError, require_reached, require_same
+from backstay.jobs.archive.continuity import HistoryEndsError, require_reached, require_same
 from backstay.jobs.archive.pace import Pace
 from backstay.jobs.archive.roots import End, end_of
 from backstay.jobs.archive.seconds import MOST_NOTES, Seconds
@@ -75,7 +75,11 @@ class Members(Closing):
         try:
             return self._read(end, seconds)
         except WatchCompacted as problem:
-            if self._watch is not None and self._watch.start < end.revision and problem.compact_revision <= end.revision:
+            if (
+                self._watch is not None
+                and self._watch.start < end.revision
+                and problem.compact_revision <= end.revision
+            ):
                 self._close_watch()  # a new watch can begin at `end`
                 return None
             self.close()

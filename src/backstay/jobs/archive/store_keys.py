@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterable, Iterator
 
 from backstay.formats import mvcc
 from backstay.formats.sealing_note import MARK, name_of
-from backstay.jobs.archive.looking import HistoryEndsError
+from backstay.jobs.archive.continuity import HistoryEndsError
 from backstay.jobs.archive.roots import Root
 from backstay.repository.records import StoredRecord
 

@@ -12,7 +12,7 @@ from backstay import errors
 from backstay.clock import Clock
 from backstay.crypto.sealing import SALT_SIZE
 from backstay.formats import mvcc
-from backstay.jobs.archive.looking import OtherHistoryError
+from backstay.jobs.archive.continuity import OtherHistoryError
 from backstay.jobs.archive.pace import Pace
 from backstay.jobs.archive.roots import End, Root, end_of, forget_roots_before, newest_root, read_roots
 from backstay.jobs.archive.sending import Sender

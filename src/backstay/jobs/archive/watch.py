@@ -23,7 +23,7 @@ BUFFER_BYTES = 4 << 20
 _RECORD_COST = 200
 """The memory of a record without its key and value."""
 _WAITED_SECONDS, _GATHER_SECONDS = 0.001, 0.05
-"""After the thread had to wait for a response, it lets the connection gather the next ones: waking up costs more than a revision."""
+"""After the thread had to wait for a response, it lets the next ones gather: waking up costs more than a revision."""
 
 
 class Watch(Closing):

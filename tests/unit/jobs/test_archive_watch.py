@@ -17,8 +17,8 @@ from backstay.etcd.connection import ConnectionOptions
 from backstay.etcd.messages.results import Header, KeyValue
 from backstay.etcd.messages.watching import Event, EventType, WatchBatch
 from backstay.jobs.archive import members
+from backstay.jobs.archive.continuity import OtherHistoryError
 from backstay.jobs.archive.events import Numbering
-from backstay.jobs.archive.looking import OtherHistoryError
 from backstay.jobs.archive.pace import Pace
 from backstay.jobs.archive.roots import end_of
 from backstay.jobs.archive.watch import Watch
