@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -22,6 +23,7 @@ class Typed:
         for number in range(5):
             cluster.put(b"a", b"%d" % number)
             self.writing.cut(cluster, seconds=[(int(self.place.now.timestamp()) + number, cluster.revision)])
+        self.cluster = cluster
         key = directory / "operator.key"
         key.write_text(self.place.operator.secret)
         key.chmod(0o600)
@@ -59,6 +61,33 @@ def test_verify_and_list_name_a_missing_file_of_the_archive(typed: Typed) -> Non
     for said in (text, typed("list")[1], typed("list", "--archive")[1]):
         assert missing.rpartition("-")[2] in said
         assert "run `backstay backup REPO`" in said
+
+
+def test_a_restore_without_a_time_returns_and_describes_the_newest_state(typed: Typed, tmp_path: Path) -> None:
+    def restored(name: str, *options: str) -> tuple[int, str, int]:
+        status, text = typed("restore", "--to", str(tmp_path / name), "-o", "json", "-q", *options)
+        assert status == 0
+        result = json.loads(text)
+        return result["revision"], result["time"], result["keys"]
+
+    cluster = typed.cluster
+    cluster.put(b"new", b"1")
+    typed.writing.cut(cluster, seconds=[(int(typed.place.now.timestamp()) + 5, cluster.revision)])
+    keys = len(cluster.live())
+    assert restored("newest.db") == (cluster.revision, "2026-11-25T00:15:05Z", keys)
+    assert restored("latest.db", "--at", "latest") == (cluster.revision - 6, "2026-11-25T00:00:00Z", keys - 1)
+
+
+def test_a_missing_file_makes_restore_and_status_warn_with_the_last_time_before_it(
+    typed: Typed, tmp_path: Path
+) -> None:
+    typed.place.store.delete(typed.writing.names[2])
+    for status, text in (typed("restore", "--to", str(tmp_path / "restored.db")), typed("status")):
+        assert status == 3
+        assert "2026-11-25T00:15:01Z" in text
+        assert typed.writing.names[2].rpartition("-")[2] in text
+    assert (tmp_path / "restored.db").exists()
+    assert typed("restore", "--to", str(tmp_path / "now.db"), "--at", "before 2026-11-26")[0] == 5
 
 
 @pytest.mark.usefixtures("berlin")

@@ -1,4 +1,4 @@
-"""The releases before the archive read a repository that has one: they list, verify, copy and restore every backup in it."""
+"""Earlier releases read a repository with today's archive: they list, verify, copy and restore every backup in it."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import json
 import os
 import subprocess
 import sys
+from datetime import timedelta
 from pathlib import Path
 
 import pytest
@@ -16,13 +17,15 @@ from tests.support.backing_up import small_history
 from tests.support.released_program import source_of
 from tests.support.sampling import few
 
-RELEASES = ("b7ff140b", "6084967")
+RELEASES = ("79c1ae57", "b7ff140b", "6084967")
 
 
 @pytest.mark.parametrize("release", few(RELEASES, 1))
 def test_a_released_program_reads_a_repository_with_an_archive(release: str, tmp_path: Path) -> None:
     place, cluster = local_place(tmp_path), small_history()
-    place.now = SystemClock().now()
+    place.now = SystemClock().now() - timedelta(
+        hours=1
+    )  # version 0.2.0 ignores batches that are older than their backup
     writing = Writing(place, place.back_up(cluster))
     for number in range(9):
         cluster.put(b"a", b"%d" % number)
@@ -55,3 +58,6 @@ def test_a_released_program_reads_a_repository_with_an_archive(release: str, tmp
         released("restore", str(tmp_path / "copy"), "--to", str(tmp_path / "restored.db"), "-o", "json")
     )
     assert restored["hash_kv"] == complete.facts.hash_kv.hash
+    if release == RELEASES[0]:
+        moment = released("restore", repository, "--at", str(cluster.revision), "--to", "moment.db", "-o", "json")
+        assert json.loads(moment)["revision"] == cluster.revision

@@ -239,12 +239,15 @@ class Life:
             return ()
         point = self.random.choice(points)
         self._change(point, self.random.choice([Expiry, Expiry, Fade])((point.sequence,), "", "test", 0))
+        if not self.chains[-1].names and point.id == self.chains[-2].root.id:
+            self.newest = None
         return self._items_around({point.id})
 
     def recall(self) -> None:
         if expired := self.place.catalogue().expired:
             point = self.random.choice(expired)
             self._change(point, Recall((point.sequence,), "test"))
+            self.newest = self.newest if self.chains[-1].names else None
 
     def rotate(self) -> None:
         self._revoke({})
@@ -307,7 +310,8 @@ class Life:
             self.successors[self.chains[-1].root.id] = point.manifest.id
         self.chains.append(Chain(point.manifest, snapshot.revision, snapshot.revision))
         self.contents[int(taken.timestamp())].append(snapshot.live())
-        self.contents[point.manifest.lineage, snapshot.revision].append(snapshot.live())
+        for revision in range(1, snapshot.revision + 1):
+            self.contents[point.manifest.lineage, revision].append(self.versions[revision].live())
         self.newest = snapshot.live()
 
     def _cut(self, chain: Chain, seconds: list[tuple[int, int]]) -> None:
@@ -356,19 +360,23 @@ class Life:
             return
         self._checked, repository = stored, self.place.repository()
         points = read_catalogue(repository).require_sound().points
-        listed = {item for span in archived_spans(Timeline(repository, points)) for item in items_of(span)}
-        backups = self._items_of_backups(repository, points)
-        assert not self.listed - listed - backups - set(allowed), "these left the list, and no plan named them"
+        timeline = Timeline(repository, points)
+        listed = {item for span in archived_spans(timeline) for item in items_of(span)}
+        backups = self._items_of_backups(timeline)
+        lost = self.listed - listed - backups - set(allowed)
+        assert not lost, f"these left the list, and no plan named them: {lost}"
         self.listed = listed
+        contents: dict[tuple[str, int | None], Content] = {}
         nearby = {second + step for second in self.contents if isinstance(second, int) for step in (-1, 0, 1)}
         for item in sorted({*listed, *self.contents, *nearby}, key=str):
-            states = list(self._states(repository, points, item))
+            # Most questions share what the list has read. Some begin anew, as a command does.
+            states = list(self._states(Timeline(repository, points) if self.random.random() < 0.1 else timeline, item))
             assert bool(states) == (item in listed or item in backups), f"the list and a restore disagree about {item}"
             for state in states:
-                assert content_of(repository, state) in self.contents[item] or item not in self.contents, (
-                    f"{item} is wrong"
-                )
-                assert item in self.contents or item in backups, f"etcd never had {item}"
+                key = (state.point.id, state.revision)
+                if key not in contents:
+                    contents[key] = content_of(repository, state)
+                assert contents[key] in self.contents.get(item, ()), f"{item} has other content than etcd had"
         self._check_newest(repository, points)
         if not any(chain.is_broken for chain in self.chains):
             assert not archive_findings(repository, points)
@@ -400,10 +408,10 @@ class Life:
         """Whether a clock was set back, so that an earlier second has a higher number."""
         return max(second for chain in self.chains for second, _ in chain.seconds) != self.chains[-1].seconds[-1][0]
 
-    def _items_of_backups(self, repository: Repository, points: tuple[Manifest, ...]) -> set[Item]:
+    def _items_of_backups(self, timeline: Timeline) -> set[Item]:
         """The second of each backup, and the revisions of its history."""
-        timeline, found = Timeline(repository, points), set[Item]()
-        for point in points:
+        found = set[Item]()
+        for point in timeline.points:
             facts = timeline.facts(point)
             found.add(int(point.time.timestamp()))
             found.update(
@@ -411,15 +419,15 @@ class Life:
             )
         return found
 
-    def _states(self, repository: Repository, points: tuple[Manifest, ...], item: Item) -> Iterator[State]:
+    def _states(self, timeline: Timeline, item: Item) -> Iterator[State]:
         """What `--at` chooses for `item`. If several histories have a revision, each backup of the lineage is asked."""
         wanted = [f"{datetime.fromtimestamp(item, UTC):%FT%T}"] if isinstance(item, int) else [f"{item[0]}@{item[1]}"]
         for at in wanted:
             try:
-                yield choose(repository, points, at, now=self.place.now)
+                yield choose(timeline.repository, timeline.points, at, now=self.place.now, timeline=timeline)
             except errors.PointNotFound as problem:
                 if not isinstance(item, int) and "ambiguous" in problem.what:
-                    wanted += [f"{point.id}@{item[1]}" for point in points if point.lineage == item[0]]
+                    wanted += [f"{point.id}@{item[1]}" for point in timeline.points if point.lineage == item[0]]
 
 
 def items_of(span: ArchivedSpan) -> Iterator[Item]:

@@ -1,8 +1,8 @@
 """Finds the batches that follow a backup, by their names. Modification times are never used: copies and wrong clocks change them.
 
 The name of a batch tells its backup. Version 0.2 put a day there instead, and only the notes of such a *dated* batch tell its
-backup. A repository can have hundreds of thousands of them, so only the days from the backup to the next one are read. One batch
-of every other day is read as a sample, because the clock of the follower may have been wrong.
+backup. A repository can have hundreds of thousands of them, so only the days from the backup to the next one are read. A few batches
+of every other day are read as a sample, because the clock of the follower may have been wrong.
 """
 
 from __future__ import annotations
@@ -26,6 +26,7 @@ from backstay.repository.run.reader import RunReader
 
 UNREADABLE = (*DAMAGE, errors.KEY_UNAVAILABLE)
 """Errors that concern one batch, and not the connection to the storage."""
+_SAMPLE = 16
 _LOG = f"/{ObjectClass.LOG.label}/"
 
 
@@ -81,7 +82,7 @@ class BatchIndex:
             if min(first, last) <= day <= max(first, last):
                 roots = self._roots_of(day)
                 found += (*roots.get(point.sequence, ()), *roots.get(None, ()))
-            elif self._samples[day] == point.sequence:
+            elif Link(point.sequence) in self._samples[day]:
                 found += self._roots_of(day)[point.sequence]
         return found
 
@@ -128,12 +129,9 @@ class BatchIndex:
         return self._roots[day]
 
     @cached_property
-    def _samples(self) -> dict[str, int | None]:
-        """The backup that one batch of each day follows."""
-        links = self.links_of([blobs[0] for blobs in self._days.values()])
-        return {
-            names.run_day(name): link.root if link and not link.is_complete else None for name, link in links.items()
-        }
+    def _samples(self) -> dict[str, set[Link | None]]:
+        """The links of some batches of each day. Their names begin with random digits, so the first ones are a fair sample."""
+        return {day: set(self.links_of(blobs[:_SAMPLE]).values()) for day, blobs in self._days.items()}
 
     @cached_property
     def _by_hash(self) -> dict[str, Blob]:

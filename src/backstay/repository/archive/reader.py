@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from datetime import timedelta
+from datetime import datetime, timedelta
 from functools import cached_property, partial
 from itertools import islice
 from typing import TypeVar
@@ -180,18 +180,22 @@ class ArchiveReader:
         index = self.index(point.lineage)
         if not index.may_follow(point) or not self._has_history(point):
             return None
-        revision, complete = self.facts(point).revision, self._complete(point)
-        own = self._lineages[point.lineage]
-        later = islice(own, bisect_right(own, point.sequence, key=lambda other: other.sequence), None)
-        successor = (
-            complete.next if complete else next((other for other in later if other.writer == point.writer), None)
-        )
-        stored = index.following(point, point.time + _LONGEST_CHAIN if successor is None else successor.time)
+        revision = self.facts(point).revision
+        stored = index.following(point, self._replaced_at(point))
         chain = read_chain(self._repository, point, revision, stored, index, self._is_trusted)
         if not chain.batches and chain.problem is None:
             return None
         notes = tuple(batch.notes for batch in chain.batches)
         return Window(point, revision, chain.end, notes, chain.batches, problem=chain.problem, reach=chain.reach)
+
+    def _replaced_at(self, point: Manifest) -> datetime:
+        """When the host that made `point` presumably made its next backup."""
+        if (complete := self._complete(point)) is not None and complete.next is not None:
+            return complete.next.time
+        own = self._lineages[point.lineage]
+        position = bisect_right(own, point.sequence, key=lambda other: other.sequence)
+        times = (other.time for other in islice(own, position, None) if other.writer == point.writer)
+        return next(times, None) or max([point.time + _LONGEST_CHAIN, *(other.time for other in own[position:][:1])])
 
     def _is_trusted(self, batch: Batch) -> bool:
         writer = self._repository.trust.writer(batch.notes.writer)

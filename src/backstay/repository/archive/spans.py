@@ -25,15 +25,7 @@ class ArchivedSpan:
 
 def archived_spans(timeline: Timeline) -> Sequence[ArchivedSpan]:
     """The spans of each cluster, by their beginning. Parts of the archive that cannot be read are left out."""
-    pieces = [span for window in timeline.windows for span in _spans_of(window)]
-    found: list[ArchivedSpan] = []
-    for span in sorted(pieces, key=lambda span: (span.cluster, span.lineage, span.begin, span.start)):
-        if found and _touch(found[-1], span):
-            before = found.pop()
-            found.append(_joined(before, span))
-        else:
-            found.append(span)
-    return sorted(found, key=lambda span: (span.cluster, span.begin))
+    return _joined_spans(timeline.windows)
 
 
 def gap_ends(spans: Sequence[ArchivedSpan]) -> Iterator[datetime | None]:
@@ -46,9 +38,25 @@ def gap_ends(spans: Sequence[ArchivedSpan]) -> Iterator[datetime | None]:
 
 
 def lost_spans(before: Timeline, after: Timeline) -> Sequence[ArchivedSpan]:
-    """The spans of `before` of which `after` lacks a part."""
-    kept = archived_spans(after)
-    return [span for span in archived_spans(before) if not any(_contains(other, span) for other in kept)]
+    """The spans of the windows of `before` that `after` lacks, completely or in part."""
+    kept = {(window.point.id, window.end, len(window.seconds)) for window in after.windows}
+    return _joined_spans(
+        [window for window in before.windows if (window.point.id, window.end, len(window.seconds)) not in kept]
+    )
+
+
+def _joined_spans(windows: Sequence[Window]) -> Sequence[ArchivedSpan]:
+    pieces = [span for window in windows for span in _spans_of(window)]
+    found: list[ArchivedSpan] = []
+    for span in sorted(pieces, key=lambda span: (span.cluster, span.lineage, span.begin, span.start)):
+        if found and _touch(found[-1], span):
+            last = found[-1]
+            found[-1] = replace(
+                last, end=max(last.end, span.end), start=min(last.start, span.start), last=max(last.last, span.last)
+            )
+        else:
+            found.append(span)
+    return sorted(found, key=lambda span: (span.cluster, span.begin))
 
 
 def _spans_of(window: Window) -> Iterator[ArchivedSpan]:
@@ -75,11 +83,3 @@ def _touch(one: ArchivedSpan, later: ArchivedSpan) -> bool:
         (later.begin - one.end).total_seconds() <= 1 and later.start <= one.last + 1 and one.start <= later.last + 1
     )
     return is_close and one.lineage == later.lineage
-
-
-def _joined(one: ArchivedSpan, later: ArchivedSpan) -> ArchivedSpan:
-    return replace(one, end=max(one.end, later.end), start=min(one.start, later.start), last=max(one.last, later.last))
-
-
-def _contains(span: ArchivedSpan, part: ArchivedSpan) -> bool:
-    return span.lineage == part.lineage and span.begin <= part.begin and _joined(span, part) == span

@@ -61,8 +61,11 @@ def choose(
     *,
     within_history: bool = True,
     now: datetime | None = None,
+    timeline: Timeline | None = None,
 ) -> State:
     """Find `wanted` among `points`, which are oldest first. Older revisions are considered only if `within_history`.
+
+    A caller that has the `timeline` of these points passes it, so that the archive is read only once.
 
     Raises `POINT_NOT_FOUND`, `USAGE`, and `KEY_UNAVAILABLE` where an identity is needed.
     """
@@ -70,7 +73,7 @@ def choose(
         raise errors.POINT_NOT_FOUND.error(
             "the repository has no backups yet", next_step="make a backup with `backstay backup REPO`"
         )
-    timeline = Timeline(repository, points) if within_history else None
+    timeline = (timeline or Timeline(repository, points)) if within_history else None
     wanted, now = wanted.strip(), now or SystemClock().now()
     if found := _REVISION_OF.fullmatch(wanted):
         return _at_revision(repository, _with_id(points, found[1]), int(found[2]), timeline)
