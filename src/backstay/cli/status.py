@@ -195,9 +195,8 @@ def as_text(cluster: ClusterStatus) -> str:
         ("Last backup", "none" if cluster.newest is None else time_plain(cluster.newest)),
         ("Last verified", "none" if verified is None else f"{verified.point}: {verified_text(verified)}"),
     ]
-    archived = [each.state.archived for each in cluster.copies if each.state and each.state.archived]
-    if archived:
-        rows.append(("Archive", f"every change up to {time_plain(max(archived))}"))
+    if cluster.archived is not None:
+        rows.append(("Archive", f"every change up to {time_plain(cluster.archived)}"))
     store_keys = sorted({name for each in cluster.copies if each.state for name in each.state.store_keys})
     if store_keys:
         rows.append(("Encryption", f"`backstay serve` encrypts the values; a restore needs {' and '.join(store_keys)}"))

@@ -181,6 +181,8 @@ def _promise(status: ClusterStatus | None) -> Iterator[Kept]:
         yield Kept(
             "Lost if etcd broke now", span(lost), _share(lost, allowed), f"{_of(allowed)}{following}".removeprefix("; ")
         )
+    if status.archived is not None:
+        yield Kept("Every change until", moment(status.archived), None, "in the archive")
     if rebuilt is not None and rebuilt.seconds is not None:
         took, allowed = timedelta(seconds=rebuilt.seconds), promised.rto if promised is not None else None
         measured = f"measured on {day(rebuilt.time)} by a test restore"

@@ -181,9 +181,16 @@ class ClusterStatus:
         return _newest(self.copies)
 
     @property
+    def archived(self) -> datetime | None:
+        """The archive of some copy restores every change up to this time; None without an archive."""
+        return max((copy.state.archived for copy in self.copies if copy.state and copy.state.archived), default=None)
+
+    @property
     def lost_now(self) -> timedelta | None:
-        """The time since the newest backup; None without one. If the cluster were lost now, all writes since then would be lost."""
-        return None if self.newest is None else self.now - self.newest
+        """The time since the newest backup or archived change; None without a backup. A loss of the cluster would cost this much."""
+        if self.newest is None:
+            return None
+        return self.now - (self.newest if self.archived is None else max(self.newest, min(self.archived, self.now)))
 
     @property
     def rebuilt(self) -> Verified | None:
@@ -318,9 +325,12 @@ def _of_copy(copy: CopyStatus, promised: Promised | None, newest: datetime | Non
 def _of_promise(status: ClusterStatus, promised: Promised) -> list[Finding]:
     found: list[Finding] = []
     lost, rebuilt = status.lost_now, status.rebuilt
-    if lost is not None and lost > promised.rpo:
-        evidence = f"the writes of {span_text(lost)} would be lost; the tier allows {span_text(promised.rpo)}"
-        found.append(RPO_BREACHED.at(status.cluster, evidence))
+    # The tier promises backups, so a fresh archive does not excuse missing ones.
+    if lost is not None and status.newest is not None and (age := status.now - status.newest) > promised.rpo:
+        what = f"the writes of {span_text(lost)} would be lost"
+        if lost <= promised.rpo:
+            what = f"only the archive has the writes of the last {span_text(age)}"
+        found.append(RPO_BREACHED.at(status.cluster, f"{what}; the tier allows {span_text(promised.rpo)}"))
     if rebuilt is None or rebuilt.seconds is None:
         if status.newest is not None:
             states = [each.state for each in status.copies if each.state is not None]
