@@ -187,7 +187,7 @@ class ClusterStatus:
 
     @property
     def lost_now(self) -> timedelta | None:
-        """The time since the newest backup or archived change; None without a backup. A loss of the cluster would cost this much."""
+        """The time since the newest backup or archived change, whose writes a lost cluster would cost; None without a backup."""
         if self.newest is None:
             return None
         return self.now - (self.newest if self.archived is None else max(self.newest, min(self.archived, self.now)))

@@ -1,8 +1,8 @@
 """Finds the batches that follow a backup, by their names. Modification times are never used: copies and wrong clocks change them.
 
 The name of a batch tells its backup. Version 0.2 put a day there instead, and only the notes of such a *dated* batch tell its
-backup. A repository can have hundreds of thousands of them, so only the days from the backup to the next one are read. A few batches
-of every other day are read as a sample, because the clock of the follower may have been wrong.
+backup. A repository can have hundreds of thousands of them, so only the days from the backup to the next one are read. A few
+batches of every other day are read as a sample, because the clock of the follower may have been wrong.
 """
 
 from __future__ import annotations

@@ -49,7 +49,8 @@ def plan(call: RepositoryCall, *, wish: RetentionOptions, now: str) -> int:
     A rule such as `15m:7d` keeps the last backup of every 15 minutes for 7 days, counted from the newest backup.
     Protected backups, the newest ones, and the newest well verified ones stay in any case. A backup that is older
     than --all-within keeps its state, but not the revisions between it and the one before; the plan calls this `fade`.
-    With a dropped or faded backup, the archived seconds before and after it go too. The exit status is 9 when the plan looks like a mistake and is refused.
+    With a dropped or faded backup, the archived seconds before and after it go too. The exit status is 9 when
+    the plan looks like a mistake and is refused.
     """
     time = given_time(now, "--now") if now else call.now()
     with call.opened() as opened:
