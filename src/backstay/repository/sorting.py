@@ -165,8 +165,8 @@ class _Part(Generic[Item]):
         seal = SealReader(self._header, "", self._key, _NAME)
         for number, (offset, length) in enumerate(self._frames):
             self._file.seek(offset)
-            sealed = self._file.read(length)
-            yield from self._packing.decode(unpack(seal.open(number, sealed[4:]), _NAME))
+            # The sealed frame has no variable, because every part would keep one in memory during the merge.
+            yield from self._packing.decode(unpack(seal.open(number, self._file.read(length)[4:]), _NAME))
 
     def _put(self, seal: SealWriter, batch: list[Item], offset: int) -> int:
         frame = seal.frame(pack(self._packing.encode(batch), _LEVEL))
