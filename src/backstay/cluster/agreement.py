@@ -18,7 +18,7 @@ from backstay.values import Revision
 AGREE_SECONDS = 30.0
 POLL_SECONDS = 0.05
 
-REFUSED_AND_ALIVE = (errors.PERMISSION_DENIED, errors.AUTHENTICATION_FAILED)
+REFUSED_AND_ALIVE = (errors.PermissionDenied, errors.AuthenticationFailed)
 """The errors that a store with users returns for a request without a user. Such an error also proves that the member runs."""
 
 
@@ -45,7 +45,7 @@ def agreed(
         try:
             answers = _answers(clients, promise)
         except BackstayError as said:
-            if said.kind in REFUSED_AND_ALIVE:
+            if isinstance(said, REFUSED_AND_ALIVE):
                 return None
             problem = said  # the member lags behind, or has just compacted
         else:

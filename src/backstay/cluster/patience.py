@@ -12,11 +12,10 @@ from typing import TypeVar
 
 from backstay import errors
 from backstay.clock import Clock
-from backstay.errors import BackstayError
 
 T = TypeVar("T")
 
-WITHOUT_LEADER = (errors.DEADLINE_EXCEEDED, errors.CLUSTER_UNAVAILABLE)
+WITHOUT_LEADER = (errors.DeadlineExceeded, errors.ClusterUnavailable)
 """The errors that a member returns if it cannot reach a majority of the members."""
 
 ELECTION_SECONDS = 10.0
@@ -65,7 +64,7 @@ def after_election(ask: Callable[[], T], clock: Clock) -> T:
     while True:
         try:
             return ask()
-        except BackstayError as problem:
-            if problem.kind not in WITHOUT_LEADER or clock.monotonic() > deadline:
+        except WITHOUT_LEADER:
+            if clock.monotonic() > deadline:
                 raise
         clock.sleep(_POLL_SECONDS)

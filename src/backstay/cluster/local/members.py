@@ -63,7 +63,7 @@ class Starter:
                     client.kv.range(b"health", keys_only=True, timeout_seconds=ANSWER_SECONDS)
                     return
                 except BackstayError as problem:
-                    if problem.kind in REFUSED_AND_ALIVE:
+                    if isinstance(problem, REFUSED_AND_ALIVE):
                         return
                     said = problem
                 self.refuse_ended(member)

@@ -74,7 +74,7 @@ def cluster_status(cluster: LocalCluster, clock: Clock, *, user: str = "", passw
         cluster.name,
         str(cluster.directory),
         any(health.problem is None for health in healths),
-        any(health.problem is not None and health.problem.kind in REFUSED_AND_ALIVE for health in healths),
+        any(health.problem is not None and isinstance(health.problem, REFUSED_AND_ALIVE) for health in healths),
         next((each.name for each in reports if each.role == "leader"), ""),
         reports,
         tuple(alarms),

@@ -10,6 +10,7 @@ Within a lineage, the sequence orders the roots. `number` orders lineages: each 
 
 from __future__ import annotations
 
+import contextlib
 import hashlib
 import json
 import re
@@ -87,11 +88,8 @@ def put_root(
         "deletion": end.is_deletion,
         "keys": sorted(set(keys)),
     }
-    try:
+    with contextlib.suppress(errors.TargetExists):
         write_durable(disk, directory / f"root-{lineage}-{sequence:016d}", json.dumps(value).encode())
-    except errors.BackstayError as problem:
-        if problem.kind is not errors.TARGET_EXISTS:
-            raise
 
 
 def read_roots(directory: Path) -> list[Root]:

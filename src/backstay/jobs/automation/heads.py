@@ -17,7 +17,7 @@ from backstay.repository.repository import Repository
 _LOOKED_AT = 1000
 """How many manifests of a lineage to read at most. The newest ones may belong to maintenance, and not to a backup."""
 
-_NO_HEAD = (*BROKEN, errors.OBJECT_MISSING)
+_NO_HEAD = (*BROKEN, errors.ObjectMissing)
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,10 +59,8 @@ def _newest_point(repository: Repository, lineage: str, newest_first: Sequence[i
     for sequence in newest_first:
         try:
             manifest = read_manifest(repository, lineage, sequence, None)
-        except errors.BackstayError as problem:
-            if problem.kind in _NO_HEAD:
-                continue  # verification reports damage; it must not prevent a new backup
-            raise
+        except _NO_HEAD:
+            continue  # verification reports damage; it must not prevent a new backup
         if manifest.kind == BACKUP and is_authorized(repository, manifest):
             return manifest
     return None

@@ -48,7 +48,7 @@ def plan_round(options: ConnectionOptions, clock: Clock) -> Round:
         try:
             members = client.cluster.members().members
         except errors.BackstayError as problem:
-            if problem.kind in WITHOUT_LEADER:
+            if isinstance(problem, WITHOUT_LEADER):
                 # `_planned` raises a better error, which names the unhealthy member.
                 _planned(client.cluster.members(linearizable=False).members, options, clock)
             raise

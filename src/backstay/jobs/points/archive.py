@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from backstay import errors
 from backstay.findings import Finding, Severity, declare
 from backstay.repository.archive.batches import require_content
 from backstay.repository.archive.timeline import Timeline
@@ -34,9 +33,7 @@ def archive_findings(repository: Repository, points: Sequence[Manifest]) -> Sequ
     for batch in batches:
         try:
             require_content(batch)
-        except errors.BackstayError as problem:
-            if problem.kind not in DAMAGE:
-                raise
+        except DAMAGE as problem:
             problems.append(problem)
     found = [ARCHIVE_DAMAGED.at(problem.where or "archive", str(problem)) for problem in problems]
     if timeline.missing_key is not None:

@@ -12,7 +12,6 @@ from backstay import errors
 from backstay.clock import Clock
 from backstay.cluster.membership import Membership
 from backstay.cluster.patience import WITHOUT_LEADER, after_election
-from backstay.errors import BackstayError
 from backstay.etcd.client import Client
 from backstay.etcd.connection import ConnectionOptions, Credentials
 from backstay.etcd.health import check_health
@@ -50,9 +49,7 @@ def plan_leave(facts: HostFacts, name: str, clock: Clock) -> LeavePlan:
     try:
         with Client(with_short_deadline([facts.etcd.endpoint], credentials), clock=clock) as client:
             members = after_election(client.cluster.members, clock).members
-    except BackstayError as problem:
-        if problem.kind not in WITHOUT_LEADER:
-            raise
+    except WITHOUT_LEADER as problem:
         raise errors.LEAVE_REFUSED.error(
             "the cluster has no majority, so it cannot remove a member",
             where=facts.etcd.endpoint,

@@ -78,9 +78,7 @@ def checked_batch(repository: Repository, point: Manifest, blob: Blob) -> Batch 
         # Only the hash in its name proves the batch of a revoked key. For a small batch the check costs no request.
         if batch.reader.is_in_memory or writer is None or writer.revoked is not None:
             batch.reader.require_name()
-    except errors.BackstayError as problem:
-        if problem.kind not in UNREADABLE:
-            raise
+    except UNREADABLE as problem:
         return problem
     return batch
 

@@ -24,7 +24,7 @@ from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.repository import Repository
 from backstay.repository.run.reader import RunReader
 
-UNREADABLE = (*DAMAGE, errors.KEY_UNAVAILABLE)
+UNREADABLE = (*DAMAGE, errors.KeyUnavailable)
 """Errors that concern one batch, and not the connection to the storage."""
 _SAMPLE = 16
 _LOG = f"/{ObjectClass.LOG.label}/"
@@ -149,9 +149,7 @@ class BatchIndex:
                 keys=repository.key_of,
             )
             return peek_link(reader.notes(), blob.name)
-        except errors.BackstayError as problem:
-            if problem.kind not in UNREADABLE:
-                raise
+        except UNREADABLE:
             return None
 
 

@@ -213,9 +213,7 @@ class ArchiveReader:
         """The result of `read`; None after damage or for a missing key, which is then remembered."""
         try:
             return read()
-        except errors.BackstayError as problem:
-            if problem.kind not in UNREADABLE:
-                raise
+        except UNREADABLE as problem:
             self._unreadable[what] = problem
             return None
 

@@ -224,9 +224,7 @@ def _read_chain(
                 # The chain is intact up to here, so users can still restore this point by its id.
                 damage, is_accepted = damage or problem, True
             (manifests if is_accepted else ignored).append(before)
-    except errors.BackstayError as problem:
-        if problem.kind not in DAMAGE:
-            raise
+    except DAMAGE as problem:
         damage = damage or problem
     if first > 1 and not is_end and not (follows_gap and ignored and ignored[0].sequence == first):
         floor = floor_of(manifests)
@@ -315,10 +313,10 @@ def readable_facts(repository: Repository, manifest: Manifest) -> PointFacts | N
         return None
 
 
-BROKEN = (errors.CHAIN_BROKEN, errors.SIGNATURE_WRONG, errors.OBJECT_DAMAGED)
+BROKEN = (errors.ChainBroken, errors.SignatureWrong, errors.ObjectDamaged)
 """Errors of a document that exists but cannot be trusted."""
 
-DAMAGE = (*BROKEN, errors.OBJECT_MISSING, errors.REPOSITORY_NEWER)
+DAMAGE = (*BROKEN, errors.ObjectMissing, errors.RepositoryNewer)
 """Errors of a document itself, not of the connection to the storage."""
 
 

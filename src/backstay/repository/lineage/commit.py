@@ -182,11 +182,9 @@ def _read_or_overtaken(repository: Repository, lineage: str, sequence: int) -> M
         return read_manifest(repository, lineage, sequence, None)
     except errors.ObjectMissing as problem:
         raise OvertakenError(f"entry {sequence} of the list of backups is missing") from problem
-    except errors.BackstayError as problem:
-        if problem.kind in BROKEN:
-            # Anybody who can write to the storage can put a broken manifest there, and that must not stop backups.
-            raise OvertakenError(str(problem)) from problem
-        raise
+    except BROKEN as problem:
+        # Anybody who can write to the storage can put a broken manifest there, and that must not stop backups.
+        raise OvertakenError(str(problem)) from problem
 
 
 def _require_followed(repository: Repository, manifest: Manifest) -> None:

@@ -10,7 +10,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from backstay import errors
 from backstay.repository import names
 from backstay.repository.lineage.catalogue import (
     DAMAGE,
@@ -34,9 +33,7 @@ def read_newest(repository: Repository, cluster: str) -> Catalogue | None:
     """
     try:
         return _read(repository, cluster)
-    except errors.BackstayError as problem:
-        if problem.kind not in DAMAGE:
-            raise
+    except DAMAGE:
         return None
 
 

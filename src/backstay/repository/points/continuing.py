@@ -63,7 +63,7 @@ def newest_lineage(repository: Repository, cluster: str, entropy: Entropy) -> st
     """
     catalogue = read_catalogue(repository)
     for problem in catalogue.damage:
-        if problem.kind not in BROKEN:
+        if not isinstance(problem, BROKEN):
             raise problem
     own = [each.lineage for each in catalogue.points if each.cluster == cluster]
     broken = {each.id for each in catalogue.lineages if each.damage is not None}

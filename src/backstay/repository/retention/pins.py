@@ -136,9 +136,8 @@ def _require_there(repository: Repository, manifest: Manifest, since: int) -> No
     except OvertakenError:
         # The manifests after the point are incomplete. Only the whole catalogue shows whether the point still exists.
         is_swept = all(each.id != manifest.id for each in read_catalogue(repository).points)
-    except errors.BackstayError as problem:
-        if problem.kind not in DAMAGE:
-            raise
+    except DAMAGE:
+        pass
         # A damaged chain does not prove a sweep. The damage was reported when the user chose the point.
     if is_swept:
         raise errors.POINT_NOT_FOUND.error(

@@ -47,7 +47,7 @@ STARTING_SECONDS = 10.0
 """How long an etcd with little data may take to start."""
 
 _REFUSALS = (
-    *REFUSED_AND_ALIVE, errors.ENDPOINT_TLS, errors.CREDENTIALS_INVALID, errors.CREDENTIALS_UNREADABLE
+    *REFUSED_AND_ALIVE, errors.EndpointTls, errors.CredentialsInvalid, errors.CredentialsUnreadable
 )  # fmt: skip
 """A healthy etcd causes these errors too, if our credentials do not fit."""
 
@@ -206,7 +206,7 @@ def _why_healthy(etcd: Installation, data_directory: Path, clock: Clock) -> str:
             problem = own
         if problem is None:
             return "etcd answers reads and has no alarm" if health.is_healthy else ""
-        if problem.kind in _REFUSALS and lasts(lambda: is_locked(database), clock):
+        if isinstance(problem, _REFUSALS) and lasts(lambda: is_locked(database), clock):
             return f"etcd runs, but its health cannot be checked: {problem}"
         if clock.monotonic() >= deadline or not lasts(is_there, clock):
             break

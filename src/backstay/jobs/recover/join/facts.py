@@ -128,7 +128,7 @@ def _asked(options: JoinOptions, credentials: Credentials, clock: Clock) -> tupl
 
 def _unanswered(options: JoinOptions, problem: BackstayError) -> BackstayError:
     """The error if the cluster lists no members: it has no majority, or nobody answers."""
-    if problem.kind in WITHOUT_LEADER:
+    if isinstance(problem, WITHOUT_LEADER):
         return errors.JOIN_REFUSED.error(
             "the cluster has no majority, so it cannot accept a new member",
             where=options.url,
