@@ -52,8 +52,8 @@ def removal_command(directory: Path) -> list[str]:
 def python_environment() -> dict[str, str]:
     """The environment for `python_command`, in which the new process finds the same installation of backstay as this process."""
     here, home = os.getcwd(), Path(__file__).resolve().parent.parent
-    given = [os.path.abspath(each) for each in os.environ.get("PYTHONPATH", "").split(os.pathsep) if each]
-    path = [each for each in given if each != here]
+    given = [os.path.abspath(entry) for entry in os.environ.get("PYTHONPATH", "").split(os.pathsep) if entry]
+    path = [entry for entry in given if entry != here]
     if home.name not in _INSTALLED:
         path.append(str(home))  # a source tree that is not installed
     environment = environment_for("PYTHONHOME", "PYTHONDONTWRITEBYTECODE", "PYTHONPYCACHEPREFIX", "BACKSTAY_NATIVE")

@@ -144,7 +144,7 @@ class Backup(Closing, Mapping[str, JsonObject]):
         return Choice(self._objects.find(resource) if resource is not None else None, namespace, name)
 
     def _read(self) -> Iterator[tuple[str, JsonObject]]:
-        return self._held((key_text(each.key), _shown(each)) for each in self._objects.objects())
+        return self._held((key_text(obj.key), _shown(obj)) for obj in self._objects.objects())
 
     def _held(self, found: Iterator[_T]) -> Iterator[_T]:
         """Yield from `found` while keeping this backup open: the caller may have no other reference to it."""
@@ -204,7 +204,7 @@ def open_source(
         connection = replace(connection, endpoints=tuple(endpoints), discovery_srv=None)
     sources = Sources(
         connection,
-        Access.from_arguments(tuple(str(each) for each in identities), {**os.environ, **(environment or {})}),
+        Access.from_arguments(tuple(str(identity) for identity in identities), {**os.environ, **(environment or {})}),
         at="" if isinstance(at, int) else at,
         cache=NO_CACHE,
         adopt_log=adopt_log,
@@ -215,10 +215,10 @@ def open_source(
     raise AssertionError("an ExitStack keeps no exception")
 
 
-def _shown(each: KubernetesObject) -> JsonObject:
+def _shown(obj: KubernetesObject) -> JsonObject:
     """The object, or a labelled placeholder for a value that is not an object."""
-    if each.json is not None:
-        return each.json
-    if each.problem is not None:
-        return {"$problem": {"code": each.problem.code, "text": each.problem.text}}
-    return {"$text": each.text}
+    if obj.json is not None:
+        return obj.json
+    if obj.problem is not None:
+        return {"$problem": {"code": obj.problem.code, "text": obj.problem.text}}
+    return {"$text": obj.text}

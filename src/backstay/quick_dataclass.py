@@ -97,12 +97,12 @@ def _reading(fields: Sequence[dataclasses.Field[Any]]) -> Mapping[str, Callable[
         for name, value in zip(names, state, strict=True):
             _set(self, name, value)
 
-    return {each.__name__: each for each in (__repr__, __eq__, __hash__, __getstate__, __setstate__)}
+    return {method.__name__: method for method in (__repr__, __eq__, __hash__, __getstate__, __setstate__)}
 
 
 def _values(names: Sequence[str]) -> Callable[[object], tuple[Any, ...]]:
     """A function that returns the values of these fields."""
-    return attrgetter(*names) if len(names) > 1 else lambda each: tuple(getattr(each, name) for name in names)
+    return attrgetter(*names) if len(names) > 1 else lambda instance: tuple(getattr(instance, name) for name in names)
 
 
 def _refuse_to_set(self: object, name: str, value: object) -> None:

@@ -112,4 +112,4 @@ def _escaped(character: str) -> str:
 
 def _one_line(note: str) -> str:
     """The note on one line: a comment ends with its line, and a shell would run the next line."""
-    return "".join(each if each.isprintable() else " " for each in note)
+    return "".join(char if char.isprintable() else " " for char in note)

@@ -44,18 +44,22 @@ def find_configured_backups(urls: Iterable[str], environment: Mapping[str, str],
     wanted = {_plain(url) for url in urls}
     if not wanted and not configuration.clusters:
         entries = configuration.repositories.values()
-        return ConfiguredBackups(tuple(suggest("{}", each.name) for each in entries if _has_repository(each)))
+        return ConfiguredBackups(tuple(suggest("{}", entry.name) for entry in entries if _has_repository(entry)))
     known = configuration.clusters.values()
-    clusters = [each for each in known if not wanted or wanted & set(map(_plain, each.endpoints))]
+    clusters = [configured for configured in known if not wanted or wanted & set(map(_plain, configured.endpoints))]
     if len(clusters) != 1:
         return ConfiguredBackups()
     (cluster,) = clusters
     return ConfiguredBackups(
-        tuple(_named(configuration, cluster, each.name) for each in cluster.repositories if _has_repository(each)),
         tuple(
-            Path(each.location.removeprefix("file://"))
-            for each in cluster.repositories
-            if each.form is Form.PLAIN and each.location.startswith(("/", "file:///"))
+            _named(configuration, cluster, repository.name)
+            for repository in cluster.repositories
+            if _has_repository(repository)
+        ),
+        tuple(
+            Path(repository.location.removeprefix("file://"))
+            for repository in cluster.repositories
+            if repository.form is Form.PLAIN and repository.location.startswith(("/", "file:///"))
         ),
         _remembered(cluster, configuration, environment),
     )
@@ -64,7 +68,7 @@ def find_configured_backups(urls: Iterable[str], environment: Mapping[str, str],
 def _remembered(
     cluster: Cluster, configuration: Configuration, environment: Mapping[str, str]
 ) -> RememberedPoint | None:
-    if all(each.form is not Form.REPOSITORY for each in cluster.repositories):
+    if all(repository.form is not Form.REPOSITORY for repository in cluster.repositories):
         return None
     from backstay.assembly.repositories import Access  # loaded only where there is a repository
     from backstay.jobs.backup.state import furthest_point
@@ -80,13 +84,13 @@ def _named(configuration: Configuration, cluster: Cluster, repository: str) -> C
 
 def _has_repository(entry: RepositoryEntry) -> bool:
     """Whether `entry` may have a repository. A local directory must contain a repository; a remote storage is not checked."""
-    place = entry.location.removeprefix("file://")
+    directory = entry.location.removeprefix("file://")
     if entry.form is not Form.REPOSITORY:
         return False
-    if not place.startswith("/"):
+    if not directory.startswith("/"):
         return True
     try:
-        return (Path(place) / DESCRIPTION).exists()
+        return (Path(directory) / DESCRIPTION).exists()
     except PermissionError:
         return True
 

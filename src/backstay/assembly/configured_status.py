@@ -45,7 +45,7 @@ def configured_statuses(
         if not chosen:
             reporter.warn(f"{file} has no cluster to check; add a section [clusters.NAME] for each cluster")
         wiring = Wiring(own, reporter, usual_tools(own, reporter))
-        jobs += [partial(_of_cluster, each, promised_to(each, scale), wiring) for each in chosen]
+        jobs += [partial(_of_cluster, configured, promised_to(configured, scale), wiring) for configured in chosen]
     if cluster and not jobs:
         raise errors.USAGE.error(
             f"none of the configuration files has a cluster called `{cluster}`",
@@ -59,31 +59,29 @@ def _of_cluster(cluster: Cluster, promise: Promised, wiring: Wiring) -> ClusterS
     now = SystemClock().now()
     copies = wiring.copies(cluster, promise)
     answers = ThreadedWorkers().work({copy.name: _asking(copy) for copy in copies}, _ASKING_SECONDS)
-    places = {copy.name: copy for copy in promise_of(cluster).copies}
+    by_name = {copy.name: copy for copy in promise_of(cluster).copies}
     problems = present_problems(wiring.access.state_directory, cluster.name, now)
     journal = RunJournal(wiring.access.state_directory, cluster.name, LocalDisk(), cluster.places)
     memory = journal.load()
     statuses = [
-        _with_attempts(_copy_status(places[name], answer, problems.get(name, "")), memory.of(name))
+        _with_attempts(_copy_status(by_name[name], answer, problems.get(name, "")), memory.of(name))
         for name, answer in answers.items()
     ]
     next_start = None
-    if any(each.runs for each in memory.copies.values()):
+    if any(copy.runs for copy in memory.copies.values()):
         plans = plans_of(promise, {copy.name: memory.of(copy.name) for copy in copies}, now)
         next_start = min(plan.start for plan in plans.values())
     else:
-        newest = max((each.state.newest for each in statuses if each.state and each.state.newest), default=None)
+        newest = max((status.state.newest for status in statuses if status.state and status.state.newest), default=None)
         next_start = None if newest is None else newest + promise.interval
     return replace(judge(cluster.name, promise, statuses, now, next_start), is_running=journal.is_running)
 
 
 def _with_attempts(copy: CopyStatus, memory: CopyMemory) -> CopyStatus:
     """`copy` with the runs of this host. Failed runs are no longer a finding when somebody has made a backup after them."""
-    own = (
-        each for each in memory.runs if each.ended > each.started or not each.good
-    )  # others' backups have no duration
-    copy = replace(copy, runs=tuple(sorted(own, key=lambda each: each.started, reverse=True)))
-    last = max((each.started for each in memory.runs), default=None)
+    own = (run for run in memory.runs if run.ended > run.started or not run.good)  # others' backups have no duration
+    copy = replace(copy, runs=tuple(sorted(own, key=lambda run: run.started, reverse=True)))
+    last = max((run.started for run in memory.runs), default=None)
     newest = copy.state.newest if copy.state is not None else None
     if last is None or not memory.failures or (newest is not None and newest > last):
         return copy
@@ -92,8 +90,8 @@ def _with_attempts(copy: CopyStatus, memory: CopyMemory) -> CopyStatus:
 
 def _asking(copy: ConfiguredCopy) -> Callable[[], CopyState]:
     def ask() -> CopyState:
-        with copy.open() as place:
-            return place.state(SystemClock().now())
+        with copy.open() as address:
+            return address.state(SystemClock().now())
 
     return ask
 

@@ -49,13 +49,13 @@ class Wiring:
 
     def copies(self, cluster: Cluster, promise: Promised) -> list[ConfiguredCopy]:
         """Every copy of `cluster`, in the order of the configuration."""
-        places = {copy.name: copy.place for copy in promise_of(cluster).copies}
-        return [self._copy(cluster, entry, places[entry.name], promise) for entry in cluster.repositories]
+        storages = {copy.name: copy.place for copy in promise_of(cluster).copies}
+        return [self._copy(cluster, entry, storages[entry.name], promise) for entry in cluster.repositories]
 
-    def _copy(self, cluster: Cluster, entry: RepositoryEntry, place: CopyPlace, promise: Promised) -> ConfiguredCopy:
+    def _copy(self, cluster: Cluster, entry: RepositoryEntry, storage: CopyPlace, promise: Promised) -> ConfiguredCopy:
         # Limit the time that a run waits for one storage. Otherwise the next run, and with it all copies, would be late.
         seconds = min(LONGEST_PATIENCE_SECONDS, promise.patience.total_seconds() / 4)
-        patience = Patience(attempts=ATTEMPTS, total_seconds=seconds)
+        retry_policy = Patience(attempts=ATTEMPTS, total_seconds=seconds)
         if entry.form is Form.PLAIN:
             sealing = Sealing(
                 compress=True,
@@ -63,11 +63,11 @@ class Wiring:
             )
 
             def opened_place() -> AbstractContextManager[Place]:
-                return self._place(entry.location, patience)
+                return self._place(entry.location, retry_policy)
 
             return PlainCopy(
                 entry.name,
-                place,
+                storage,
                 promise.keep if entry.keep is None else entry.keep.length,
                 sealing,
                 promise.verified_within,
@@ -77,12 +77,16 @@ class Wiring:
             )
 
         def opener(location: str) -> Callable[[], AbstractContextManager[Repository]]:
-            return lambda: opened_repository(location, self.access, self.reporter, patience)
+            return lambda: opened_repository(location, self.access, self.reporter, retry_policy)
 
-        others = [each for each in cluster.repositories if each.form is Form.REPOSITORY and each is not entry]
+        others = [
+            repository
+            for repository in cluster.repositories
+            if repository.form is Form.REPOSITORY and repository is not entry
+        ]
         return RepositoryCopy(
             entry.name,
-            place,
+            storage,
             promise.cluster,
             entry.retention(cluster.tier),
             promise.verified_within,
@@ -90,14 +94,14 @@ class Wiring:
             self._state_of,
             self.tools,
             entry.lock,
-            tuple(opener(each.location) for each in others) if entry.requires_copy else (),
+            tuple(opener(repository_entry.location) for repository_entry in others) if entry.requires_copy else (),
             promise.keep,
         )
 
     @contextmanager
-    def _place(self, location: str, patience: Patience) -> Iterator[Place]:
+    def _place(self, location: str, retry_policy: Patience) -> Iterator[Place]:
         where = parse_location(location)
-        with opened_store(location, self.access, patience) as store:
+        with opened_store(location, self.access, retry_policy) as store:
             yield Place(store, Path(where.path) if where.scheme == "file" else None)
 
     def _state_of(self, repository: Repository) -> WriterState:

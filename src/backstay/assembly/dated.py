@@ -72,7 +72,7 @@ def backup_after(points: Sequence[Manifest], text: str) -> Manifest | None:
     None if there is no later backup, or if `text` is not an absolute time.
     """
     span = read_time(text)
-    return None if span is None else next((each for each in points if each.time >= span.begin + span.length), None)
+    return None if span is None else next((point for point in points if point.time >= span.begin + span.length), None)
 
 
 def _later(sources: Sources, source: str, at: str, reporter: Reporter) -> Manifest | None:

@@ -36,7 +36,7 @@ def decryption_of(
     if socket and "://" not in socket:
         socket = f"unix://{Path(socket).absolute()}"
     connect = (lambda endpoint, version: plugin_at(socket or endpoint, version)) if local is None or socket else None
-    found = [read_configuration(read_text(each), str(each), local=local, connect=connect) for each in files]
+    found = [read_configuration(read_text(file), str(file), local=local, connect=connect) for file in files]
     return found[0] if len(found) == 1 else JoinedDecryption(found)
 
 

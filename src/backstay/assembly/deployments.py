@@ -32,7 +32,7 @@ def deployment_of(path: Path, cluster: str, *, state: str, metrics: str) -> Depl
         # A run that hangs must not delay the next run beyond the RPO.
         longest=min(rpo, _LONGEST_RUN),
         state=host_path(state, "--state-dir"),
-        pki=tuple(PurePosixPath(each) for each in (chosen.cacert, chosen.cert, chosen.key) if each is not None),
+        pki=tuple(PurePosixPath(file) for file in (chosen.cacert, chosen.cert, chosen.key) if file is not None),
         authorities=_authorities(chosen),
         places=_places(chosen),
         credentials=_schemes(chosen),
@@ -57,15 +57,15 @@ def host_path(text: str, option: str) -> PurePosixPath:
 
 
 def _places(cluster: Cluster) -> tuple[PurePosixPath, ...]:
-    places = [parse_location(each.location) for each in cluster.repositories]
-    return tuple(PurePosixPath(each.path) for each in places if each.scheme == "file")
+    locations = [parse_location(repository.location) for repository in cluster.repositories]
+    return tuple(PurePosixPath(location.path) for location in locations if location.scheme == "file")
 
 
 def _authorities(cluster: Cluster) -> tuple[PurePosixPath, ...]:
-    named = [parse_location(each.location).parameters.get("ca", "") for each in cluster.repositories]
-    return tuple(PurePosixPath(each) for each in dict.fromkeys(named) if each)
+    named = [parse_location(repository.location).parameters.get("ca", "") for repository in cluster.repositories]
+    return tuple(PurePosixPath(path) for path in dict.fromkeys(named) if path)
 
 
 def _schemes(cluster: Cluster) -> tuple[str, ...]:
-    schemes = [parse_location(each.location).scheme for each in cluster.repositories]
-    return tuple(dict.fromkeys(each for each in schemes if each != "file"))
+    schemes = [parse_location(repository.location).scheme for repository in cluster.repositories]
+    return tuple(dict.fromkeys(scheme for scheme in schemes if scheme != "file"))

@@ -104,10 +104,10 @@ def _nearby_repository(location: str) -> str:
     for above in path.parents:
         if _is_repository(above):
             return str(above)
-    existing = next(each for each in (path, *path.parents) if os.path.isdir(each))
+    existing = next(ancestor for ancestor in (path, *path.parents) if os.path.isdir(ancestor))
     if existing == Path("/"):
         return ""
-    below = {str(each.relative_to(existing)): str(each) for each in _repositories_below(existing)}
+    below = {str(repository.relative_to(existing)): str(repository) for repository in _repositories_below(existing)}
     if existing == path:
         return next(iter(below.values()), "")
     similar = difflib.get_close_matches(str(path.relative_to(existing)), below, n=1)
@@ -122,8 +122,8 @@ def _nearby_snapshot(location: str) -> str:
     if where.scheme != "file":
         return ""
     with suppress(OSError):
-        files = sorted(each for each in islice(Path(where.path).iterdir(), _MOST_ENTRIES) if each.is_file())
-        return next((str(each) for each in reversed(files) if glance(each).is_snapshot), "")
+        files = sorted(path for path in islice(Path(where.path).iterdir(), _MOST_ENTRIES) if path.is_file())
+        return next((str(file) for file in reversed(files) if glance(file).is_snapshot), "")
     return ""
 
 

@@ -67,9 +67,13 @@ def _log_directory(source: Path, named: Path | None, environment: Mapping[str, s
     from backstay.etcd.discovery import discover
 
     own = source.resolve()
-    for each in discover(host_root(environment)).found:
-        if each.data_dir is not None and each.wal_dir is not None and each.data_dir.resolve() == own:
-            return each.wal_dir
+    for installation in discover(host_root(environment)).found:
+        if (
+            installation.data_dir is not None
+            and installation.wal_dir is not None
+            and installation.data_dir.resolve() == own
+        ):
+            return installation.wal_dir
     return None
 
 

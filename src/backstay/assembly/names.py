@@ -51,7 +51,7 @@ def look_up(text: str, config: str, environment: Mapping[str, str], directory: P
     if config or environment.get("BACKSTAY_CONFIG"):
         file = find(config, environment, directory)
     else:
-        found = next((each for each in candidates(environment, directory) if each.is_file()), None)
+        found = next((path for path in candidates(environment, directory) if path.is_file()), None)
         if found is None:
             return None
         file = found
@@ -83,11 +83,11 @@ def _unknown(text: str, configuration: Configuration, file: Path) -> errors.Back
     names = [name for name, entry in configuration.repositories.items() if entry.form is Form.REPOSITORY]
     better = nearest(text, names)
     if text in configuration.clusters:
-        places = ", ".join(each.name for each in configuration.clusters[text].repositories)
+        repositories = ", ".join(repository.name for repository in configuration.clusters[text].repositories)
         return errors.USAGE.error(
             f"`{text}` is a cluster, not a repository",
             where=str(file),
-            next_step=f"specify a repository of this cluster: {places}, or the cluster with `{suggest('--cluster {}', text)}`",
+            next_step=f"specify a repository of this cluster: {repositories}, or the cluster with `{suggest('--cluster {}', text)}`",
         )
     if text == "latest":
         return errors.USAGE.error(

@@ -32,10 +32,10 @@ class Keys:
 def make_repositories(repositories: dict[str, str], keys: Keys, access: Access, reporter: Reporter) -> None:
     """Create the repositories, all for the same new identity. Each key is saved before its repository exists."""
     disk, own = LocalDisk(), identity_of(os.urandom(32))
-    wish = FoundingWish(socket.gethostname() or "this host", (("operator", own.public),))
+    options = FoundingWish(socket.gethostname() or "this host", (("operator", own.public),))
     # If a later place failed, the keys and repositories of the earlier ones would prevent a second attempt.
     for location in repositories.values() if len(repositories) > 1 else ():
-        _prepare_place(location, wish, access, reporter)
+        _prepare_place(location, options, access, reporter)
     for name, location in repositories.items():
 
         def keep(made: Founded, kit: str, path: Path = keys.recovery[name]) -> None:
@@ -43,11 +43,11 @@ def make_repositories(repositories: dict[str, str], keys: Keys, access: Access, 
                 write_durable(disk, keys.operator, identity_text(made, own))
             write_durable(disk, path, kit.encode())
 
-        make_repository(location, wish, access, reporter, keep)
+        make_repository(location, options, access, reporter, keep)
 
 
 def make_repository(
-    location: str, wish: FoundingWish, access: Access, reporter: Reporter, keep: Callable[[Founded, str], None]
+    location: str, options: FoundingWish, access: Access, reporter: Reporter, keep: Callable[[Founded, str], None]
 ) -> Founded:
     """Create a repository. `keep` must save the new keys and the recovery kit. If `keep` fails, no repository is created."""
     _make_place(location, access, reporter)
@@ -59,7 +59,7 @@ def make_repository(
 
         made = founding.found(
             store,
-            wish,
+            options,
             clock=SystemClock(),
             entropy=os.urandom,
             random_source=random.Random(),
@@ -71,11 +71,11 @@ def make_repository(
     return made
 
 
-def _prepare_place(location: str, wish: FoundingWish, access: Access, reporter: Reporter) -> None:
+def _prepare_place(location: str, options: FoundingWish, access: Access, reporter: Reporter) -> None:
     """Raise the error that `make_repository` would raise for this storage. Creates nothing but its directory."""
     _make_place(location, access, reporter)
     with opened_store(location, access) as store:
-        founding.require_usable(store, wish, SystemClock(), random.Random())
+        founding.require_usable(store, options, SystemClock(), random.Random())
 
 
 def identity_text(made: Founded, identity: AgeIdentity) -> bytes:
@@ -86,17 +86,17 @@ def identity_text(made: Founded, identity: AgeIdentity) -> bytes:
 
 def _make_place(location: str, access: Access, reporter: Reporter) -> None:
     """Create the directory `location`, but never its parent: if the parent is missing too, a disk is probably not mounted."""
-    place = parse_location(location)
-    if place.scheme == "sftp" and create_sftp_directory(place, access.environment):
-        reporter.note(f"created the directory {place}")
-    path = Path(place.path)
-    if place.scheme == "file" and (point := unmounted(path)):
+    parsed = parse_location(location)
+    if parsed.scheme == "sftp" and create_sftp_directory(parsed, access.environment):
+        reporter.note(f"created the directory {parsed}")
+    path = Path(parsed.path)
+    if parsed.scheme == "file" and (point := unmounted(path)):
         from backstay.blobs.hints import not_mounted
 
         why, step = not_mounted(point)
         raise errors.STORAGE_ABSENT.error(
             f"the repository would be on the system disk, not on `{point}`", where=location, why=why, next_step=step
         )
-    if place.scheme == "file" and not path.exists() and path.parent.is_dir():
+    if parsed.scheme == "file" and not path.exists() and path.parent.is_dir():
         path.mkdir(mode=0o700)
         reporter.note(f"created the directory {path}")

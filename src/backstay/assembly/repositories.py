@@ -166,7 +166,7 @@ def _rate(kibibytes: int | None) -> Rate | None:
 
 @contextmanager
 def opened_store(
-    location: str, access: Access, patience: Patience | None = None, *, read_only: bool = False
+    location: str, access: Access, retry_policy: Patience | None = None, *, read_only: bool = False
 ) -> Iterator[BlobStore]:
     """The store at `location`, with the speed limits of `access`. Calls to a remote store are repeated."""
     import random
@@ -182,7 +182,7 @@ def opened_store(
 
             store = LimitedStore(store, upload=access.upload, download=access.download)
         if where.scheme != "file":
-            store = RetryingStore(store, SystemClock(), random.Random(), patience or Patience())
+            store = RetryingStore(store, SystemClock(), random.Random(), retry_policy or Patience())
         yield ReadOnlyStore(store) if read_only else store
 
 
@@ -191,7 +191,7 @@ def opened_repository(
     location: str,
     access: Access,
     reporter: Reporter,
-    patience: Patience | None = None,
+    retry_policy: Patience | None = None,
     *,
     read_only: bool = False,
     cache: Path | None = None,
@@ -207,7 +207,7 @@ def opened_repository(
     from backstay.repository.repository import open_repository
     from backstay.repository.retention.pins import explaining_sweeps
 
-    with opened_store(location, access, patience, read_only=read_only) as store:
+    with opened_store(location, access, retry_policy, read_only=read_only) as store:
         services = access.services
         for name in readable_by_others(access.identity_files):
             reporter.warn(
@@ -265,10 +265,14 @@ def asked_identities(access: Access, repository: Repository) -> tuple[SlotIdenti
     recipients = repository.trust.recipients
     found: list[SlotIdentity] = []
     if access.passphrase:
-        rules = [each.passphrase for each in recipients if each.passphrase is not None]
+        rules = [recipient.passphrase for recipient in recipients if recipient.passphrase is not None]
         found += [rule.identity(text) for rule in rules for text in _spellings(access.passphrase)]
     if access.asks_services:
-        found += [repository.services.service(each.type, each.public) for each in recipients if each.is_service]
+        found += [
+            repository.services.service(recipient.type, recipient.public)
+            for recipient in recipients
+            if recipient.is_service
+        ]
     return tuple(found)
 
 
@@ -316,9 +320,9 @@ def copy_state(access: Access, repository: Repository, location: str = "") -> Wr
     from backstay.durable import LocalDisk
     from backstay.jobs.backup.state import WriterState
 
-    place = location or repository.store.location
-    place = place if "://" in place else os.path.realpath(place)
-    name = hashlib.sha256(place.encode()).hexdigest()[:16]
+    where = location or repository.store.location
+    where = where if "://" in where else os.path.realpath(where)
+    name = hashlib.sha256(where.encode()).hexdigest()[:16]
     return WriterState(access.state_directory / repository.id / "copies", name, LocalDisk())
 
 

@@ -35,8 +35,8 @@ def read_status(location: str, cluster: str, access: Access, reporter: Reporter)
         catalogue, facts = read_catalogue(repository).require_sound(), read_facts(repository)
         told, going = notice(repository, catalogue), leaving_points(repository, catalogue)
         shared = name_conflicts(repository, catalogue.points)
-        names = sorted({each.cluster for each in (*catalogue.points, *going) if cluster in ("", each.cluster)})
-        points = {name: [each for each in catalogue.points if each.cluster == name] for name in names}
+        names = sorted({point.cluster for point in (*catalogue.points, *going) if cluster in ("", point.cluster)})
+        points = {name: [point for point in catalogue.points if point.cluster == name] for name in names}
         ends = {name: Timeline(repository, own).archive_end() for name, own in points.items()}
         store_keys = {name: newest_store_keys(repository, own) for name, own in points.items()}
     place = CopyPlace("", "", object_store=False, plain=False)

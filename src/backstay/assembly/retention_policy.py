@@ -43,12 +43,15 @@ def configured_policy(access: Access, cluster: str) -> ConfiguredPolicy | None:
         raise errors.USAGE.error(
             f"{len(clusters)} clusters have backups in `{entry.name}`, so you must choose whose retention rules to use",
             where=str(named.file),
-            why="the clusters are " + ", ".join(f"{each.name} (tier {each.tier.name})" for each in clusters),
+            why="the clusters are "
+            + ", ".join(f"{configured.name} (tier {configured.tier.name})" for configured in clusters),
             next_step="choose a cluster with --cluster NAME, or give the rules with --keep",
         )
     chosen = clusters[0]
     others = tuple(
-        each.location for each in chosen.repositories if each.form is Form.REPOSITORY and each.name != entry.name
+        repository.location
+        for repository in chosen.repositories
+        if repository.form is Form.REPOSITORY and repository.name != entry.name
     )
     policy_source = f"the tier {chosen.tier.name} of {chosen.name} in {named.file}"
     return ConfiguredPolicy(entry.retention(chosen.tier), chosen, policy_source, others if entry.requires_copy else ())
@@ -63,7 +66,7 @@ def _clusters(access: Access, cluster: str) -> tuple[Cluster, ...]:
     if access.named is None:
         return ()
     there = access.named.configuration.clusters_of(access.named.entry.name)
-    return tuple(each for each in there if cluster in ("", each.name))
+    return tuple(configured for configured in there if cluster in ("", configured.name))
 
 
 def copied_points(
@@ -76,6 +79,6 @@ def copied_points(
     if not configured.others:
         return None
     catalogue = read_catalogue(repository)
-    opened = [partial(opened_repository, each, access, reporter) for each in configured.others]
+    opened = [partial(opened_repository, location, access, reporter) for location in configured.others]
     every = (*catalogue.points, *catalogue.expired, *catalogue.swept)
     return held_elsewhere(every, opened, promised=configured.cluster.tier.keep.length)

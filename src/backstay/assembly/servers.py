@@ -125,8 +125,8 @@ def _serve_store(
 
     try:
         if _makes_certificate(settings):
-            place = held.enter_context(scratch_directory(Path(tempfile.gettempdir())))
-            settings = _with_certificate(settings, place, clock)
+            directory = held.enter_context(scratch_directory(Path(tempfile.gettempdir())))
+            settings = _with_certificate(settings, directory, clock)
         return opening.open_view(
             settings,
             read,
@@ -151,8 +151,8 @@ def _urls(settings: ServerSettings) -> tuple[Url, ...]:
     return (*settings.listen_client_urls, *settings.listen_client_http_urls, *settings.listen_metrics_urls)
 
 
-def _with_certificate(settings: ServerSettings, place: Path, clock: Clock) -> ServerSettings:
-    """`settings` with a self-signed certificate in `place`, if --auto-tls is set.
+def _with_certificate(settings: ServerSettings, directory: Path, clock: Clock) -> ServerSettings:
+    """`settings` with a self-signed certificate in `directory`, if --auto-tls is set.
 
     An existing certificate is used again. etcd uses the same file names.
     """
@@ -161,11 +161,11 @@ def _with_certificate(settings: ServerSettings, place: Path, clock: Clock) -> Se
     from backstay.cluster.certificates import issuing  # slow to import, and few users set --auto-tls
     from backstay.cluster.certificates.layout import LOOPBACK_HOSTS, SERVER
 
-    certificate, key_file = place / "cert.pem", place / "key.pem"
+    certificate, key_file = directory / "cert.pem", directory / "key.pem"
     if not (certificate.exists() and key_file.exists()):
-        with translated(place):
-            for each in (place.parent.parent, place.parent, place):
-                each.mkdir(exist_ok=True, mode=_DIRECTORY_MODE)
+        with translated(directory):
+            for ancestor in (directory.parent.parent, directory.parent, directory):
+                ancestor.mkdir(exist_ok=True, mode=_DIRECTORY_MODE)
         hosts = tuple(dict.fromkeys([*(url.host for url in _urls(settings) if url.host), *LOOPBACK_HOSTS]))
         now = clock.now().replace(microsecond=0)
         validity = issuing.Validity(now - issuing.BACKDATED, now + timedelta(days=_YEAR * settings.tls.validity_years))

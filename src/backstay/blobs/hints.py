@@ -182,10 +182,10 @@ def _over_ssh(text: str) -> str:
 
 def _in_a_bucket(scheme: str, rest: str) -> str:
     """The location for `bucket/prefix`, or for restic's `bucket:/prefix` or `HOST/bucket/prefix`."""
-    server, is_url, place = rest.partition("://")
+    server, is_url, path = rest.partition("://")
     if is_url:
-        host, _, place = place.partition("/")
-        return f"{scheme}://{place}?endpoint={server}://{host}"
+        host, _, path = path.partition("/")
+        return f"{scheme}://{path}?endpoint={server}://{host}"
     first, _, inside = rest.partition("/")
     if scheme == "s3" and "." in first and inside:
         return f"s3://{inside}" if first == _AWS else f"s3://{inside}?endpoint=https://{first}"

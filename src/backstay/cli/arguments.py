@@ -47,9 +47,9 @@ def _refuse_velero(ctx: click.Context, arguments: Sequence[str]) -> None:
 
 def _check_options(parameters: Sequence[click.Parameter], arguments: Sequence[str]) -> None:
     """Refuse an option whose value is the next option, and options that begin with a long dash. Raises `click.UsageError`."""
-    options = [each for each in parameters if isinstance(each, click.Option)]
-    valued = {name for each in options if not each.is_flag and each.type.name != "bool" for name in each.opts}
-    known = {name for each in options for name in each.opts}
+    options = [parameter for parameter in parameters if isinstance(parameter, click.Option)]
+    valued = {name for option in options if not option.is_flag and option.type.name != "bool" for name in option.opts}
+    known = {name for option in options for name in option.opts}
     if "--cluster" in valued:  # in `ctl`, it is a flag
         _warn_of_two_clusters(arguments)
     words = iter(arguments)
@@ -77,4 +77,4 @@ def _warn_of_two_clusters(arguments: Sequence[str]) -> None:
 
 
 def _option(name: str, known: set[str]) -> str:
-    return next((each for each in (f"--{name}", f"-{name}") if each in known), "")
+    return next((spelling for spelling in (f"--{name}", f"-{name}") if spelling in known), "")

@@ -121,8 +121,8 @@ async def _serve(site: Site, call: Call, environment: Mapping[str, str], port: i
 
 async def _until_interrupted() -> None:
     ended, loop = asyncio.Event(), asyncio.get_running_loop()
-    for each in (signal.SIGINT, signal.SIGTERM):
-        loop.add_signal_handler(each, ended.set)
+    for signum in (signal.SIGINT, signal.SIGTERM):
+        loop.add_signal_handler(signum, ended.set)
     await ended.wait()
 
 

@@ -56,6 +56,6 @@ def _words(parameter: click.Parameter, value: object) -> Iterator[str]:
     if value is True:
         yield option
     elif value not in (None, False):
-        for each in value if isinstance(value, tuple) else (value,):
-            if "AGE-SECRET-KEY-" not in str(each).upper():  # a key that was given instead of its file
-                yield from (option, str(each))
+        for element in value if isinstance(value, tuple) else (value,):
+            if "AGE-SECRET-KEY-" not in str(element).upper():  # a key that was given instead of its file
+                yield from (option, str(element))

@@ -91,8 +91,8 @@ def _plan_text(planned: Round, *, compacts: bool) -> str:
 
 def _text(done: list[Defragmented], disarmed: int) -> str:
     rows = [
-        [each.name, each.endpoint, size_text(each.before), size_text(each.after), f"{each.seconds:.1f} s"]
-        for each in done
+        [member.name, member.endpoint, size_text(member.before), size_text(member.after), f"{member.seconds:.1f} s"]
+        for member in done
     ]
     last = f"\nalarms NOSPACE cleared: {disarmed}" if disarmed else ""
     return columns(("MEMBER", "ENDPOINT", "BEFORE", "AFTER", "DOWNTIME"), rows) + last

@@ -171,7 +171,7 @@ def cronjob(
     output show how to create it. Nothing is applied. If the tier of the cluster has an archive, a Deployment writes it.
     """
     deployment = deployment_of(chosen_file(config), cluster, state=state_dir, metrics=metrics_dir)
-    wish = ClusterWish(
+    options = ClusterWish(
         image,
         namespace,
         node,
@@ -185,18 +185,18 @@ def cronjob(
         identity_secret,
         openshift,
     )
-    if wish.schedule:
-        _tell_schedule(wish.schedule, deployment, call.reporting)
+    if options.schedule:
+        _tell_schedule(options.schedule, deployment, call.reporting)
     if (alert := load(chosen_file(config)).alert).startswith("/"):
         call.reporting.warn(
             f"the pods can send alerts only if their image has the program `{alert.split()[0]}`; a mail or a web hook needs none"
         )
-    objects = cronjob_objects(deployment, wish)
+    objects = cronjob_objects(deployment, options)
     if call.output is Format.JSON:
         call.show({"apiVersion": "v1", "kind": "List", "items": objects}, str)
         return
-    documents = {manifest_name(each, deployment): manifest_text(each) for each in objects}
-    heading = manifests_heading(deployment, wish)
+    documents = {manifest_name(manifest, deployment): manifest_text(manifest) for manifest in objects}
+    heading = manifests_heading(deployment, options)
     if directory is None:
         click.echo(f"{heading}---\n{_deliver(documents, None, chr(10) + '---' + chr(10))}")
         return
@@ -311,14 +311,14 @@ def systemd(
     words = (program,) if program else program_of(sys.argv, sys.executable)
     if program:
         host_path(program, "--program")
-    place = host_path(installed_config, "--installed-config") if installed_config else _here(config)
+    config_path = host_path(installed_config, "--installed-config") if installed_config else _here(config)
     units = systemd_units(
-        deployment, words, configuration=place, identity=host_path(identity, "--identity") if identity else None
+        deployment, words, configuration=config_path, identity=host_path(identity, "--identity") if identity else None
     )
     if start and not call.dry_run:
         from backstay.cli.starting import start_units
 
-        once = [*words, "run", "--once", "--cluster", deployment.cluster, "--config", str(place)]
+        once = [*words, "run", "--once", "--cluster", deployment.cluster, "--config", str(config_path)]
         start_units(call, deployment, units, directory, once)
         return
     if call.output is not Format.TABLE:

@@ -147,7 +147,7 @@ def _drill_repository(
             repository, catalogue, [chosen], Level.REBUILT,
             spill=scratch_place(), entropy=os.urandom, progress=progress, drill=drilled, clock=clock,
         )  # fmt: skip
-        if any(each.code == POINT_SEALED.code for each in verified.all_findings):
+        if any(finding.code == POINT_SEALED.code for finding in verified.all_findings):
             raise KEY_UNAVAILABLE.error(
                 "none of the given private keys can decrypt this backup", where=f"{location}@{chosen.id}"
             )
@@ -155,7 +155,9 @@ def _drill_repository(
     if reports:
         report = replace(reports[0], source=f"{location}@{chosen.id}")
     else:
-        failed = tuple(ServerAnswer(each.code, "nothing wrong", each.evidence) for each in verified.all_findings)
+        failed = tuple(
+            ServerAnswer(finding.code, "nothing wrong", finding.evidence) for finding in verified.all_findings
+        )
         seconds = round(clock.monotonic() - begun, 3)
         report = DrillReport(f"{location}@{chosen.id}", began, False, "listed", 0, 0, {}, "", (), seconds, failed, ())
     note = (
@@ -168,7 +170,7 @@ def _drill_repository(
 
 def as_text(report: DrillReport) -> str:
     """The report for a person."""
-    differing = ", ".join(each.what for each in report.comparisons if not each.agrees)
+    differing = ", ".join(comparison.what for comparison in report.comparisons if not comparison.agrees)
     verdict = f"passed: {report.source} is {report.level}"
     if not report.passed:
         verdict = f"FAILED: {report.source} differs from what was saved: {differing}"
@@ -189,12 +191,17 @@ def as_text(report: DrillReport) -> str:
             ("Seconds", f"{report.seconds:.1f}"),
         ]
     )
-    phases = columns(("PHASE", "SECONDS"), [(each.name, f"{each.seconds:.2f}") for each in report.phases])
+    phases = columns(("PHASE", "SECONDS"), [(phase.name, f"{phase.seconds:.2f}") for phase in report.phases])
     compared = columns(
         ("COMPARED", "PREDICTED", "ANSWERED", ""),
         [
-            (each.what, each.predicted, each.answered or "not asked", "" if each.agrees else "DIFFERS")
-            for each in report.comparisons
+            (
+                comparison.what,
+                comparison.predicted,
+                comparison.answered or "not asked",
+                "" if comparison.agrees else "DIFFERS",
+            )
+            for comparison in report.comparisons
         ],
     )
     shown = list(report.resources.items())[:_RESOURCES_SHOWN]

@@ -21,7 +21,8 @@ def tidy(environment: Mapping[str, str]) -> Mapping[str, str]:
     changed = {
         name: better
         for name, text in found.items()
-        if not any(each in name for each in _EXACT) and (better := _plain(text, environment.get("HOME", ""))) != text
+        if not any(marker in name for marker in _EXACT)
+        and (better := _plain(text, environment.get("HOME", ""))) != text
     }
     return {**environment, **changed} if changed else environment
 

@@ -185,8 +185,8 @@ def _usage(failure: click.ClickException) -> BackstayError:
 
 def _first_example(command: click.Command) -> str:
     """The first example in the help of a command; empty if it has none."""
-    lines = (each.strip() for each in (command.epilog or "").splitlines())
-    return next((each for each in lines if each.startswith(("backstay ", "sudo backstay "))), "")
+    lines = (line.strip() for line in (command.epilog or "").splitlines())
+    return next((line for line in lines if line.startswith(("backstay ", "sudo backstay "))), "")
 
 
 def _etcd_status(failure: BaseException, error: BackstayError, statuses: ExitStatuses) -> int:

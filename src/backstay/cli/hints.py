@@ -196,12 +196,12 @@ def _swallowed_command(ctx: click.Context, commands: Iterable[str]) -> str:
 def unknown_option(problem: click.NoSuchOption, command: click.Command, path: str) -> click.NoSuchOption:
     """The error with a hint: the matching option of backstay, what backstay does instead, or that a place is an argument."""
     name, own = problem.option_name, _options(command)
-    arguments = [each for each in command.params if isinstance(each, click.Argument)]
-    if name in _REPOSITORY and any(each.name == "repository" for each in arguments):
+    arguments = [parameter for parameter in command.params if isinstance(parameter, click.Argument)]
+    if name in _REPOSITORY and any(argument.name == "repository" for argument in arguments):
         return _with_hint(problem, f"The repository is an argument, not an option: `{path} REPO`")
     if meant := _same_option(name, own) or (name in _PLACES and _required_place(command)):
         return _with_hint(problem, f"Did you mean `{meant}`?{_described(command, meant)}")
-    if any(name == f"--{each.name}" for each in arguments):
+    if any(name == f"--{argument.name}" for argument in arguments):
         return _with_hint(problem, "Write the value without the option")
     if name in _PLACES and arguments:
         example = suggest("{} {}", Command(path), Command(arguments[0].make_metavar(_context(command))))
@@ -213,13 +213,17 @@ def unknown_option(problem: click.NoSuchOption, command: click.Command, path: st
 
 def _required_place(command: click.Command) -> str:
     """The required option of `command` that takes a directory or a file; empty if it has none."""
-    options = (each for each in command.params if isinstance(each, click.Option) and each.required)
-    return next((max(each.opts, key=len) for each in options if (each.metavar or "").startswith(("DIR", "FILE"))), "")
+    options = (parameter for parameter in command.params if isinstance(parameter, click.Option) and parameter.required)
+    return next(
+        (max(option.opts, key=len) for option in options if (option.metavar or "").startswith(("DIR", "FILE"))), ""
+    )
 
 
 def _described(command: click.Command, name: str) -> str:
     """The help of the option `name`, because its value often has another form than in the other tool."""
-    option = next(each for each in command.params if isinstance(each, click.Option) and name in each.opts)
+    option = next(
+        parameter for parameter in command.params if isinstance(parameter, click.Option) and name in parameter.opts
+    )
     return (f" It takes {option.metavar}." if option.metavar else "") + (f" {option.help}" if option.help else "")
 
 
@@ -229,7 +233,7 @@ def _context(command: click.Command) -> click.Context:
 
 def early_option(problem: click.NoSuchOption, path: str, command: click.Command) -> click.NoSuchOption:
     """The error for an option before the command that it belongs to."""
-    if problem.option_name in {name for each in command.params for name in each.opts}:
+    if problem.option_name in {name for parameter in command.params for name in parameter.opts}:
         return _with_hint(problem, f"Write it after the command: `{path} {problem.option_name}`")
     return unknown_option(problem, command, path)
 
@@ -251,7 +255,7 @@ def early_repository(problem: click.NoSuchOption, words: Iterable[str]) -> click
 
 
 def _options(command: click.Command) -> list[str]:
-    return [name for each in command.params if isinstance(each, click.Option) for name in each.opts]
+    return [name for parameter in command.params if isinstance(parameter, click.Option) for name in parameter.opts]
 
 
 def _with_hint(problem: click.NoSuchOption, hint: str) -> click.NoSuchOption:
@@ -260,12 +264,12 @@ def _with_hint(problem: click.NoSuchOption, hint: str) -> click.NoSuchOption:
 
 def _same_option(name: str, own: Collection[str]) -> str:
     """The option in `own` that does what `name` does in another tool; empty if there is none."""
-    return next((each for each in _row_for(_SAME_OPTIONS, name).split() if each in own and each != name), "")
+    return next((word for word in _row_for(_SAME_OPTIONS, name).split() if word in own and word != name), "")
 
 
 def _similar_options(name: str, own: Collection[str]) -> list[str]:
     """The options that `name` is probably a wrong spelling of."""
-    begun = [each for each in own if len(name) > len("--xx") and each.startswith(name)]
+    begun = [option for option in own if len(name) > len("--xx") and option.startswith(name)]
     return begun[:3] or difflib.get_close_matches(name, own, cutoff=_ALIKE)
 
 
@@ -281,10 +285,10 @@ def extra_argument(problem: click.UsageError, command: click.Command) -> click.U
     found = _EXTRA.match(problem.message)
     if not found or " " in found[1]:
         return problem
-    options = {name for each in command.params for name in each.opts}
+    options = {name for parameter in command.params for name in parameter.opts}
     is_path = "/" in found[1] or "." in found[1]
     meanings = (("a file", "--to"),) if is_path else (("a backup", "--at"), ("a cluster", "--cluster"))
-    what, option = next((each for each in meanings if each[1] in options), ("", ""))
+    what, option = next((meaning for meaning in meanings if meaning[1] in options), ("", ""))
     if not option:
         return problem
     hint = suggest(f"{option} {{}}", found[1])

@@ -120,11 +120,11 @@ def keys(
         found: Iterator[_Listed] = opened.items(chosen, at) if values else opened.keys(chosen, at, sizes=sizes)
         with call.reporting.waiting("reading"):
             if deleted:
-                found = heapq.merge(found, deleted_keys(opened, chosen, at), key=lambda each: each.key)
+                found = heapq.merge(found, deleted_keys(opened, chosen, at), key=lambda key_value: key_value.key)
             if containing:
                 wanted = key_bytes(containing)
                 hits = {item.key for item in opened.items(chosen, at) if wanted in item.value and not is_secret(item)}
-                found = (each for each in found if each.key in hits)
+                found = (key_value for key_value in found if key_value.key in hits)
             first = list(itertools.islice(found, 1))
         if not first:
             say_no_keys(opened, selection, at, call.reporting)
@@ -226,7 +226,7 @@ class ValueForm(Enum):
 @click.option(
     "--as",
     "form",
-    type=click.Choice([each.value for each in ValueForm]),
+    type=click.Choice([form.value for form in ValueForm]),
     default=ValueForm.TEXT.value,
     show_default=True,
     help="How to print the value; `raw` prints its bytes and nothing else.",
@@ -272,7 +272,9 @@ def get(
     with sources.open(source, call.reporting) as opened:
         with call.reporting.waiting("reading"):
             clear = decrypted(opened, encryption_config)
-            past = [each for each in clear.versions(key) if not at or each.revision.main <= at] if history else []
+            past = (
+                [version for version in clear.versions(key) if not at or version.revision.main <= at] if history else []
+            )
             item = None if history else clear.get(key, at)
         if past:
             _print_history(call, past, ValueForm(form), show_secrets=show_secrets)

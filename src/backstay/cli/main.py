@@ -132,7 +132,7 @@ def _report(caught: BaseException, arguments: Sequence[str], invocation: Invocat
         from backstay.cli.hints import remarks
 
         kind = failure.describe(caught).kind
-        text = "\n".join((text, *(f"  note: {each}" for each in remarks(invocation.environment, kind))))
+        text = "\n".join((text, *(f"  note: {remark}" for remark in remarks(invocation.environment, kind))))
     try:
         sys.stdout.flush()
     except (OSError, ValueError):

@@ -25,8 +25,8 @@ def memory_error() -> BackstayError:
 
 def memory_limit() -> int | None:
     """The lowest memory limit of this process or its container; None without a limit."""
-    limits = [resource.getrlimit(each)[0] for each in (resource.RLIMIT_DATA, resource.RLIMIT_AS)]
-    found = [each for each in limits if each != resource.RLIM_INFINITY]
+    limits = [resource.getrlimit(limit)[0] for limit in (resource.RLIMIT_DATA, resource.RLIMIT_AS)]
+    found = [limit for limit in limits if limit != resource.RLIM_INFINITY]
     try:
         text = _GROUP.read_text(encoding="ascii").strip()
     except (OSError, ValueError):

@@ -60,7 +60,7 @@ class PkiReport:
 @click.option("--ca-days", type=int, default=3650, show_default=True, metavar="N", help="How long a new CA is valid.")
 @click.option(
     "--key-algorithm",
-    type=click.Choice([each.value for each in Algorithm]),
+    type=click.Choice([algorithm.value for algorithm in Algorithm]),
     default=Algorithm.ECDSA_P256.value,
     show_default=True,
     help="The algorithm of new keys.",
@@ -78,8 +78,8 @@ def init(call: Call, *, directory: Path, hosts: str, days: int, ca_days: int, ke
     will soon. Only the owner can read the keys.
     """
     named = tuple(part for part in hosts.split(",") if part.strip())
-    wish = PkiWish(directory.absolute(), named, days, ca_days, Algorithm(key_algorithm), renew)
-    plan = make_plan(wish, call.now())
+    options = PkiWish(directory.absolute(), named, days, ca_days, Algorithm(key_algorithm), renew)
+    plan = make_plan(options, call.now())
     if not call.dry_run:
         write(plan, LocalDisk(), os.urandom)
     for notice in plan.notices:
@@ -99,14 +99,14 @@ def _written_text(report: PkiReport) -> str:
         ("CERTIFICATE", "", "SUBJECT", "USAGES", "EXPIRES", "HOSTS"),
         [
             (
-                each.certificate.relative_to(plan.directory),
-                words[each.action],
-                each.subject,
-                ",".join(each.usages),
-                f"{each.not_after:%Y-%m-%d}",
-                ",".join(each.hosts),
+                certificate.certificate.relative_to(plan.directory),
+                words[certificate.action],
+                certificate.subject,
+                ",".join(certificate.usages),
+                f"{certificate.not_after:%Y-%m-%d}",
+                ",".join(certificate.hosts),
             )
-            for each in plan.certificates
+            for certificate in plan.certificates
         ],
     )
     head = f"{plan.directory}" if report.written else f"Plan (nothing was changed) for {plan.directory}"
@@ -117,7 +117,7 @@ def _written_text(report: PkiReport) -> str:
         ("etcdctl, backstay", flags.client),
         ("kube-apiserver", flags.api_server),
     )
-    return "\n\n".join([printable(head), table, *(_flags(who, each) for who, each in uses)])
+    return "\n\n".join([printable(head), table, *(_flags(who, paths) for who, paths in uses)])
 
 
 def _flags(who: str, flags: tuple[str, ...]) -> str:
@@ -140,7 +140,7 @@ def show(call: Call, *, directory: Path) -> int:
     shown, found = check_directory(directory, call.now())
     data: dict[str, Plain] = {
         "directory": str(directory),
-        "certificates": [plain(each) for each in shown],
+        "certificates": [plain(certificate) for certificate in shown],
         "findings": findings_plain(found),
     }
     call.show(data, lambda: _shown_text(shown, found))
@@ -153,15 +153,15 @@ def _shown_text(shown: list[ShownCertificate], found: list[Finding]) -> str:
         ("CERTIFICATE", "SUBJECT", "USAGES", "EXPIRES", "DAYS", "KEY", "HOSTS"),
         [
             (
-                each.name,
-                each.subject,
-                ",".join(each.usages),
-                f"{each.not_after:%Y-%m-%d}" if each.not_after is not None else "unreadable",
-                "" if each.days_left is None else each.days_left,
-                "yes" if each.has_key else "no",
-                ",".join(each.hosts),
+                certificate.name,
+                certificate.subject,
+                ",".join(certificate.usages),
+                f"{certificate.not_after:%Y-%m-%d}" if certificate.not_after is not None else "unreadable",
+                "" if certificate.days_left is None else certificate.days_left,
+                "yes" if certificate.has_key else "no",
+                ",".join(certificate.hosts),
             )
-            for each in shown
+            for certificate in shown
         ],
     )
     return "\n\n".join(part for part in (table, findings_table(found)) if part)

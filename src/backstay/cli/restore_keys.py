@@ -74,7 +74,7 @@ def command(
             next_step="add the names of keys, or --prefix PREFIX for all keys that begin with PREFIX",
         )
     at, replaced = Revision(revision), frozenset(map(key_bytes, overwrite))
-    selections = [_exactly(key_bytes(each)) for each in keys] + [Selection(key_bytes(each)) for each in prefix]
+    selections = [_exactly(key_bytes(key)) for key in keys] + [Selection(key_bytes(text)) for text in prefix]
     with sources.open(source, call.reporting) as opened, sources.connect(call.reporting) as client:
         with call.reporting.waiting("comparing with the running etcd"):
             steps = plan_keys(opened, selections, at, client, replaced)
@@ -82,16 +82,16 @@ def command(
         if call.dry_run:
             call.show(_plain(steps), lambda: f"{printable(where)}\n\n{_text(steps)}")
             return
-        writing = [each for each in steps if each.action in (KeyAction.CREATE, KeyAction.OVERWRITE)]
+        writing = [step for step in steps if step.action in (KeyAction.CREATE, KeyAction.OVERWRITE)]
         written = 0
         if writing:
             click.echo(f"{printable(where)}\n\n{_text(steps)}\n", err=True)
             call.confirm(f"Write {counted(len(writing), 'key')}?")
             with call.progress() as progress:
-                progress.begin("restoring", sum(each.size for each in writing))
+                progress.begin("restoring", sum(step.size for step in writing))
                 written = write_keys(steps, opened, selections, at, client, progress.advance)
         call.show(_plain(steps), lambda: f"{counted(written, 'key')} restored")
-    conflicts = [key_text(each.key) for each in steps if each.action is KeyAction.CONFLICT]
+    conflicts = [key_text(step.key) for step in steps if step.action is KeyAction.CONFLICT]
     if conflicts:
         more = f" and {len(conflicts) - _MOST_NAMED} more" if len(conflicts) > _MOST_NAMED else ""
         raise errors.RESTORE_CONFLICT.error(
@@ -112,7 +112,7 @@ def _exactly(key: bytes) -> Selection:
 
 def _plain(steps: Sequence[KeyStep]) -> dict[str, Plain]:
     return {
-        "keys": [{"key": key_text(each.key), "action": each.action.value, "size": each.size} for each in steps],
+        "keys": [{"key": key_text(step.key), "action": step.action.value, "size": step.size} for step in steps],
     }
 
 
@@ -120,13 +120,13 @@ def _text(steps: Sequence[KeyStep]) -> str:
     """For each action, the number of keys and the names of the first few."""
     lines = []
     for action in KeyAction:
-        found = [each for each in steps if each.action is action]
+        found = [step for step in steps if step.action is action]
         if not found:
             continue
-        size = size_text(sum(each.size for each in found))
+        size = size_text(sum(step.size for step in found))
         reason = f", {_REASONS[action]}" if action in _REASONS else ""
         lines.append(f"{action.value.upper():<10} {counted(len(found), 'key')} of {size}{reason}")
         if action is not KeyAction.KEEP:
-            lines += [f"  {printable(key_text(each.key))}" for each in found[:_MOST_NAMED]]
+            lines += [f"  {printable(key_text(step.key))}" for step in found[:_MOST_NAMED]]
             lines += [f"  and {len(found) - _MOST_NAMED} more"] * (len(found) > _MOST_NAMED)
     return "\n".join(lines) or "SOURCE has no such keys."

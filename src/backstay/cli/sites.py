@@ -59,11 +59,11 @@ def _configured(access: Access, cluster: str, options: Options) -> Sequence[Book
     found: dict[str, Book] = {}
     for file in files:
         own = options._replace(repository=_with_config(options.repository, file)) if len(files) > 1 else options
-        for each in load(file).clusters.values():
-            repository = next((entry.name for entry in each.repositories if entry.form is Form.REPOSITORY), None)
-            if repository is not None and cluster in ("", each.name):
-                name = each.name if each.name not in found else f"{each.name} ({file.stem})"
-                found[name] = Book(name, repository, own, each.name, str(file), is_repository=True)
+        for configured in load(file).clusters.values():
+            repository = next((entry.name for entry in configured.repositories if entry.form is Form.REPOSITORY), None)
+            if repository is not None and cluster in ("", configured.name):
+                name = configured.name if configured.name not in found else f"{configured.name} ({file.stem})"
+                found[name] = Book(name, repository, own, configured.name, str(file), is_repository=True)
     if not found:
         raise errors.USAGE.error(
             f"`{files[0]}` has no cluster {f'`{cluster}` ' if cluster else ''}with a repository",
@@ -74,8 +74,8 @@ def _configured(access: Access, cluster: str, options: Options) -> Sequence[Book
 
 def _with_config(options: Words, file: Path) -> Words:
     """`options`, with `file` as the value of --config. The user may have given a directory of configurations instead."""
-    place = options.index("--config") if "--config" in options else len(options)
-    return (*options[:place], *options[place + 2 :], "--config", str(file))
+    index = options.index("--config") if "--config" in options else len(options)
+    return (*options[:index], *options[index + 2 :], "--config", str(file))
 
 
 def _status_of(source: str, access: Access, reporting: Reporting) -> Status:
@@ -95,8 +95,8 @@ def _status_of(source: str, access: Access, reporting: Reporting) -> Status:
         try:
             return next(iter(repository_statuses(found[0], book.cluster, found[2], reporting)), None)
         except errors.BackstayError as problem:  # the page reports it, beside the backups that can still be read
-            place = CopyPlace("", "", object_store=False, plain=False)
-            copy = CopyStatus(found[0], "repository", found[0], place, None, problem)
+            storage = CopyPlace("", "", object_store=False, plain=False)
+            copy = CopyStatus(found[0], "repository", found[0], storage, None, problem)
             return judge(book.name, None, [copy], SystemClock().now())
 
     return status

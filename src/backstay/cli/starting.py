@@ -31,14 +31,14 @@ def start_units(
             "systemd does not run on this host", next_step=f"run `crontab -e` as root, and add this line: {line}"
         )
     root = host_root(call.environment)
-    place = directory or root / UNITS
-    install(units, place, LocalDisk())
+    unit_dir = directory or root / UNITS
+    install(units, unit_dir, LocalDisk())
     save_variables(deployment, call.environment, root / f"etc/backstay/{deployment.name}.env", call.reporting)
     with call.reporting.waiting("waiting for the end of an active backup"):
         RunJournal(Path(deployment.state), deployment.cluster, LocalDisk()).request()
     enabled = [name for name, text in units.items() if "[Install]" in text]
     printed = start(f"{deployment.name}.service", enabled, manager)
     call.show(
-        {"directory": str(place), "units": list(units), "enabled": enabled, "output": list(printed)},
+        {"directory": str(unit_dir), "units": list(units), "enabled": enabled, "output": list(printed)},
         lambda: "\n".join((*printed, "", f"From now on, systemd makes the backups: {', '.join(enabled)}")),
     )

@@ -75,28 +75,28 @@ def command(call: RepositoryCall, *, cluster: str, scale: float, html: Path | No
         words = ("status", *((call.location,) if call.location else ()))
         write_report(html, call.location or "", cluster, call.access, call.reporting, words)
     call.show(
-        [as_plain(each) for each in statuses],
+        [as_plain(status) for status in statuses],
         lambda: _lines(statuses) if len(statuses) > _MOST_IN_FULL else _in_full(statuses),
     )
-    found = {each.exit_status for each in statuses}
+    found = {status.exit_status for status in statuses}
     return next((status for status in _ORDER if status in found), ExitStatus.OK)
 
 
 def _in_full(statuses: Sequence[ClusterStatus]) -> str:
-    return "\n\n".join(as_text(each) for each in statuses) or "No backups yet."
+    return "\n\n".join(as_text(status) for status in statuses) or "No backups yet."
 
 
 def _lines(statuses: Sequence[ClusterStatus]) -> str:
     """One line for each cluster, the worst first. The last line names the option that shows everything about one cluster."""
-    ordered = sorted(statuses, key=lambda each: (_place(each), each.cluster))
+    ordered = sorted(statuses, key=lambda status: (_place(status), status.cluster))
     rows = [
         (
-            each.cluster,
-            "-" if each.lost_now is None else span_text(each.lost_now),
-            "-" if each.newest is None else time_plain(each.newest),
-            next((str(found) for found in sorted(each.findings, key=lambda one: -one.severity)), "good"),
+            status.cluster,
+            "-" if status.lost_now is None else span_text(status.lost_now),
+            "-" if status.newest is None else time_plain(status.newest),
+            next((str(found) for found in sorted(status.findings, key=lambda one: -one.severity)), "good"),
         )
-        for each in ordered
+        for status in ordered
     ]
     table = columns(("CLUSTER", "LOST NOW", "LAST BACKUP", "STATE"), rows)
     return f"{table}\n\nTo see everything about one cluster, add --cluster NAME."
@@ -126,7 +126,7 @@ def as_plain(cluster: ClusterStatus) -> dict[str, Plain]:
         "next_run": None if cluster.next_start is None else time_plain(cluster.next_start),
         "running": cluster.is_running,
         "missing": list(cluster.missing),
-        "copies": [_copy_plain(each) for each in cluster.copies],
+        "copies": [_copy_plain(copy) for copy in cluster.copies],
         "findings": findings_plain(cluster.findings),
         "exit_status": int(cluster.exit_status),
     }
@@ -157,12 +157,12 @@ def _copy_plain(copy: CopyStatus) -> dict[str, Plain]:
         "problem": None if copy.failure is None else {"code": copy.failure.kind.code, "what": str(copy.failure)},
         "runs": [
             {
-                "started": time_plain(each.started),
-                "ended": time_plain(each.ended),
-                "good": each.good,
-                "problem": each.problem or None,
+                "started": time_plain(run.started),
+                "ended": time_plain(run.ended),
+                "good": run.good,
+                "problem": run.problem or None,
             }
-            for each in copy.runs
+            for run in copy.runs
         ],
     }
     if state is None:
@@ -184,8 +184,8 @@ def as_text(cluster: ClusterStatus) -> str:
     """The state of a cluster for people."""
     promise, lost, rebuilt = cluster.promised, cluster.lost_now, cluster.rebuilt
     verified = max(
-        (each.state.verified for each in cluster.copies if each.state and each.state.verified),
-        key=lambda each: each.time,
+        (copy.state.verified for copy in cluster.copies if copy.state and copy.state.verified),
+        key=lambda verification: verification.time,
         default=None,
     )
     rows: list[tuple[str, object]] = [
@@ -197,7 +197,7 @@ def as_text(cluster: ClusterStatus) -> str:
     ]
     if cluster.archived is not None:
         rows.append(("Archive", f"every change up to {time_plain(cluster.archived)}"))
-    store_keys = sorted({name for each in cluster.copies if each.state for name in each.state.store_keys})
+    store_keys = sorted({name for copy in cluster.copies if copy.state for name in copy.state.store_keys})
     if store_keys:
         rows.append(("Encryption", f"`backstay serve` encrypts the values; a restore needs {' and '.join(store_keys)}"))
     if promise is not None:
@@ -205,7 +205,7 @@ def as_text(cluster: ClusterStatus) -> str:
         rows.append(("Next run", "a run is making a backup now" if cluster.is_running else following))
         if not cluster.missing:  # otherwise, a finding below names what is missing
             rows.append(("Missing", "nothing; the 3-2-1 rule is met"))
-    table = columns(("COPY", "FORM", "SITE", "NEWEST", "VERIFIED"), [_copy_row(each) for each in cluster.copies])
+    table = columns(("COPY", "FORM", "SITE", "NEWEST", "VERIFIED"), [_copy_row(copy) for copy in cluster.copies])
     found = findings_table(cluster.findings)
     return "\n\n".join(filter(None, (pairs(rows), table, found)))
 

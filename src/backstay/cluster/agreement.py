@@ -54,7 +54,9 @@ def agreed(
                 return found.pop()
         clock.sleep(POLL_SECONDS)
     if problem is None:
-        why = ", ".join(f"{name} has HashKV {each.hash} at revision {each.revision}" for name, each in answers.items())
+        why = ", ".join(
+            f"{name} has HashKV {answer.hash} at revision {answer.revision}" for name, answer in answers.items()
+        )
     elif problem.kind is errors.REVISION_FUTURE:
         why = f"{problem.where} does not have the newest revisions"
     else:

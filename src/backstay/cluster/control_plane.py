@@ -57,7 +57,7 @@ def components_of(host: Host, found: EtcdHost, etcd: Installation) -> tuple[Comp
     spelled = tuple(dict.fromkeys(filter(None, (etcd.flags.get("data-dir"), str(etcd.data_dir or "")))))
     components = []
     for name in STOP_ORDER:
-        manifest = etcd.manifest if name == ETCD else next((each.path for each in found.pods_running(name)), None)
+        manifest = etcd.manifest if name == ETCD else next((pod.path for pod in found.pods_running(name)), None)
         unit = etcd.unit if name == ETCD and etcd.unit else f"{name}.service"
         if manifest is not None:
             component = Component(name, Supervisor.STATIC_POD, str(manifest), False, spelled if name == ETCD else ())
@@ -79,13 +79,13 @@ def _as_it_runs(host: Host, component: Component) -> Component:
 def processes_of(host: Host, component: Component) -> tuple[Process, ...]:
     """The processes of `component`, without processes in users' pods, and without an etcd that has another data directory."""
     named = [
-        each
-        for each in host.processes()
-        if each.arguments and _program(each) == component.name and not each.is_workload
+        process
+        for process in host.processes()
+        if process.arguments and _program(process) == component.name and not process.is_workload
     ]
     if not component.data_directories:
         return tuple(named)
-    return tuple(each for each in named if each.flag("data-dir") in (None, *component.data_directories))
+    return tuple(process for process in named if process.flag("data-dir") in (None, *component.data_directories))
 
 
 def is_locked(database: Path) -> bool:

@@ -60,7 +60,7 @@ def find_etcd(named: Path | None, search_path: str, also: Iterable[Path] = ()) -
 def cached_etcds(cache: Path) -> tuple[Path, ...]:
     """The programs that `make peers` has installed in `cache` (`etcd-VERSION/etcd`), the newest release first."""
     found = [(match[1], path) for path in cache.glob("etcd-*/etcd") if (match := _RELEASE.fullmatch(path.parent.name))]
-    return tuple(path for _, path in sorted(found, key=lambda each: version_numbers(each[0]), reverse=True))
+    return tuple(path for _, path in sorted(found, key=lambda candidate: version_numbers(candidate[0]), reverse=True))
 
 
 def version_numbers(version: str) -> tuple[int, ...]:

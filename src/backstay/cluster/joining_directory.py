@@ -31,22 +31,24 @@ def write_joining_directory(
     make_parents(disk, directory)
     if log_directory is not None and not inside:
         make_parents(disk, log_directory)
-        with durable_directory(disk, log_directory, mode=DIRECTORY_MODE) as place:
-            _write_log(place, member, cluster, disk)
-    with durable_directory(disk, directory, mode=DIRECTORY_MODE) as place:
-        log = place / (log_directory.relative_to(directory) if log_directory and inside else Path(MEMBER, WAL))
-        wanted = [place / MEMBER, place / MEMBER / SNAP]
+        with durable_directory(disk, log_directory, mode=DIRECTORY_MODE) as temporary:
+            _write_log(temporary, member, cluster, disk)
+    with durable_directory(disk, directory, mode=DIRECTORY_MODE) as temporary:
+        log = temporary / (log_directory.relative_to(directory) if log_directory and inside else Path(MEMBER, WAL))
+        wanted = [temporary / MEMBER, temporary / MEMBER / SNAP]
         if inside:
-            wanted += [each for each in (*reversed(log.parents), log) if each.is_relative_to(place / MEMBER)]
-        for each in dict.fromkeys(wanted):
-            disk.make_directory(each, DIRECTORY_MODE)
+            wanted += [
+                ancestor for ancestor in (*reversed(log.parents), log) if ancestor.is_relative_to(temporary / MEMBER)
+            ]
+        for path in dict.fromkeys(wanted):
+            disk.make_directory(path, DIRECTORY_MODE)
         if inside:
             _write_log(log, member, cluster, disk)
-        for each in reversed(list(dict.fromkeys(wanted))):
-            disk.sync_directory(each)
+        for path in reversed(list(dict.fromkeys(wanted))):
+            disk.sync_directory(path)
 
 
-def _write_log(place: Path, member: MemberId, cluster: ClusterId, disk: Disk) -> None:
+def _write_log(directory: Path, member: MemberId, cluster: ClusterId, disk: Disk) -> None:
     log = LogEncoder()
     content = log.crc() + log.metadata(member, cluster) + log.snapshot(SnapshotRecord(0, 0))
-    write_durable(disk, place / FIRST_SEGMENT, content, mode=FILE_MODE)
+    write_durable(disk, directory / FIRST_SEGMENT, content, mode=FILE_MODE)

@@ -49,7 +49,7 @@ class Membership:
     def at(self, peer_urls: Iterable[str]) -> Member | None:
         """The member with any of these peer URLs."""
         wanted = set(peer_urls)
-        return next((each for each in self.members() if wanted & set(each.peer_urls)), None)
+        return next((member for member in self.members() if wanted & set(member.peer_urls)), None)
 
     def add_learner(self, peer_urls: tuple[str, ...], name: str) -> Member:
         """The member at `peer_urls`, which is added as a learner if it does not exist. Raises the errors of `until`."""
@@ -93,7 +93,7 @@ class Membership:
     def remove(self, member_id: MemberId, name: str) -> None:
         """Remove a member permanently. Raises the errors of `until`."""
         self.until(
-            lambda: all(each.member_id != member_id for each in self.members()),
+            lambda: all(member.member_id != member_id for member in self.members()),
             lambda: self.client.cluster.remove(member_id),
             f"removing {name}",
         )

@@ -46,18 +46,18 @@ def seal_unit(files: HostFiles, unit: str, name: str, peer_urls: Iterable[str], 
     Raises the errors of `changed_by_sealing`, and `ValueError` if no seal has an effect.
     """
     wanted = {MEMBERS: ",".join(f"{name}={url}" for url in peer_urls), STATE: EXISTING}
-    place, unit_file = changed_by_sealing(files, unit), _unit_file(files, unit)
-    if place.name != DROP_IN:
-        rewrite(disk, place, _with_settings(place.read_text(encoding="utf-8"), wanted).encode())
+    drop_in, unit_file = changed_by_sealing(files, unit), _unit_file(files, unit)
+    if drop_in.name != DROP_IN:
+        rewrite(disk, drop_in, _with_settings(drop_in.read_text(encoding="utf-8"), wanted).encode())
         return
-    place.unlink(missing_ok=True)  # remove an earlier seal, because the new seal depends on the settings without it
+    drop_in.unlink(missing_ok=True)  # remove an earlier seal, because the new seal depends on the settings without it
     if _is_sealed(files, unit_file, wanted):
         return
     for form in _drop_ins(units.read_service(files, unit_file), wanted):
-        rewrite(disk, place, form.encode())
+        rewrite(disk, drop_in, form.encode())
         if _is_sealed(files, unit_file, wanted):
             return
-    place.unlink()
+    drop_in.unlink()
     raise ValueError(
         f"add --{STATE}={EXISTING} to etcd's flags by hand, because a systemd drop-in for {unit} cannot change these flags"
     )

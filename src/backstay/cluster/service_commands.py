@@ -28,9 +28,9 @@ def manager_of(root: Path) -> ServiceManager:
     """The service manager of the host below `root`. A host may have `systemctl` and not run systemd."""
     if (root / "run/systemd/system").is_dir():
         return ServiceManager.SYSTEMD
-    for each in (ServiceManager.OPENRC, ServiceManager.INIT_SCRIPTS):
-        if any((root / directory / each.value).exists() for directory in _DIRECTORIES):
-            return each
+    for manager in (ServiceManager.OPENRC, ServiceManager.INIT_SCRIPTS):
+        if any((root / directory / manager.value).exists() for directory in _DIRECTORIES):
+            return manager
     return ServiceManager.SYSTEMD
 
 

@@ -33,17 +33,17 @@ def stop_unit(host: Host, component: Component) -> None:
 
 def hold_unit(host: Host, component: Component, disk: Disk) -> None:
     """Keep the unit of `component` from starting, whether the host boots or a person starts it."""
-    manager, place = _units(host, component), _drop_in(host, component)
-    if not place.exists():
-        rewrite(disk, place, _HOLDS.encode())
+    manager, drop_in = _units(host, component), _drop_in(host, component)
+    if not drop_in.exists():
+        rewrite(disk, drop_in, _HOLDS.encode())
     manager.reload()
 
 
 def release_unit(host: Host, component: Component) -> None:
     """Let the unit of `component` start again."""
-    place = _drop_in(host, component)
-    if place.exists():
-        place.unlink()
+    drop_in = _drop_in(host, component)
+    if drop_in.exists():
+        drop_in.unlink()
         _units(host, component).reload()
 
 

@@ -33,7 +33,12 @@ def without_probes(manifest: str) -> str:
     containers = spec.get("containers") if isinstance(spec, dict) else None
     if not isinstance(containers, list):
         raise ValueError("the file is not the manifest of a pod")
-    removed = [each.pop(name) for each in containers for name in PROBES if isinstance(each, dict) and name in each]
+    removed = [
+        container.pop(name)
+        for container in containers
+        for name in PROBES
+        if isinstance(container, dict) and name in container
+    ]
     return MARK + yaml.safe_dump(pod, sort_keys=False) if removed else ""
 
 
@@ -52,10 +57,10 @@ def lift_timeout(files: HostFiles, unit: str, disk: Disk) -> None:
 
 def restore_timeout(files: HostFiles, unit: str) -> bool:
     """Undo `lift_timeout`; returns False if there was nothing to undo."""
-    place = _drop_in(files, unit)
-    if not place.exists():
+    drop_in = _drop_in(files, unit)
+    if not drop_in.exists():
         return False
-    place.unlink()
+    drop_in.unlink()
     return True
 
 

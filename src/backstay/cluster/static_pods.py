@@ -25,17 +25,17 @@ _STOP_SECONDS = 30
 def take_rivals_away(host: Host, component: Component, aside: Path) -> tuple[Path, ...]:
     """Move the copies of the manifest of `component` into `aside`; returns their former paths."""
     rivals = discover(host.root).rivals_of(Path(component.place), component.name)
-    for each in rivals:
-        move(each.path, aside / each.path.name)
-    return tuple(each.path for each in rivals)
+    for rival in rivals:
+        move(rival.path, aside / rival.path.name)
+    return tuple(pod.path for pod in rivals)
 
 
 def put_rivals_back(aside: Path, manifests: Path, left: Collection[str] = ()) -> None:
     """Move the files in `aside` back into the manifests directory, except files whose names are in `left`."""
     if aside.is_dir():
-        for each in sorted(aside.iterdir()):
-            if each.name not in left:
-                move(each, manifests / each.name)
+        for path in sorted(aside.iterdir()):
+            if path.name not in left:
+                move(path, manifests / path.name)
 
 
 def run_without_probes(component: Component, aside: Path, disk: Disk) -> bool:
@@ -99,7 +99,9 @@ def put_back(component: Component, aside: Path) -> None:
 
 def has_containers(host: Host, component: Component) -> bool:
     """Whether the container runtime still runs `component`."""
-    return host.containers is not None and any(each.is_running for each in host.containers.list(component.name))
+    return host.containers is not None and any(
+        container.is_running for container in host.containers.list(component.name)
+    )
 
 
 def stop_containers(host: Host, component: Component, seconds: int = _STOP_SECONDS) -> None:

@@ -202,39 +202,37 @@ class DocumentReader:
             )
         tier = tiers.get(fields.pop("tier", ""))
         self._check_retention(path, tier, [repositories.get(name) for name in fields.get("repositories", ())])
-        places = [repositories[name] for name in fields.pop("repositories", ())]
-        entries = tuple(each for each in places if each is not None)
+        listed = [repositories[name] for name in fields.pop("repositories", ())]
+        entries = tuple(entry for entry in listed if entry is not None)
         if tier is None or not entries or "endpoints" not in fields:
             return None
         return Cluster(path[-1], tier=tier, repositories=entries, **fields)
 
     def _check_retention(self, path: KeyPath, tier: Tier | None, entries: Collection[RepositoryEntry | None]) -> None:
         """Report repositories that delete backups too early, or that wait for a second repository which the cluster lacks."""
-        known = [each for each in entries if each is not None]
+        known = [repository for repository in entries if repository is not None]
         if tier is None or len(known) < len(entries):
             return
-        whole = [each for each in known if each.form is Form.REPOSITORY]
-        if whole and all(each.keeps(tier).length < tier.keep.length for each in whole):
+        whole = [repository_entry for repository_entry in known if repository_entry.form is Form.REPOSITORY]
+        if whole and all(repository_entry.keeps(tier).length < tier.keep.length for repository_entry in whole):
             problem = f"the tier `{tier.name}` keeps backups for {tier.keep}, but all of these repositories delete them earlier"
             hint = f'in one of these repositories, remove `keep`, or write keep = "{tier.keep}"'
             self.note((*path, "repositories"), Wrong(problem, f"a repository that keeps backups for {tier.keep}", hint))
-        for each in whole:
-            if each.keeps(tier).length < tier.every.length:
+        for entry in whole:
+            if entry.keeps(tier).length < tier.every.length:
                 problem = (
-                    f"`{each.name}` keeps backups for {each.keep}, but a new backup is made only every {tier.every}"
+                    f"`{entry.name}` keeps backups for {entry.keep}, but a new backup is made only every {tier.every}"
                 )
-                hint = f'write keep = "{tier.every}" or longer in [repositories.{each.name}]'
+                hint = f'write keep = "{tier.every}" or longer in [repositories.{entry.name}]'
                 self.note(
                     (*path, "repositories"), Wrong(problem, f"backups that are kept for at least {tier.every}", hint)
                 )
-            if each.requires_copy and len(whole) == 1:
+            if entry.requires_copy and len(whole) == 1:
                 problem = (
-                    f"`{each.name}` deletes only backups that a second repository has too, "
+                    f"`{entry.name}` deletes only backups that a second repository has too, "
                     f"but this cluster has no second repository"
                 )
-                hint = (
-                    f"add a second repository to the cluster, or remove `requires_copy` from [repositories.{each.name}]"
-                )
+                hint = f"add a second repository to the cluster, or remove `requires_copy` from [repositories.{entry.name}]"
                 self.note((*path, "repositories"), Wrong(problem, "a second repository", hint))
 
     def keys(
@@ -273,8 +271,8 @@ class DocumentReader:
         except Wrong as wrong:
             self.note(path, wrong)
         except Wrongs as several:
-            for index, each in several.by_index.items():
-                self.note((*path, element(index)), each)
+            for index, mistake in several.by_index.items():
+                self.note((*path, element(index)), mistake)
         return None
 
     def note(self, path: KeyPath, wrong: Wrong) -> None:
@@ -285,7 +283,7 @@ class DocumentReader:
 def _place(location: str) -> tuple[object, ...]:
     """A value that is equal for all spellings of one location."""
     where = parse_location(location)
-    other = tuple(where.parameters.get(each, "") for each in ("endpoint", "account"))
+    other = tuple(where.parameters.get(parameter, "") for parameter in ("endpoint", "account"))
     return (where.scheme, where.host, where.port, where.path.rstrip("/"), *other)
 
 

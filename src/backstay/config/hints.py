@@ -131,7 +131,7 @@ def instead_of(path: KeyPath, key: str, table: Mapping[str, Any], keys: Mapping[
     other = "keep" if _KEPT.fullmatch(plain) else _OTHER_WORDS.get(plain, "")
     if not section:
         other = _OTHER_TABLES.get(plain, other)
-    meant = next((each for each in (plain, other) if each in known), "")
+    meant = next((candidate for candidate in (plain, other) if candidate in known), "")
     if not meant and (home := _home_of(plain, keys) or _home_of(other, keys)):
         return Instead(home)
     if not meant and (reason := next((why for words, why in _NOT_NEEDED.items() if plain in words.split()), "")):
@@ -159,8 +159,8 @@ def _source_of_secret(section: str, key: str) -> str:
 def _in_location(key: str, table: Mapping[str, Any]) -> str:
     """The hint for a part of a location, such as the region of a bucket; empty for other keys."""
     plain = {
-        each.lower().replace("-", "_").removeprefix("s3_"): value
-        for each, value in table.items()
+        setting.lower().replace("-", "_").removeprefix("s3_"): value
+        for setting, value in table.items()
         if isinstance(value, str) and _PLAIN_PART.fullmatch(value)
     }
     key = key.removeprefix("s3_")
@@ -172,10 +172,10 @@ def _in_location(key: str, table: Mapping[str, Any]) -> str:
     if key not in _PARTS:
         return ""
     if bucket := plain.get("bucket"):
-        place = "/".join(filter(None, (bucket, plain.get("prefix", "").strip("/"))))
+        path = "/".join(filter(None, (bucket, plain.get("prefix", "").strip("/"))))
         settings = {"endpoint": plain.get("endpoint") or plain.get("endpoint_url"), "region": plain.get("region")}
         query = "&".join(f"{name}={value}" for name, value in settings.items() if value)
-        return f'write location = "s3://{place}{"?" if query else ""}{query}"'
+        return f'write location = "s3://{path}{"?" if query else ""}{query}"'
     example = 'write it into `location`, as in "s3://bucket/etcd?endpoint=https://minio:9000&region=eu-1"'
     return f"{example}, or did you mean `site`?" if key == "region" else example
 
@@ -186,7 +186,7 @@ def _home_of(key: str, keys: Mapping[str, Collection[str]]) -> str:
         return "move the key to the beginning of the file, above all lines with [brackets]"
     if key in keys["tiers"]:
         return f'write {key} = ... below a line [tiers.own], with like = "production", and tier = "own" in the cluster'
-    table = next((each for each in ("repositories", "clusters") if key in keys[each]), "")
+    table = next((section for section in ("repositories", "clusters") if key in keys[section]), "")
     return f"move the key below a line [{table}.NAME]" if table else ""
 
 

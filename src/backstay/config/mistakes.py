@@ -58,11 +58,11 @@ def element(index: int) -> str:
 def nearest(word: str, known: Collection[str]) -> str:
     """The known word that the user probably meant; empty if no known word is similar."""
     word, known = word.lower(), list(islice(known, MOST_COMPARED))
-    begun = [each for each in known if len(word) >= 3 and each.startswith(word)]
+    begun = [candidate for candidate in known if len(word) >= 3 and candidate.startswith(word)]
     if len(begun) == 1:
         return begun[0]
     found = difflib.get_close_matches(word, known, n=3)
-    swapped = [each for each in found if sorted(each) == sorted(word)]
+    swapped = [candidate for candidate in found if sorted(candidate) == sorted(word)]
     return next(iter([*swapped, *found]), "")
 
 

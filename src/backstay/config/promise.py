@@ -57,9 +57,9 @@ class Promise:
 
 def promise_of(cluster: Cluster) -> Promise:
     """The promise to `cluster`."""
-    copies = tuple(_copy(each) for each in cluster.repositories)
+    copies = tuple(_copy(repository) for repository in cluster.repositories)
     interval = usual_interval(cluster.tier.every.length, cluster.tier.rpo.length)
-    return Promise(cluster.name, cluster.tier, interval, copies, missing(cluster.site, [each.place for each in copies]))
+    return Promise(cluster.name, cluster.tier, interval, copies, missing(cluster.site, [copy.place for copy in copies]))
 
 
 def _copy(entry: RepositoryEntry) -> Copy:
@@ -85,5 +85,5 @@ def _system(where: Location) -> str:
         return where.host or "this host"
     if endpoint := where.parameters.get("endpoint"):
         return urlsplit(endpoint).netloc or endpoint
-    place = where.parameters.get("account") or where.parameters.get("region", "")
-    return f"{where.scheme} {place}".strip()
+    site = where.parameters.get("account") or where.parameters.get("region", "")
+    return f"{where.scheme} {site}".strip()

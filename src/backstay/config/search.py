@@ -61,25 +61,25 @@ def find(named: str, environment: Mapping[str, str], directory: Path) -> Path:
                 why=f"{origin} names this file",
                 next_step="write the absolute path of the file" if not text.startswith("/") else "",
             )
-    places = candidates(environment, directory)
-    for path in places:
+    paths = candidates(environment, directory)
+    for path in paths:
         # `isfile` returns False in a directory that this user may not read. `sudo -u backup` may start in such a directory.
         if os.path.isfile(path):
             return path
-    hidden = [each for each in places if _is_hidden(each)]
+    hidden = [place for place in paths if _is_hidden(place)]
     if own := _of_sudo_user(environment):
         raise errors.CONFIGURATION_NOT_FOUND.error(
             "backstay found no configuration file for root",
-            where=str(places[0]),
+            where=str(paths[0]),
             why=f"`sudo` changes the home directory, and `{own}` belongs to {environment['SUDO_USER']}",
             next_step=f"add `{suggest('--config {}', own)}`",
         )
     raise errors.CONFIGURATION_NOT_FOUND.error(
         "backstay found no configuration file",
-        where=str(hidden[0] if hidden else places[0]),
+        where=str(hidden[0] if hidden else paths[0]),
         why=f"this user may not read the directory `{hidden[0].parent}`"
         if hidden
-        else f"none of these files exists: {', '.join(map(str, places))}",
+        else f"none of these files exists: {', '.join(map(str, paths))}",
         next_step=_AS_ROOT if hidden else "",
     )
 

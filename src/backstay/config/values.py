@@ -154,12 +154,12 @@ def state_directory(value: object) -> Path:
     return path(value, "/var/lib")
 
 
-def _without_variable(written: str, place: str) -> str:
+def _without_variable(written: str, checked: str) -> str:
     """`written`, unless it has a variable. Nothing would replace it, so backups would go to a place of that name.
 
-    If the path `place` exists, it has this name: earlier releases have saved backups and signing keys there, and must go on.
+    If the path `checked` exists, it has this name: earlier releases have saved backups and signing keys there, and must go on.
     """
-    if (found := _VARIABLE.search(written)) and not os.path.exists(place):
+    if (found := _VARIABLE.search(written)) and not os.path.exists(checked):
         problem = f"{shown(written)} has a variable at `{found[0]}`, and backstay replaces none"
         raise Wrong(problem, "a place without variables", "write the place itself")
     return written
@@ -266,7 +266,7 @@ def _companion_recipient(written: str) -> str:
 
 def form(value: object) -> Form:
     """The form of a copy."""
-    return Form(choice(value, [each.value for each in Form]))
+    return Form(choice(value, [option.value for option in Form]))
 
 
 def flag(value: object) -> bool:
@@ -281,7 +281,7 @@ def flag(value: object) -> bool:
 def choice(value: object, known: Collection[str]) -> str:
     """One of the known words."""
     written = text(value, one_of(known))
-    alike = [each for each in known if _folded(each) == _folded(written)]
+    alike = [candidate for candidate in known if _folded(candidate) == _folded(written)]
     if written not in known and len(alike) == 1:
         return alike[0]
     if written not in known:
@@ -319,7 +319,7 @@ def _folded(word: str) -> str:
     return unicodedata.normalize("NFKC", word).strip().casefold()
 
 
-def list_of(value: object, each: Callable[[str], Value], expected: str) -> tuple[Value, ...]:
+def list_of(value: object, parse: Callable[[str], Value], expected: str) -> tuple[Value, ...]:
     """A list that is not empty and has no duplicates. Raises `Wrongs` if any elements are wrong."""
     if isinstance(value, str):
         parts = ", ".join(f'"{part.strip()}"' for part in value.split(","))
@@ -338,7 +338,7 @@ def list_of(value: object, each: Callable[[str], Value], expected: str) -> tuple
             if written in seen:
                 raise Wrong(f"{shown(written)} appears twice", "each value only once", "remove one of the two")
             seen.add(written)
-            found.append(each(written))
+            found.append(parse(written))
         except Wrong as problem:
             wrong[index] = problem
     if wrong:

@@ -27,45 +27,45 @@ class Wish:
     state_directory: str = ""
 
 
-def text_of(wish: Wish) -> str:
+def text_of(options: Wish) -> str:
     """The text of the file."""
-    return "\n".join(_lines(wish)) + "\n"
+    return "\n".join(_lines(options)) + "\n"
 
 
-def _lines(wish: Wish) -> Iterator[str]:
+def _lines(options: Wish) -> Iterator[str]:
     yield "# Settings of backstay. After a change: backstay config check"
-    if wish.alert:
-        yield f"alert = {_text(wish.alert)}  # is told when backups fail, and when they work again"
+    if options.alert:
+        yield f"alert = {_text(options.alert)}  # is told when backups fail, and when they work again"
     else:
         yield '# alert = "ops@example.org"  # is told when backups fail; also https://HOOK, or the path of a program'
-    if wish.state_directory:
-        yield f"state_dir = {_text(wish.state_directory)}  # has the key that signs the backups of this host"
-    for name, location in wish.repositories.items():
+    if options.state_directory:
+        yield f"state_dir = {_text(options.state_directory)}  # has the key that signs the backups of this host"
+    for name, location in options.repositories.items():
         yield f"\n[repositories.{_key(name)}]"
         yield f"location = {_text(location)}"
-        yield f"identity = {_text(wish.identity)}  # opens the backups; needed only where you restore"
+        yield f"identity = {_text(options.identity)}  # opens the backups; needed only where you restore"
         yield '# site = "..."  # the site of this place: one fire does not destroy two sites'
-    if len(wish.repositories) == 1:
+    if len(options.repositories) == 1:
         yield "\n# With one place, a lost disk loses all backups. A second place:"
         yield "# [repositories.far]"
         yield '# location = "s3://bucket/etcd"  # and add "far" to `repositories` below'
-    yield f"\n[clusters.{_key(wish.cluster)}]"
-    yield f"endpoints = {_list(wish.endpoints)}"
+    yield f"\n[clusters.{_key(options.cluster)}]"
+    yield f"endpoints = {_list(options.endpoints)}"
     for key in ("cacert", "cert", "key", "user"):
-        if value := getattr(wish, key):
+        if value := getattr(options, key):
             yield f"{key} = {_text(value)}"
-    tier = BUILT_IN.get(wish.tier)
-    yield f"tier = {_text(wish.tier)}" + (f"  # {promise_text(tier)}" if tier is not None else "")
-    yield f"repositories = {_list(list(wish.repositories))}"
-    if wish.companions:
-        yield f"companions = {_list(wish.companions)}  # stores certificates, manifests and tokens with each backup"
+    tier = BUILT_IN.get(options.tier)
+    yield f"tier = {_text(options.tier)}" + (f"  # {promise_text(tier)}" if tier is not None else "")
+    yield f"repositories = {_list(list(options.repositories))}"
+    if options.companions:
+        yield f"companions = {_list(options.companions)}  # stores certificates, manifests and tokens with each backup"
 
 
 def promise_text(tier: Tier) -> str:
     """Describe a tier in words, and name the other tiers."""
     return (
         f"a backup every {tier.every}, kept {tier.keep}; "
-        f"other tiers: {', '.join(each for each in BUILT_IN if each != tier.name)}"
+        f"other tiers: {', '.join(tier_name for tier_name in BUILT_IN if tier_name != tier.name)}"
     )
 
 

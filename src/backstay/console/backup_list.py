@@ -48,10 +48,10 @@ class Backup:
 def read_backups(repository: Repository, cluster: str) -> tuple[Backup, ...]:
     """The backups of one cluster, oldest first. If the signed list is damaged, the backups after the damage are missing."""
     catalogue = read_catalogue(repository)
-    points = [each for each in catalogue.points if cluster in ("", each.cluster)]
+    points = [point for point in catalogue.points if cluster in ("", point.cluster)]
     verified = newest_by_point(read_facts(repository))
     tags = tags_by_point(read_tags(repository))
-    times = Counter(stamp(each.time) for each in points)
+    times = Counter(stamp(point.time) for point in points)
     is_sound = not catalogue.damage  # after damage, a backup can be opened only by its id
     holds: tuple[Hold, ...] = ()
     with suppress(errors.BackstayError):  # a damaged hold must not hide the backups
@@ -60,7 +60,7 @@ def read_backups(repository: Repository, cluster: str) -> tuple[Backup, ...]:
 
     def backup(point: Manifest) -> Backup:
         facts, time = readable_facts(repository, point), stamp(point.time)
-        new = {each.name: each.size for each in point.runs if each.name not in seen}
+        new = {run.name: run.size for run in point.runs if run.name not in seen}
         seen.update(new)
         writer = repository.trust.writer(point.writer)
         return Backup(
@@ -77,7 +77,7 @@ def read_backups(repository: Repository, cluster: str) -> tuple[Backup, ...]:
             point.stored_bytes,
             "" if writer is None else writer.label,
             {} if facts is None else facts.source,
-            tuple(each for each in holds if point.id in each.points),
+            tuple(hold for hold in holds if point.id in hold.points),
         )
 
     return tuple(map(backup, points))

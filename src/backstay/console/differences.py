@@ -54,7 +54,7 @@ def parts(old: str, new: str) -> tuple[str, str, str, str]:
 
 def _common(one: str, other: str) -> int:
     return next(
-        (place for place, (a, b) in enumerate(zip(one, other, strict=False)) if a != b), min(len(one), len(other))
+        (index for index, (a, b) in enumerate(zip(one, other, strict=False)) if a != b), min(len(one), len(other))
     )
 
 
@@ -77,7 +77,7 @@ def _changed(before: Sequence[str], after: Sequence[str], old: int | None, new: 
 
 def _by_position(before: Sequence[str], after: Sequence[str]) -> Iterator[Pair]:
     for number in range(max(len(before), len(after))):
-        old, new = (number if number < len(each) else None for each in (before, after))
+        old, new = (number if number < len(lines) else None for lines in (before, after))
         if old is not None and new is not None and before[old] == after[new]:
             yield Pair(Side(old + 1, before[old]), Side(new + 1, after[new]), False)
         else:
@@ -86,13 +86,13 @@ def _by_position(before: Sequence[str], after: Sequence[str]) -> Iterator[Pair]:
 
 def _folded(pairs: Sequence[Pair]) -> Iterator[Pair]:
     near = bytearray(len(pairs))
-    for place, pair in enumerate(pairs):
+    for index, pair in enumerate(pairs):
         if pair.is_change:
-            first, last = max(0, place - CONTEXT), min(len(pairs), place + CONTEXT + 1)
+            first, last = max(0, index - CONTEXT), min(len(pairs), index + CONTEXT + 1)
             near[first:last] = b"\1" * (last - first)
     count = 0
-    for place, pair in enumerate(pairs):
-        if near[place]:
+    for index, pair in enumerate(pairs):
+        if near[index]:
             if count:
                 yield Pair(Side(), Side(), False, count)
             count = 0

@@ -14,7 +14,7 @@ from typing import NamedTuple
 _WIDTH = 1000
 _MOST_LABELS = 15
 _MOST_TICKS = 400
-_STEPS = [timedelta(hours=each) for each in (1, 3, 6, 12, 24, 48, 24 * 7, 24 * 14, 24 * 30, 24 * 90, 24 * 365)]
+_STEPS = [timedelta(hours=hours) for hours in (1, 3, 6, 12, 24, 48, 24 * 7, 24 * 14, 24 * 30, 24 * 90, 24 * 365)]
 _LATE = 2.2
 """If an interval between two backups is longer than the usual interval times this number, it is a hole."""
 _NEAR = 5
@@ -91,7 +91,7 @@ class Scale(NamedTuple):
     def labels(self) -> Iterator[Label]:
         """The labels of the scale: days, or hours if the scale is short."""
         length = self.end - self.begin
-        step = next((each for each in _STEPS if length / each <= _MOST_LABELS), _STEPS[-1])
+        step = next((interval for interval in _STEPS if length / interval <= _MOST_LABELS), _STEPS[-1])
         midnight = self.begin.astimezone(UTC).replace(hour=0, minute=0, second=0, microsecond=0)
         count = 0
         while (time := midnight + count * step) < self.end:
@@ -113,9 +113,9 @@ def holes(times: Sequence[datetime], scale: Scale) -> Iterator[Hole]:
     Retention deletes some of the older backups. So an interval counts as a hole only if its neighbours are shorter.
     """
     intervals = [after - before for before, after in pairwise(times)]
-    for place, (before, after) in enumerate(pairwise(times) if len(intervals) > 2 else ()):
-        earlier, later = intervals[max(0, place - _NEAR) : place], intervals[place + 1 : place + 1 + _NEAR]
-        usual = max(sorted(each)[len(each) // 2] for each in (earlier, later) if each)
+    for index, (before, after) in enumerate(pairwise(times) if len(intervals) > 2 else ()):
+        earlier, later = intervals[max(0, index - _NEAR) : index], intervals[index + 1 : index + 1 + _NEAR]
+        usual = max(sorted(gaps)[len(gaps) // 2] for gaps in (earlier, later) if gaps)
         if after - before > _LATE * usual:
             yield Hole(scale.x(before), percent(scale.share(after) - scale.share(before)), before, after)
 
@@ -128,8 +128,8 @@ def usual_interval(times: Sequence[datetime]) -> timedelta | None:
 
 def marks(shares: Iterable[float], top: float, height: float = 0) -> str:
     """An SVG path with a mark at each position: a vertical line, or a dot if `height` is 0."""
-    places = dict.fromkeys(round(each * _WIDTH, 1) for each in shares)
-    return "".join(f"M{place:g} {top:g}{f'v{height:g}' if height else 'h.01'}" for place in places)
+    offsets = dict.fromkeys(round(share * _WIDTH, 1) for share in shares)
+    return "".join(f"M{offset:g} {top:g}{f'v{height:g}' if height else 'h.01'}" for offset in offsets)
 
 
 def ruler_of_times(times: Sequence[datetime], moments: Sequence[datetime]) -> Ruler:
@@ -150,9 +150,13 @@ def ruler_of_revisions(first: int, last: int, revisions: Sequence[int]) -> Ruler
     wide = next(10**power for power in range(20) if length / 10**power <= _MOST_LABELS)
     small = max(1, wide // 10 if length / max(1, wide // 10) <= _MOST_TICKS else wide)
     numbers = range(-(-first // wide) * wide, last + 1, wide)
-    labels = tuple(Label(percent((each - first) / length), f"{each:,}", not each // wide % 3) for each in numbers)
-    ticks = marks(((each - first) / length for each in range(-(-first // small) * small, last + 1, small)), 0, 8)
-    return _ruler(ticks, labels, (), (first, last), [min(1.0, max(0.0, (each - first) / length)) for each in revisions])
+    labels = tuple(
+        Label(percent((number - first) / length), f"{number:,}", not number // wide % 3) for number in numbers
+    )
+    ticks = marks(((tick - first) / length for tick in range(-(-first // small) * small, last + 1, small)), 0, 8)
+    return _ruler(
+        ticks, labels, (), (first, last), [min(1.0, max(0.0, (revision - first) / length)) for revision in revisions]
+    )
 
 
 def _ruler(
@@ -188,7 +192,7 @@ def timeline(times: Sequence[datetime], keys: Sequence[int | None], *, top: floa
     area = f"{line}V{bottom:g}H{steps[0][0]:.1f}Z" if steps else ""
     unit = next(size * 10**power for power in range(20) for size in (1, 2, 5) if highest / (size * 10**power) <= 3)
     grid = tuple(
-        (round(bottom - each / highest * (bottom - top), 1), each) for each in range(unit, int(highest) + 1, unit)
+        (round(bottom - tick / highest * (bottom - top), 1), tick) for tick in range(unit, int(highest) + 1, unit)
     )
     return Timeline(area, line, grid if known else (), tuple(scale.labels()), tuple(holes(times, scale)), scale)
 
@@ -208,7 +212,7 @@ def tiles(sizes: Sequence[float], width: float = 1.0, height: float = 0.5) -> li
     `width` and `height` set the proportions of the picture. The positions and sizes of the tiles are shares of the picture.
     """
     total = sum(sizes) or 1
-    areas = [each / total * width * height for each in sizes]
+    areas = [size / total * width * height for size in sizes]
     found: list[Tile] = []
     x, y, wide, high = 0.0, 0.0, width, height
     while areas:

@@ -87,7 +87,7 @@ class Search(NamedTuple):
                 counts[group.identity] += len(found)
                 rows += found if is_chosen else ()
         if question.conditions:
-            needed = max((each.needed_text for each in question.conditions), key=len)
+            needed = max((condition.needed_text for condition in question.conditions), key=len)
             rows = [row for row, item in self._objects(rows, needed) if self._meets_conditions(item)]
             counts = self._counted(rows)
         if len(rows) <= _MOST_RANKED:
@@ -96,21 +96,21 @@ class Search(NamedTuple):
 
     def _by_value(self) -> Found:
         kind, text = self.question.in_values()
-        places = dict(islice(self._containing(kind, text), MOST_IN_VALUES)) if text else {}
-        if not places and self.question.conditions:  # a text such as `level=debug` looks like a label
-            whole = " ".join(filter(None, (*(each.text for each in self.question.conditions), text)))
+        matches = dict(islice(self._containing(kind, text), MOST_IN_VALUES)) if text else {}
+        if not matches and self.question.conditions:  # a text such as `level=debug` looks like a label
+            whole = " ".join(filter(None, (*(condition.text for condition in self.question.conditions), text)))
             plain = self._replace(question=self.question._replace(conditions=()))
-            places = dict(islice(plain._containing(kind, whole), MOST_IN_VALUES))
-        return Found(list(places), self._counted(list(places)), places)
+            matches = dict(islice(plain._containing(kind, whole), MOST_IN_VALUES))
+        return Found(list(matches), self._counted(list(matches)), matches)
 
     def _containing(self, kind: Resource | None, text: str) -> Iterator[tuple[int, tuple[str, str]]]:
         """The rows whose objects contain `text`, each with the first path and value that contain it."""
         groups: Sequence[Group] = [
-            each
-            for each in self.state.object_groups
-            if self._is_chosen(each.identity) and is_about(each.identity, kind, "")
+            group
+            for group in self.state.object_groups
+            if self._is_chosen(group.identity) and is_about(group.identity, kind, "")
         ]
-        rows = list(self.state.index.rows([each.folder for each in groups]))
+        rows = list(self.state.index.rows([group.folder for group in groups]))
         search, seen = searching.for_text(text, ignore_case=True), set()
         for row, item in self._objects(rows, text):
             match = next(search(without_managed_fields(item)), None)
@@ -120,9 +120,9 @@ class Search(NamedTuple):
         table = self.table or (None if kind is None else Table(self.state, kind))
         if table is not None and not self.question.conditions and len(rows) <= _FEW:
             # A status such as Terminating or NotReady is only in the table, not in the object.
-            for row, cells in table.cells([each for each in rows if each not in seen]):
+            for row, cells in table.cells([candidate for candidate in rows if candidate not in seen]):
                 found = [(title, cell) for title, cell in cells.items() if text.lower() in cell.lower()]
-                yield from ((row, each) for each in found[:1])
+                yield from ((row, hit) for hit in found[:1])
 
     def _objects(self, rows: Sequence[int], text: str) -> Iterator[tuple[int, JsonObject]]:
         """The objects of `rows`, without those that obviously do not contain `text`. Secrets are redacted."""
@@ -134,7 +134,7 @@ class Search(NamedTuple):
             items = state.items(sorted(wanted))
         else:
             pairs = takewhile(lambda pair: pair[0] == pair[1], zip(min(wanted), max(wanted), strict=False))
-            items = state.objects.source.items(Selection(bytes(each for each, _ in pairs)), state.objects.settings.at)
+            items = state.objects.source.items(Selection(bytes(byte for byte, _ in pairs)), state.objects.settings.at)
         for item in items:
             if item.key in wanted and (sieve is None or small in item.value.lower() or sieve.may_hold(item.value)):
                 found = state.shown(state.objects.decode(item)).json
@@ -142,7 +142,7 @@ class Search(NamedTuple):
                     yield wanted[item.key], found
 
     def _meets_conditions(self, item: JsonObject) -> bool:
-        return all(each.fits(item) for each in self.question.conditions)
+        return all(condition.fits(item) for condition in self.question.conditions)
 
     def _counted(self, rows: Sequence[int]) -> Counter[Identity]:
         return Counter(self.state.identity(row)._replace(name="") for row in rows)
@@ -151,16 +151,16 @@ class Search(NamedTuple):
         """The deleted objects with matching names, as far as the source still has their history."""
         objects, question = self.state.objects, self.question
         gone = (
-            objects.layout.identify(each.key) for each in deleted_keys(objects.source, Selection(), objects.settings.at)
+            objects.layout.identify(key.key) for key in deleted_keys(objects.source, Selection(), objects.settings.at)
         )
         found = (
-            each
-            for each in gone
-            if each is not None
-            and self._is_chosen(each)
-            and all(part in each.name.lower() for part in question.name_parts(each))
+            row
+            for row in gone
+            if row is not None
+            and self._is_chosen(row)
+            and all(part in row.name.lower() for part in question.name_parts(row))
         )
-        return heapq.nsmallest(_MOST_DELETED, found, key=lambda each: _place(each, question))
+        return heapq.nsmallest(_MOST_DELETED, found, key=lambda identity: _place(identity, question))
 
 
 def is_about(identity: Identity, resource: Resource | None, namespace: str) -> bool:
@@ -175,8 +175,8 @@ def is_about(identity: Identity, resource: Resource | None, namespace: str) -> b
 def _place(identity: Identity, question: Question) -> tuple[bool, ...]:
     """The sort key: first exact names, then objects of a named kind, then names that contain a word. Events come last."""
     name, words = identity.name.lower(), question.words
-    has_word = any(each in name for each in words)
-    is_of_kind = any(question.names_kind(each, identity) for each in words)
+    has_word = any(word in name for word in words)
+    is_of_kind = any(question.names_kind(word, identity) for word in words)
     return name not in words, not is_of_kind, identity.resource == "events", not has_word
 
 

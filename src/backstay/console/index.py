@@ -51,7 +51,7 @@ class Index:
             self._ends.extend(itertools.islice(itertools.accumulate(map(len, names), initial=self._ends[-1]), 1, None))
             self.revisions.extend(revisions)
             self.versions.extend(versions)
-            self.sizes.extend([each or 0 for each in sizes])
+            self.sizes.extend([size or 0 for size in sizes])
         self._keys = b"".join(keys)
         first = 0
         while first < len(keys):
@@ -84,8 +84,8 @@ class Index:
 
     def row(self, key: bytes) -> int | None:
         """The row of a key; None if it does not exist."""
-        place = bisect_left(range(len(self)), key, key=self.key)
-        return place if place < len(self) and self.key(place) == key else None
+        index = bisect_left(range(len(self)), key, key=self.key)
+        return index if index < len(self) and self.key(index) == key else None
 
     def revision_before(self, writes: int) -> int:
         """The newest revision after which `writes` of the keys were written; 0 if there are fewer keys."""
@@ -99,7 +99,7 @@ class Index:
         """The rows of a folder whose names contain all `parts`, which are in lower case. The name is the last segment of a key."""
         rows: Sequence[int] = range(folder.first, folder.end)
         ends, skipped = self._ends, len(folder.path) + 1
-        for text in (each.encode("utf-8", "surrogateescape") for each in parts):
+        for text in (part.encode("utf-8", "surrogateescape") for part in parts):
             find = self._small_keys.find
             if find(text, ends[folder.first], ends[folder.end]) < 0:
                 return ()
@@ -109,10 +109,10 @@ class Index:
     def spelling(self, text: bytes) -> bytes | None:
         """`text` with the capital letters that it has in the first key that contains it; None if no key contains it."""
         small = text.lower()
-        place = self._small_keys.find(small)
-        while place >= 0 and place + len(text) > self._ends[bisect_right(self._ends, place)]:  # it spans two keys
-            place = self._small_keys.find(small, place + 1)
-        return self._keys[place : place + len(text)] if place >= 0 else None
+        offset = self._small_keys.find(small)
+        while offset >= 0 and offset + len(text) > self._ends[bisect_right(self._ends, offset)]:  # it spans two keys
+            offset = self._small_keys.find(small, offset + 1)
+        return self._keys[offset : offset + len(text)] if offset >= 0 else None
 
     def below(self, prefix: bytes) -> range:
         """The rows of the keys that begin with `prefix`."""
@@ -122,4 +122,4 @@ class Index:
 
     def rows(self, folders: Sequence[Folder]) -> Iterator[int]:
         """The rows of `folders`, in the order of `folders`."""
-        return itertools.chain.from_iterable(range(each.first, each.end) for each in folders)
+        return itertools.chain.from_iterable(range(folder.first, folder.end) for folder in folders)

@@ -80,8 +80,8 @@ def title_of(visit: Visit, text: str, *, is_number: bool = False, is_wide: bool 
 def part_of(visit: Visit, begin: int, total: int, key: Callable[[int], bytes]) -> Part:
     """The part of a list that starts at the place `begin`, counted from 0. `key` returns the key at a place."""
 
-    def starting(place: int) -> str:
-        return visit.here(after=key_text(key(place - 1)) if place > 0 else None)
+    def starting(offset: int) -> str:
+        return visit.here(after=key_text(key(offset - 1)) if offset > 0 else None)
 
     end, last = min(total, begin + ROWS), (total - 1) // ROWS * ROWS
     previous, following = starting(begin - ROWS) if begin else "", starting(end) if end < total else ""
@@ -89,33 +89,33 @@ def part_of(visit: Visit, begin: int, total: int, key: Callable[[int], bytes]) -
 
 
 def listing(
-    visit: Visit, state: State, rows: Sequence[int], table: Table | None, places: Mapping[int, tuple[str, str]] | None
+    visit: Visit, state: State, rows: Sequence[int], table: Table | None, matches: Mapping[int, tuple[str, str]] | None
 ) -> Listing:
-    """The objects in `rows` of the index. Without a `table`, no value is read. `places` are the matches of a search in values."""
+    """The objects in `rows` of the index. Without a `table`, no value is read. `matches` are the matches of a search in values."""
     index = state.index
-    ordered = _sorted(visit, state, rows, table, places or {})
+    ordered = _sorted(visit, state, rows, table, matches or {})
     begin = _begin(index, ordered, key_bytes(visit.given("after")))
     shown = ordered[begin : begin + ROWS]
     of_kind = dict(table.cells(shown)) if table is not None else {}
     texts = [text for text in next(iter(of_kind.values()), ()) or _plain(state, None) if text != BYTES]
-    texts = [*(texts if places is None else (*texts[: 2 if of_kind else 3], "Where", "Value")), BYTES]
+    texts = [*(texts if matches is None else (*texts[: 2 if of_kind else 3], "Where", "Value")), BYTES]
     found = []
     for row in shown:
         identity, cells = state.identity(row), {**_plain(state, row), **of_kind.get(row, {})}
-        cells |= zip(("Where", "Value"), places[row] if places else (), strict=False)
+        cells |= zip(("Where", "Value"), matches[row] if matches else (), strict=False)
         about = "" if of_kind else ", ".join(filter(None, (cells["Kind"], identity.namespace)))
-        found.append(Row(visit.object(identity), [cells.get(each, "") for each in texts], about))
+        found.append(Row(visit.object(identity), [cells.get(column, "") for column in texts], about))
     titles = [
         title_of(
             visit,
             text,
             is_number=text in (BYTES, LAST_WRITE)
-            or (place > 0 and all(is_number(each.cells[place]) for each in found)),
-            is_wide=place > bool(of_kind) and text not in _ON_PHONES and (text != BYTES or places is not None),
+            or (position > 0 and all(is_number(table_row.cells[position]) for table_row in found)),
+            is_wide=position > bool(of_kind) and text not in _ON_PHONES and (text != BYTES or matches is not None),
         )
-        for place, text in enumerate(texts)
+        for position, text in enumerate(texts)
     ]
-    return Listing(titles, found, part_of(visit, begin, len(ordered), lambda place: index.key(ordered[place])))
+    return Listing(titles, found, part_of(visit, begin, len(ordered), lambda position: index.key(ordered[position])))
 
 
 def _plain(state: State, row: int | None) -> dict[str, str]:
@@ -129,7 +129,7 @@ def _plain(state: State, row: int | None) -> dict[str, str]:
 
 
 def _sorted(
-    visit: Visit, state: State, rows: Sequence[int], table: Table | None, places: Mapping[int, tuple[str, str]]
+    visit: Visit, state: State, rows: Sequence[int], table: Table | None, matches: Mapping[int, tuple[str, str]]
 ) -> Sequence[int]:
     column, is_descending = chosen_order(visit)
     numbers = {BYTES: state.index.sizes, LAST_WRITE: state.index.revisions}
@@ -140,13 +140,13 @@ def _sorted(
 
     def ascending() -> Sequence[int]:
         key: Callable[[int], Any]
-        if column in ("Where", "Value") and places:
-            key = {row: cell_order(each[column == "Value"]) for row, each in places.items()}.__getitem__
+        if column in ("Where", "Value") and matches:
+            key = {row: cell_order(match[column == "Value"]) for row, match in matches.items()}.__getitem__
         elif table is None or column in ("Name", "Namespace"):
             field = {"Kind": "kind", "Namespace": "namespace"}.get(column, "name")
             key = {row: cell_order(getattr(state.identity(row), field)) for row in rows}.__getitem__
         else:
-            cells = {row: cell_order(each.get(column, "")) for row, each in table.cells(rows)}
+            cells = {row: cell_order(row_cells.get(column, "")) for row, row_cells in table.cells(rows)}
             key = {row: cells.get(row, cell_order("")) for row in rows}.__getitem__
         return sorted(rows, key=key)
 

@@ -47,11 +47,11 @@ class Condition(NamedTuple):
         """Whether an object meets the condition."""
         name, operator, values = self.label
         if self.is_field:
-            is_among = any(FieldTerm(name, each, is_equal=True).fits(item) for each in values)
+            is_among = any(FieldTerm(name, value, is_equal=True).fits(item) for value in values)
         else:
-            found = (mapping(item, "metadata", place).get(name) for place in ("labels", "annotations"))
-            is_among = any(each in values for each in found) or any(
-                each and FieldTerm(name, each, is_equal=True).fits(item) for each in values
+            found = (mapping(item, "metadata", section).get(name) for section in ("labels", "annotations"))
+            is_among = any(candidate in values for candidate in found) or any(
+                value and FieldTerm(name, value, is_equal=True).fits(item) for value in values
             )
         return is_among is (operator == "In")
 
@@ -69,7 +69,7 @@ class Question(NamedTuple):
 
     def name_parts(self, identity: Identity) -> list[str]:
         """The words that must be in the name of an object, because they do not describe its kind or its namespace."""
-        return [each for each in self.words if each != identity.namespace and not self.names_kind(each, identity)]
+        return [word for word in self.words if word != identity.namespace and not self.names_kind(word, identity)]
 
     def names_kind(self, word: str, identity: Identity) -> bool:
         """Whether a word is the kind of an object, or a part of the API group of a custom resource."""
@@ -102,5 +102,5 @@ def read_question(typed: str, resources: Resources) -> Question:
 
     text = _CONDITION.sub(taken, typed).strip(", " if conditions else " ")
     words = tuple(filter(None, _BETWEEN_WORDS.split(text.lower())))
-    kinds = {each: kind for each in words if (kind := resources.find(each)) is not None}
+    kinds = {word: kind for word in words if (kind := resources.find(word)) is not None}
     return Question(words, kinds, tuple(conditions), text)

@@ -42,8 +42,13 @@ def relatives(
     def add_list(label: str, **query: str) -> None:
         found.append(Relative(label, "", visit.link("objects", at=moment.at, rev=moment.revision, **query)))
 
-    for each in items(item, "metadata", "ownerReferences"):
-        add_object(text(each, "apiVersion").rpartition("/")[0], text(each, "kind"), text(each, "name"), ", its owner")
+    for reference in items(item, "metadata", "ownerReferences"):
+        add_object(
+            text(reference, "apiVersion").rpartition("/")[0],
+            text(reference, "kind"),
+            text(reference, "name"),
+            ", its owner",
+        )
     resource = identity.group, identity.resource
     if resource in _NAMED:
         path, kind = _NAMED[resource]

@@ -21,11 +21,13 @@ def ruler_of(visit: Visit, state: State, *moments: Moment, names: Sequence[str] 
     newest = state.objects.source.revision
     if visit.book.is_repository:
         backups = visit.site.backups(visit.book)
-        found = ruler_of_times([each.time for each in backups], [each.backup.time for each in flags if each.backup])
+        found = ruler_of_times(
+            [backup.time for backup in backups], [moment.backup.time for moment in flags if moment.backup]
+        )
     else:
-        found = ruler_of_revisions(*_revisions(state), [each.revision or newest for each in flags])
-    texts = [full_moment(each.time) if each.time else f"revision {each.revision or newest:,}" for each in flags]
-    named = (each._replace(name=name, text=text) for each, name, text in zip(found.flags, names, texts, strict=False))
+        found = ruler_of_revisions(*_revisions(state), [moment.revision or newest for moment in flags])
+    texts = [full_moment(moment.time) if moment.time else f"revision {moment.revision or newest:,}" for moment in flags]
+    named = (flag._replace(name=name, text=text) for flag, name, text in zip(found.flags, names, texts, strict=False))
     return found._replace(flags=(*named, *found.flags[len(names) :]))
 
 
@@ -34,10 +36,10 @@ def moved(visit: Visit) -> str:
 
     `move` in the query is the name of the moment. `place` is the new position from 0 to 1, or `prev` or `next`.
     """
-    name, place = visit.given("move"), visit.given("place")
+    name, position = visit.given("move"), visit.given("place")
     query: dict[str, str | int | None] = {"move": None, "place": None, "after": None}
-    step = {"prev": -1, "next": 1}.get(place)
-    share = 0.0 if step else _share(place)
+    step = {"prev": -1, "next": 1}.get(position)
+    share = 0.0 if step else _share(position)
     if not visit.book.is_repository:
         with visit.state(Moment()) as state:
             first, last = _revisions(state)
@@ -48,11 +50,11 @@ def moved(visit: Visit) -> str:
         query["rev"] = None
     if backups and step:
         shown = visit.moment_of(name).backup
-        number = next((number for number, each in enumerate(backups) if each == shown), len(backups) - 1)
+        number = next((number for number, backup in enumerate(backups) if backup == shown), len(backups) - 1)
         query[name] = backups[min(len(backups) - 1, max(0, number + step))].at
     elif backups:
-        scale = Scale.of([each.time for each in backups])
-        query[name] = min(backups, key=lambda each: abs(scale.share(each.time) - share)).at
+        scale = Scale.of([backup.time for backup in backups])
+        query[name] = min(backups, key=lambda backup: abs(scale.share(backup.time) - share)).at
     return visit.here(**query)
 
 

@@ -115,8 +115,8 @@ class Console:
         """Stop listening, end all connections, and close all sources."""
         if self._listening is not None:
             self._listening.close()
-        for each in tuple(self._connections):
-            each.abort()
+        for connection in tuple(self._connections):
+            connection.abort()
         await asyncio.gather(*map(_ended, tuple(self._commands)), return_exceptions=True)
         await asyncio.to_thread(self._workers.shutdown, wait=True, cancel_futures=True)
         self._shelf.close()
@@ -143,12 +143,12 @@ class Console:
     async def _answer(self, request: Request) -> Answer:
         """The requested page. If it is not ready after `PATIENCE_SECONDS`, a page that repeats the request."""
         target = without(request, TOKEN)
-        future, patience = self._waiting.pop(target, None), _AGAIN_SECONDS
+        future, timeout = self._waiting.pop(target, None), _AGAIN_SECONDS
         if future is None:
-            patience = PATIENCE_SECONDS
+            timeout = PATIENCE_SECONDS
             work = functools.partial(answer_to, self._site, self._shelf, request)
             future = asyncio.get_running_loop().run_in_executor(self._workers, work)
-        done, _ = await asyncio.wait((future,), timeout=patience)
+        done, _ = await asyncio.wait((future,), timeout=timeout)
         if done:
             return future.result()
         while len(self._waiting) >= _MOST_WAITING:
@@ -209,7 +209,7 @@ def prepare(site: Site, shelf: Shelf, book: Book) -> None:
 def answer_to(site: Site, shelf: Shelf, request: Request) -> Answer:
     """The answer to a request. Errors become pages."""
     query = {name: values[-1] for name, values in request.query.items()}
-    parts = [each for each in request.path.split("/") if each]
+    parts = [segment for segment in request.path.split("/") if segment]
     try:
         answer = page_of(site, shelf, parts, query)
     except Elsewhere as found:

@@ -31,7 +31,7 @@ from backstay.values import Revision
 
 FRESH_SECONDS = 30.0
 _JUST_READ_SECONDS = 1.0
-_LISTED = tuple(each for each in names.PREFIXES if each not in (names.KEYS, names.RUNS))
+_LISTED = tuple(prefix for prefix in names.PREFIXES if prefix not in (names.KEYS, names.RUNS))
 LIVE = "live"
 
 
@@ -61,7 +61,7 @@ class Book:
 
     def backup(self, at: str) -> Backup | None:
         """The backup with this name in an address."""
-        return next((each for each in reversed(self.backups) if at in (each.at, each.id)), None)
+        return next((backup for backup in reversed(self.backups) if at in (backup.at, backup.id)), None)
 
 
 Status = Callable[[Book], ClusterStatus | None]
@@ -84,7 +84,7 @@ class Site:
         show_secrets: bool = False,
         clock: Clock | None = None,
     ) -> None:
-        self.books = {each.name: each for each in books}
+        self.books = {book.name: book for book in books}
         self.show_secrets = show_secrets
         self.clock = clock or SystemClock()
         self._status = status
@@ -113,7 +113,7 @@ class Site:
         except errors.BackstayError:
             book.listed = None  # so that the status is read again when the repository is back
             status = self._status(book)
-            if status is None or not any(each.failure for each in status.copies):
+            if status is None or not any(copy.failure for copy in status.copies):
                 raise
             return (), status
 
@@ -159,7 +159,7 @@ class Site:
 
 def _documents(repository: Repository) -> frozenset[str]:
     """The names of all objects but the data. These objects never change, so the same names mean the same backups."""
-    return frozenset(each.name for prefix in _LISTED for each in repository.store.list(prefix))
+    return frozenset(blob.name for prefix in _LISTED for blob in repository.store.list(prefix))
 
 
 def books_of(source: str, access: Access, cluster: str, options: Options) -> list[Book]:
@@ -178,6 +178,6 @@ def books_of(source: str, access: Access, cluster: str, options: Options) -> lis
             next_step=f"omit `@{point}`, and choose the backup in the browser",
         )
     with opened_repository(location, access, SilentReporter(), read_only=True) as repository:
-        clusters = sorted({each.cluster for each in read_catalogue(repository).of_cluster(cluster)})
-    wanted = [each for each in clusters if cluster in ("", each)] or [cluster or "backups"]
-    return [Book(each, source, options, each if each in clusters else cluster, is_repository=True) for each in wanted]
+        clusters = sorted({manifest.cluster for manifest in read_catalogue(repository).of_cluster(cluster)})
+    wanted = [cluster_name for cluster_name in clusters if cluster in ("", cluster_name)] or [cluster or "backups"]
+    return [Book(name, source, options, name if name in clusters else cluster, is_repository=True) for name in wanted]

@@ -78,7 +78,7 @@ class State:
     def groups(self) -> Sequence[Group]:
         """The folders of the index, each with the kind and the namespace of its objects."""
         objects, index = self.objects, self.index
-        custom = {each.group_resource for each in objects.resources.custom}
+        custom = {resource.group_resource for resource in objects.resources.custom}
         found = []
         for folder in index.folders:
             identity = objects.layout.identify(index.key(folder.first)) or NOBODY
@@ -89,9 +89,9 @@ class State:
     @cached_property
     def object_groups(self) -> Sequence[Group]:
         """The groups of objects that an API server would list: workloads first, then services, configuration and so on."""
-        found = (each for each in self.groups if each.identity.resource and each.identity.resource not in SPECIAL)
+        found = (group for group in self.groups if group.identity.resource and group.identity.resource not in SPECIAL)
         order = list(Category)
-        return sorted(found, key=lambda each: order.index(each.category))
+        return sorted(found, key=lambda group: order.index(group.category))
 
     def identity(self, row: int) -> Identity:
         """The kind, namespace and name in a row of the index; `NOBODY` for a key that is not an object."""
@@ -100,10 +100,10 @@ class State:
     @cached_property
     def time(self) -> datetime | None:
         """About when the shown revision was the newest: the time in the Lease that was written last. None without Leases."""
-        leases = [each.folder for each in self.groups if each.identity.group_resource == _LEASES]
+        leases = [group.folder for group in self.groups if group.identity.group_resource == _LEASES]
         newest = max(self.index.rows(leases), key=self.index.revisions.__getitem__, default=None)
         found = () if newest is None else self.read([self.index.key(newest)])
-        return next((read_stamp(text(each.json, "spec", "renewTime")) for each in found), None)
+        return next((read_stamp(text(obj.json, "spec", "renewTime")) for obj in found), None)
 
     @property
     def live(self) -> LiveSource | None:
@@ -120,7 +120,7 @@ class State:
         """Whether any key is an object of Kubernetes. Usually the sample of the source answers this, and no index is made."""
         if "index" not in vars(self) and self.objects.has_sampled_objects:
             return True
-        return any(each.identity.resource for each in self.groups)
+        return any(group.identity.resource for group in self.groups)
 
     def read(self, keys: Sequence[bytes]) -> Iterator[KubernetesObject]:
         """The objects of `keys`, which must be sorted. No other objects are decoded; the values of Secrets are redacted."""
@@ -130,9 +130,9 @@ class State:
         """The values of `keys`, which must be sorted."""
         return self.objects.source.items_of(keys, self.objects.settings.at)
 
-    def shown(self, each: KubernetesObject) -> KubernetesObject:
+    def shown(self, obj: KubernetesObject) -> KubernetesObject:
         """The object as pages may show it."""
-        return each if self.show_secrets else redact(each)
+        return obj if self.show_secrets else redact(obj)
 
     def close(self) -> None:
         """Close the source."""
@@ -240,8 +240,8 @@ class Shelf:
         with self._lock:
             self._states[name] = state
             surplus = list(self._states)[:-KEPT]
-        for each in surplus:
-            self._retire(each)
+        for entry in surplus:
+            self._retire(entry)
         return state
 
 

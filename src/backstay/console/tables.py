@@ -44,14 +44,18 @@ class Table(NamedTuple):
             found = list(state.read([state.index.key(row) for row in part]))
             section = section_of(self.resource, found, state.objects)
             titles, items = cells_of(section._replace(columns=self._columns(section.columns)), context)
-            known = {(each.namespace, each.name): row for row in part if (each := state.identity(row))}
+            known = {(identity.namespace, identity.name): row for row in part if (identity := state.identity(row))}
             for item, cells in items:
                 row = known.get((text(item, "metadata", "namespace"), text(item, "metadata", "name")))
                 if row is not None:
                     yield row, dict(zip(titles, cells, strict=True))
 
     def _columns(self, given: Sequence[Column]) -> tuple[Column, ...]:
-        found = [each._replace(wide=False) for each in given if self.is_wide or not each.wide or each.title == "Images"]
+        found = [
+            column._replace(wide=False)
+            for column in given
+            if self.is_wide or not column.wide or column.title == "Images"
+        ]
         if self.with_namespace and self.resource.namespaced:
             found.insert(1, Column("Namespace", lambda item, _: text(item, "metadata", "namespace")))
         return (*found, _LABELS) if self.is_wide else tuple(found)

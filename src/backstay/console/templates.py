@@ -29,9 +29,9 @@ def filled(template: str, values: dict[str, Any]) -> bytes:
 
 def compile_templates() -> None:
     """Compile all templates now, so that no visitor waits for that."""
-    for each in files("backstay.console").joinpath("files").iterdir():
-        if each.name.endswith(".html"):
-            _environment().get_template(each.name)
+    for path in files("backstay.console").joinpath("files").iterdir():
+        if path.name.endswith(".html"):
+            _environment().get_template(path.name)
 
 
 def command_text(words: Sequence[str]) -> str:

@@ -30,14 +30,14 @@ class Value(NamedTuple):
 
 def value_of(item: KeyValue, objects: Objects, *, show_secrets: bool, form: str = "") -> Value:
     """The value of a key. `form` is `text`, `hex`, or empty for the most readable form. The value of a Secret is hidden."""
-    each = objects.decode(item)
-    if not show_secrets and redact(each) is not each:
+    obj = objects.decode(item)
+    if not show_secrets and redact(obj) is not obj:
         return Value("hidden", [HIDDEN])
     data, is_cut = item.value[:_MOST_BYTES], len(item.value) > _MOST_BYTES
     if form == "hex":
         return Value("binary", hex_lines(data), is_cut)
-    if form != "text" and each.json is not None:  # objects of Kubernetes, which are often stored as protobuf
-        return Value("JSON", _indented(each.json))
+    if form != "text" and obj.json is not None:  # objects of Kubernetes, which are often stored as protobuf
+        return Value("JSON", _indented(obj.json))
     try:
         text = data.decode()
     except UnicodeDecodeError:
@@ -52,19 +52,19 @@ def value_of(item: KeyValue, objects: Objects, *, show_secrets: bool, form: str 
 
 def preview(item: KeyValue, objects: Objects, *, show_secrets: bool) -> str:
     """The beginning of a value on one line; for an object of Kubernetes, its kind and version."""
-    each = objects.decode(item)
-    if not show_secrets and redact(each) is not each:
+    obj = objects.decode(item)
+    if not show_secrets and redact(obj) is not obj:
         return HIDDEN
-    if each.identity.resource and each.json is not None:
-        return f"{each.json.get('kind', '')} ({each.json.get('apiVersion', '')})"
+    if obj.identity.resource and obj.json is not None:
+        return f"{obj.json.get('kind', '')} ({obj.json.get('apiVersion', '')})"
     text = " ".join(item.value[: 4 * _PREVIEW].decode("utf-8", "backslashreplace").split())
     return text if len(text) <= _PREVIEW else f"{text[:_PREVIEW]}…"
 
 
 def is_secret(item: KeyValue, objects: Objects) -> bool:
     """Whether the value of a key is hidden."""
-    each = objects.decode(item)
-    return redact(each) is not each
+    obj = objects.decode(item)
+    return redact(obj) is not obj
 
 
 def decoded_data(item: JsonObject) -> list[tuple[str, list[str]]]:

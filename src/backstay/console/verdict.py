@@ -63,7 +63,7 @@ def verdict(backups: Sequence[Backup], status: ClusterStatus | None, now: dateti
 
 
 def _codes(status: ClusterStatus | None) -> set[str]:
-    return {each.code for each in status.findings} if status is not None else set()
+    return {finding.code for finding in status.findings} if status is not None else set()
 
 
 def _about_backups(backups: Sequence[Backup], status: ClusterStatus | None, now: datetime) -> Verdict:
@@ -81,13 +81,13 @@ def _about_backups(backups: Sequence[Backup], status: ClusterStatus | None, now:
         return Verdict("The newest backup has a time in the future: a clock is wrong", 3, newest)
     if RPO_BREACHED.code in codes or (_has_no_promise(status) and _is_late(backups, age)):
         return Verdict(f"No backup for {span(age)}", 3, newest)
-    best = _of_last_night([each for each in backups if each.id not in failed], now) or newest
+    best = _of_last_night([backup for backup in backups if backup.id not in failed], now) or newest
     if rank(best.level) > 0:
         found = Verdict(f"{_subject(best, now, 'The newest')} is good", 0, best)
     else:
         found = Verdict("The newest backup is not verified yet", 1, newest)
     if failed:
-        damaged = next((each for each in reversed(backups) if each.id in failed), None)
+        damaged = next((backup for backup in reversed(backups) if backup.id in failed), None)
         # `backups` does not have those of other storages.
         which = "another backup" if damaged is None else f"the backup of {moment(damaged.time, now)}"
         return found._replace(sentence=f"{found.sentence}, but {which} is damaged", rank=2)
@@ -106,14 +106,14 @@ def largest_drop(backups: Sequence[Backup], now: datetime, within: timedelta = t
         for before, after in pairwise(backups)
         if before.keys and after.keys is not None and now - after.time <= within
     ]
-    worst = max(drops, key=lambda each: each.keys, default=None)
+    worst = max(drops, key=lambda drop: drop.keys, default=None)
     return worst if worst is not None and worst.keys >= max(5, LARGE_LOSS * (worst.before.keys or 0)) else None
 
 
 def failed_ids(status: ClusterStatus | None) -> frozenset[str]:
     """The ids of the backups that failed their last verification."""
-    states = [each.state for each in status.copies] if status is not None else []
-    return frozenset(each.failed.point for each in states if each is not None and each.failed is not None)
+    states = [copy.state for copy in status.copies] if status is not None else []
+    return frozenset(state.failed.point for state in states if state is not None and state.failed is not None)
 
 
 def _subject(backup: Backup, now: datetime, otherwise: str) -> str:
@@ -127,8 +127,8 @@ def _is_of_last_night(backup: Backup, now: datetime) -> bool:
 
 def _of_last_night(backups: Sequence[Backup], now: datetime) -> Backup | None:
     """The backup of last night with the highest level of verification."""
-    found = [each for each in backups if _is_of_last_night(each, now)]
-    return max(found, key=lambda each: (rank(each.level), each.time), default=None)
+    found = [backup for backup in backups if _is_of_last_night(backup, now)]
+    return max(found, key=lambda backup: (rank(backup.level), backup.time), default=None)
 
 
 def _has_no_promise(status: ClusterStatus | None) -> bool:
@@ -136,5 +136,5 @@ def _has_no_promise(status: ClusterStatus | None) -> bool:
 
 
 def _is_late(backups: Sequence[Backup], age: timedelta) -> bool:
-    usual = usual_interval([each.time for each in backups[-20:]])
+    usual = usual_interval([backup.time for backup in backups[-20:]])
     return usual is not None and age > max(_LATE * usual, timedelta(minutes=10))

@@ -65,18 +65,18 @@ def versions_of(
     link: Link,
 ) -> list[Version]:
     """The versions in `chapters`, which are oldest first. `here` is the revision that the page shows."""
-    shown = max((each.revision for each in chapters if each.revision <= here), default=0)
+    shown = max((chapter.revision for chapter in chapters if chapter.revision <= here), default=0)
     found = [
-        _version(each, before, deleted, each.revision == shown, link)
-        for before, each in zip((None, *chapters), chapters, strict=False)
+        _version(chapter, before, deleted, chapter.revision == shown, link)
+        for before, chapter in zip((None, *chapters), chapters, strict=False)
     ]
     grouped: list[Version] = []
-    for each in reversed(found):
+    for version in reversed(found):
         last = grouped[-1] if grouped else None
-        if last is not None and each.is_quiet and last.is_quiet and last.authors == each.authors:
-            grouped[-1] = last._replace(updates=last.updates + 1, is_here=last.is_here or each.is_here)
+        if last is not None and version.is_quiet and last.is_quiet and last.authors == version.authors:
+            grouped[-1] = last._replace(updates=last.updates + 1, is_here=last.is_here or version.is_here)
         else:
-            grouped.append(each)
+            grouped.append(version)
     return grouped
 
 
@@ -89,8 +89,8 @@ def _version(
 ) -> Version:
     estimate = deleted.get(chapter.revision)
     time = read_stamp(chapter.time or (estimate.before or estimate.after if estimate is not None else ""))
-    authors = ", ".join(dict.fromkeys(each.manager for each in chapter.authors))
-    is_quiet = chapter.event is Event.CHANGED and all(each.path.startswith(_QUIET) for each in chapter.fields)
+    authors = ", ".join(dict.fromkeys(author.manager for author in chapter.authors))
+    is_quiet = chapter.event is Event.CHANGED and all(field.path.startswith(_QUIET) for field in chapter.fields)
     fields, more = first_fields(chapter.fields)
     has_older = before is not None and before.object is not None and chapter.object is not None
     return Version(
@@ -109,8 +109,8 @@ def _version(
 
 def first_fields(changes: Sequence[FieldChange]) -> tuple[list[Field], int]:
     """The first changed fields that people write, and how many more there are. The status and counters are left out."""
-    written = [each for each in changes if not each.path.startswith(_QUIET)]
-    fields = [field_of(each.path, each.before, each.after) for each in written[:_MOST_FIELDS]]
+    written = [change for change in changes if not change.path.startswith(_QUIET)]
+    fields = [field_of(change.path, change.before, change.after) for change in written[:_MOST_FIELDS]]
     return fields, len(written) - len(fields)
 
 
@@ -120,7 +120,7 @@ def field_of(path: str, before: Any, after: Any) -> Field:
     is_whole = not old or not new or old.startswith(_HIDDEN)
     begin, gone, come, end = ("", old, new, "") if is_whole else parts(old, new)
     if len(begin) > 12:
-        cut = max(begin.rfind(each) for each in "/ ,")
+        cut = max(begin.rfind(separator) for separator in "/ ,")
         begin = f"…{begin[cut:]}" if cut >= 0 else f"…{begin[-12:]}"
     return Field(_short(path), begin, gone[:_LONGEST], come[:_LONGEST], end[:_LONGEST])
 
@@ -130,9 +130,12 @@ def fields_between(before: Value, after: Value) -> Sequence[Field]:
     if "hidden" in (before.form, after.form):
         return ()
     if before.form == after.form == "JSON":
-        old, new = (json.loads("\n".join(each.lines)) for each in (before, after))
+        old, new = (json.loads("\n".join(value.lines)) for value in (before, after))
         if isinstance(old, dict) and isinstance(new, dict):
-            return [field_of(each.path, each.before, each.after) for each in compare_objects(old, new)[:_MOST_FIELDS]]
+            return [
+                field_of(change.path, change.before, change.after)
+                for change in compare_objects(old, new)[:_MOST_FIELDS]
+            ]
     if len(before.lines) == len(after.lines) == 1:
         return [Field("", "", before.lines[0][:_LONGEST], after.lines[0][:_LONGEST], "")]
     return ()

@@ -117,7 +117,9 @@ class Visit:
     def moment_with(self, revision: int) -> Moment:
         """The first backup whose newest revision is `revision` or a later revision. For a file, the revision itself."""
         backups = self.site.backups(self.book)
-        found = next((each for each in backups if each.revision is not None and each.revision >= revision), None)
+        found = next(
+            (backup for backup in backups if backup.revision is not None and backup.revision >= revision), None
+        )
         return (
             Moment("", revision) if found is None else Moment(found.at, revision * (found.revision != revision), found)
         )
@@ -130,10 +132,10 @@ class Visit:
         """
         if not self.book.is_repository:
             return Moment("", max(revision, compacted))
-        last = next((each - 1 for each in versions if each > revision), None)
+        last = next((version - 1 for version in versions if version > revision), None)
         backups = self.site.backups(self.book)
-        later = [each for each in backups if each.revision is not None and each.revision >= revision]
-        whole = next((each for each in later if last is None or (each.revision or 0) <= last), None)
+        later = [backup for backup in backups if backup.revision is not None and backup.revision >= revision]
+        whole = next((backup for backup in later if last is None or (backup.revision or 0) <= last), None)
         if whole is not None:
             return Moment(whole.at, 0, whole)
         return Moment(later[0].at, last or revision, later[0]) if later else Moment("", revision)
@@ -162,23 +164,29 @@ class Visit:
             links = [(label, self.here(rev=number)) for label, number in steps]
             return [*links, ("what this write changed", written)] if revision > 1 else links
         backups = self.site.backups(self.book)
-        place = next((number for number, each in enumerate(backups) if each.id == moment.backup.id), 0)
+        index = next((number for number, backup in enumerate(backups) if backup.id == moment.backup.id), 0)
         found = [
-            (f"← {short_moment(each.time, moment.backup.time)}", each) for each in backups[max(0, place - 1) : place]
+            (f"← {short_moment(backup.time, moment.backup.time)}", backup)
+            for backup in backups[max(0, index - 1) : index]
         ]
-        found += [(f"{short_moment(each.time, moment.backup.time)} →", each) for each in backups[place + 1 : place + 2]]
-        return [(label, self.here(at=each.at, rev=None)) for label, each in found]
+        found += [
+            (f"{short_moment(backup.time, moment.backup.time)} →", backup) for backup in backups[index + 1 : index + 2]
+        ]
+        return [(label, self.here(at=backup.at, rev=None)) for label, backup in found]
 
     def earlier(self) -> list[tuple[str, str]]:
         """Labels and addresses of this page in older backups: a day, a week and a month before the moment, and the first backup."""
         shown = self.moment.backup
         if shown is None:
             return []
-        older = [each for each in self.site.backups(self.book) if each.time < shown.time]
+        older = [backup for backup in self.site.backups(self.book) if backup.time < shown.time]
         wanted = [shown.time - timedelta(days=days) for days in (1, 7, 30)]
-        found = [next((each for each in reversed(older) if each.time <= time), None) for time in wanted]
-        chosen = dict.fromkeys(each for each in (*found, *older[:1]) if each is not None)
-        return [(short_moment(each.time, shown.time), self.here(at=each.at, rev=None, deleted=None)) for each in chosen]
+        found = [next((backup for backup in reversed(older) if backup.time <= time), None) for time in wanted]
+        chosen = dict.fromkeys(backup for backup in (*found, *older[:1]) if backup is not None)
+        return [
+            (short_moment(backup.time, shown.time), self.here(at=backup.at, rev=None, deleted=None))
+            for backup in chosen
+        ]
 
     @contextmanager
     def state(self, moment: Moment | None = None) -> Iterator[State]:
@@ -186,7 +194,7 @@ class Visit:
         at, revision, _ = moment or self.moment
         with self.shelf.state(self.book, at, revision) as state:
             source = state.objects.source
-            self.remarks = tuple(each.sentence for each in source.findings)
+            self.remarks = tuple(finding.sentence for finding in source.findings)
             if (live := state.live) is not None:
                 hidden = self.shelf.remembered((self.book.name, "v2"), live.keys_of_version_2)
                 self.remarks += () if hidden is None else (hidden.sentence,)
@@ -208,9 +216,9 @@ class Visit:
         target = self.here(**dict.fromkeys(without))
         return self.shelf.remembered((*name, target, self.moment.at, state.version), compute)
 
-    def shown(self, each: KubernetesObject) -> KubernetesObject:
+    def shown(self, obj: KubernetesObject) -> KubernetesObject:
         """The object as pages may show it: without the values of a Secret, unless the user allowed them."""
-        return each if self.site.show_secrets else redact(each)
+        return obj if self.site.show_secrets else redact(obj)
 
     def command(self, *words: str, given: Sequence[str] = (), moment: Moment | None = None) -> Words:
         """A command about the source of this book at a moment. The word SOURCE stands for the source.
@@ -218,13 +226,13 @@ class Visit:
         `given` are arguments from the address, which follow the source. The command never reads them as options.
         """
         at, revision, _ = self.moment if moment is None else moment
-        place = words.index("SOURCE")
-        before, after = (*words[:place], self.book.source), list(words[place + 1 :])
+        index = words.index("SOURCE")
+        before, after = (*words[:index], self.book.source), list(words[index + 1 :])
         if at:
             after += ["--at", f"{self._id(at)}@{revision}" if revision else at]
         elif revision:
             after += ["--revision", str(revision)]
-        if any(each.startswith("-") for each in given):
+        if any(argument.startswith("-") for argument in given):
             return (*self.complete((*before, *after)), "--", *given)
         return self.complete((*before, *given, *after))
 

@@ -25,7 +25,7 @@ def object_back(visit: Visit, identity: Identity, moment: Moment, *, overwrites:
 
 def keys_back(visit: Visit, keys: Sequence[bytes], moment: Moment, *, overwrites: bool = False) -> str:
     """The command for keys that are not Kubernetes objects. With `overwrites`, it also replaces the values of existing keys."""
-    names = [key_text(each) for each in keys]
+    names = [key_text(key) for key in keys]
     if len(names) > _NAMED:
         return command_text(visit.command("restore-keys", "SOURCE", *_prefixes(keys), moment=moment))
     replacing = [f"--overwrite={name}" for name in names] if overwrites else []
@@ -34,8 +34,8 @@ def keys_back(visit: Visit, keys: Sequence[bytes], moment: Moment, *, overwrites
 
 def _prefixes(keys: Sequence[bytes]) -> Words:
     """The options for the directory of all `keys`. If they are in several directories, the first part of each key."""
-    directories = {each[: each.rfind(b"/") + 1] for each in keys}
+    directories = {key[: key.rfind(b"/") + 1] for key in keys}
     if len(directories) == 1 and len(*directories) > 1:
         return (f"--prefix={key_text(*directories)}",)
-    found = sorted({beginning(each) for each in keys})
-    return tuple(f"--prefix={each}" for each in found)
+    found = sorted({beginning(key) for key in keys})
+    return tuple(f"--prefix={prefix}" for prefix in found)

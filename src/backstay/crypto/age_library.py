@@ -30,8 +30,8 @@ def signals_wait() -> Iterator[None]:
     finally:
         for number, handler in before.items():
             signal.signal(number, handler)
-    for each in came:
-        signal.raise_signal(each)
+    for signum in came:
+        signal.raise_signal(signum)
 
 
 with signals_wait():

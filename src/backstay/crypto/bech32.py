@@ -18,7 +18,7 @@ def encode(prefix: str, data: bytes) -> str:
     """The text for `data` with `prefix`, in lower case."""
     values = _regroup(data, 8, 5)
     checksum = _polymod([*_expanded(prefix), *values, *([0] * _CHECKSUM_LENGTH)]) ^ 1
-    values += [checksum >> 5 * (_CHECKSUM_LENGTH - 1 - place) & 31 for place in range(_CHECKSUM_LENGTH)]
+    values += [checksum >> 5 * (_CHECKSUM_LENGTH - 1 - index) & 31 for index in range(_CHECKSUM_LENGTH)]
     return f"{prefix}1{''.join(_ALPHABET[value] for value in values)}"
 
 
@@ -31,8 +31,8 @@ def _polymod(values: Iterable[int]) -> int:
     for value in values:
         top = checksum >> 25
         checksum = (checksum & 0x1FFFFFF) << 5 ^ value
-        for place, term in enumerate(_GENERATOR):
-            if top >> place & 1:
+        for index, term in enumerate(_GENERATOR):
+            if top >> index & 1:
                 checksum ^= term
     return checksum
 

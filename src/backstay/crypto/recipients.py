@@ -238,7 +238,7 @@ def _fingerprint(program: str, text: str, environment: Mapping[str, str]) -> str
     keys: list[tuple[str, str]] = []  # abilities and fingerprint
     for number, line in enumerate(lines):
         if line[0] == "pub" and len(line) > 11:
-            fingerprint = next((each[9] for each in lines[number:] if each[0] == "fpr" and len(each) > 9), "")
+            fingerprint = next((fields[9] for fields in lines[number:] if fields[0] == "fpr" and len(fields) > 9), "")
             keys.append((line[11], fingerprint))
     if not keys:
         why = answer.stderr.decode(errors="replace").strip().splitlines()

@@ -211,7 +211,9 @@ def open_epoch(
     """
     failure: errors.BackstayError | None = None
     held = list(slots)
-    for identity in sorted(identities, key=lambda each: each.type != AGE):  # age first: it needs no network
+    for identity in sorted(
+        identities, key=lambda slot_identity: slot_identity.type != AGE
+    ):  # age first: it needs no network
         for kind, slot in held:
             if identity.type != kind:
                 continue

@@ -38,42 +38,44 @@ _ENDINGS = {"agent": "", "archive": "-archive", "maintainer": "-maint"}
 """The end of the names of each component's objects. `-maintain` could exceed the 52 characters of a CronJob's name."""
 
 
-def cronjob_objects(deployment: Deployment, wish: ClusterWish) -> list[KubernetesObject]:
+def cronjob_objects(deployment: Deployment, options: ClusterWish) -> list[KubernetesObject]:
     """All objects, in the order in which to apply them."""
     objects = [
-        _object("v1", "ServiceAccount", _metadata(deployment, wish), {"automountServiceAccountToken": False}),
-        _object("v1", "ConfigMap", _metadata(deployment, wish), {"data": {"backstay.toml": deployment.configuration}}),
-        _agent(deployment, wish),
+        _object("v1", "ServiceAccount", _metadata(deployment, options), {"automountServiceAccountToken": False}),
+        _object(
+            "v1", "ConfigMap", _metadata(deployment, options), {"data": {"backstay.toml": deployment.configuration}}
+        ),
+        _agent(deployment, options),
     ]
-    if wish.namespace != SYSTEM:
+    if options.namespace != SYSTEM:
         labels = {"pod-security.kubernetes.io/enforce": "privileged"}
-        objects.insert(0, _object("v1", "Namespace", {"name": wish.namespace, "labels": labels}, {}))
-    if wish.openshift:
-        objects.insert(-2, _security_context(deployment, wish))
-    if wish.identity_secret:
-        objects.append(_maintainer(deployment, wish))
+        objects.insert(0, _object("v1", "Namespace", {"name": options.namespace, "labels": labels}, {}))
+    if options.openshift:
+        objects.insert(-2, _security_context(deployment, options))
+    if options.identity_secret:
+        objects.append(_maintainer(deployment, options))
     if deployment.has_archive:
-        objects.append(_archive(deployment, wish))
+        objects.append(_archive(deployment, options))
     return objects
 
 
-def _agent(deployment: Deployment, wish: ClusterWish) -> KubernetesObject:
-    schedule = wish.schedule or cron_text(deployment.minutes)
+def _agent(deployment: Deployment, options: ClusterWish) -> KubernetesObject:
+    schedule = options.schedule or cron_text(deployment.minutes)
     starts_within = max(60 * deployment.minutes, _LEAST_DEADLINE_SECONDS)
-    pod = pod_spec(deployment, wish, command_of(deployment, wish))
-    return _cronjob(deployment, wish, "agent", pod, schedule, starts_within, deployment.longest)
+    pod = pod_spec(deployment, options, command_of(deployment, options))
+    return _cronjob(deployment, options, "agent", pod, schedule, starts_within, deployment.longest)
 
 
-def _maintainer(deployment: Deployment, wish: ClusterWish) -> KubernetesObject:
+def _maintainer(deployment: Deployment, options: ClusterWish) -> KubernetesObject:
     """The CronJob that tests restores, merges files and deletes expired backups."""
-    words = [*command_of(deployment, wish, "-maintain"), "--identity", str(IDENTITY)]
-    pod = pod_spec(deployment, wish, words, maintains=True)
-    return _cronjob(deployment, wish, "maintainer", pod, _HOURLY, _HOUR_SECONDS, LONGEST_MAINTENANCE)
+    words = [*command_of(deployment, options, "-maintain"), "--identity", str(IDENTITY)]
+    pod = pod_spec(deployment, options, words, maintains=True)
+    return _cronjob(deployment, options, "maintainer", pod, _HOURLY, _HOUR_SECONDS, LONGEST_MAINTENANCE)
 
 
 def _cronjob(
     deployment: Deployment,
-    wish: ClusterWish,
+    options: ClusterWish,
     component: str,
     pod: KubernetesObject,
     schedule: str,
@@ -97,17 +99,17 @@ def _cronjob(
             },
         },
     }
-    return _object("batch/v1", "CronJob", _metadata(deployment, wish, component), {"spec": spec})
+    return _object("batch/v1", "CronJob", _metadata(deployment, options, component), {"spec": spec})
 
 
-def _archive(deployment: Deployment, wish: ClusterWish) -> KubernetesObject:
+def _archive(deployment: Deployment, options: ClusterWish) -> KubernetesObject:
     """The Deployment that runs the archive. An update ends the old pod before it starts the new pod (`Recreate`)."""
     labels = _labels(deployment.name, "archive")
     words = _words(deployment, ["backstay", "archive", "--cluster", deployment.cluster])
-    pod = pod_spec(deployment, wish, words) | {"restartPolicy": "Always"}
+    pod = pod_spec(deployment, options, words) | {"restartPolicy": "Always"}
     # The archive reads its configuration only once. With another one, Kubernetes starts a new pod.
     annotations = {"checksum/configuration": hashlib.sha256(deployment.configuration.encode()).hexdigest()}
-    if wish.signing_key_secret:
+    if options.signing_key_secret:
         pod["containers"][0]["env"].append({"name": "BACKSTAY_SIGNING_KEY", "value": str(SIGNING_KEY)})
     spec = {
         "replicas": 1,
@@ -115,11 +117,11 @@ def _archive(deployment: Deployment, wish: ClusterWish) -> KubernetesObject:
         "selector": {"matchLabels": labels},
         "template": {"metadata": {"labels": labels, "annotations": annotations}, "spec": pod},
     }
-    metadata = _metadata(deployment, wish, "archive")
+    metadata = _metadata(deployment, options, "archive")
     return _object("apps/v1", "Deployment", metadata, {"spec": spec})
 
 
-def _security_context(deployment: Deployment, wish: ClusterWish) -> KubernetesObject:
+def _security_context(deployment: Deployment, options: ClusterWish) -> KubernetesObject:
     """The rights of the pods on OpenShift: what `pod_spec` uses, for this ServiceAccount alone."""
     allowed = {
         "allowHostDirVolumePlugin": True,
@@ -139,17 +141,17 @@ def _security_context(deployment: Deployment, wish: ClusterWish) -> KubernetesOb
         "seLinuxContext": {"type": "RunAsAny"},
         "seccompProfiles": ["runtime/default"],
         "supplementalGroups": {"type": "RunAsAny"},
-        "users": [f"system:serviceaccount:{wish.namespace}:{deployment.name}"],
+        "users": [f"system:serviceaccount:{options.namespace}:{deployment.name}"],
         "volumes": ["configMap", "emptyDir", "hostPath", "secret"],
     }
-    metadata = {key: value for key, value in _metadata(deployment, wish).items() if key != "namespace"}
+    metadata = {key: value for key, value in _metadata(deployment, options).items() if key != "namespace"}
     return _object("security.openshift.io/v1", "SecurityContextConstraints", metadata, allowed)
 
 
-def command_of(deployment: Deployment, wish: ClusterWish, role: str = "") -> list[str]:
+def command_of(deployment: Deployment, options: ClusterWish, role: str = "") -> list[str]:
     """The command of the container: one program and its arguments, without a shell. `role` is a part of the name of the metrics."""
     words = _words(deployment, ["backstay", "run", "--once", "--cluster", deployment.cluster])
-    if wish.signing_key_secret:
+    if options.signing_key_secret:
         words += ["--signing-key", str(SIGNING_KEY)]
     if deployment.metrics_file is not None:
         file = deployment.metrics_file
@@ -175,6 +177,6 @@ def _labels(name: str, component: str = "agent") -> dict[str, str]:
     }
 
 
-def _metadata(deployment: Deployment, wish: ClusterWish, component: str = "agent") -> KubernetesObject:
+def _metadata(deployment: Deployment, options: ClusterWish, component: str = "agent") -> KubernetesObject:
     labels = _labels(deployment.name, component) | {"app.kubernetes.io/version": backstay.__version__}
-    return {"name": deployment.name + _ENDINGS[component], "namespace": wish.namespace, "labels": labels}
+    return {"name": deployment.name + _ENDINGS[component], "namespace": options.namespace, "labels": labels}

@@ -102,13 +102,13 @@ def companion_paths(companions: Sequence[str]) -> tuple[HostPath, ...]:
 
 
 def pod_spec(
-    deployment: Deployment, wish: ClusterWish, command: Sequence[str], *, maintains: bool = False
+    deployment: Deployment, options: ClusterWish, command: Sequence[str], *, maintains: bool = False
 ) -> KubernetesObject:
     """The pod that runs `command`. One that maintains gets the identity, and no access to etcd."""
-    volumes, mounts = _volumes(deployment, wish, maintains=maintains)
+    volumes, mounts = _volumes(deployment, options, maintains=maintains)
     container: KubernetesObject = {
         "name": "backstay",
-        "image": wish.image,
+        "image": options.image,
         "imagePullPolicy": "IfNotPresent",
         "command": list(command),
         "env": [{"name": "TMPDIR", "value": str(SCRATCH)}, {"name": "HOME", "value": str(SCRATCH)}],
@@ -116,7 +116,7 @@ def pod_spec(
         "resources": {
             "requests": {"cpu": "100m", "memory": "256Mi", "ephemeral-storage": "64Mi"},
             # No limit on processor time: a throttled backup would take longer than the RPO allows.
-            "limits": {"memory": wish.memory},
+            "limits": {"memory": options.memory},
         },
         "securityContext": {
             "runAsUser": 0,
@@ -129,8 +129,8 @@ def pod_spec(
         },
         "terminationMessagePolicy": "FallbackToLogsOnError",
     }
-    if wish.secret:
-        container["envFrom"] = [{"secretRef": {"name": wish.secret}}]
+    if options.secret:
+        container["envFrom"] = [{"secretRef": {"name": options.secret}}]
     pod: KubernetesObject = {
         "serviceAccountName": deployment.name,
         "automountServiceAccountToken": False,
@@ -140,20 +140,20 @@ def pod_spec(
         "dnsPolicy": "Default",
         "restartPolicy": "Never",
         "terminationGracePeriodSeconds": _GRACE_SECONDS,
-        **placement(wish.node, wish.taints),
+        **placement(options.node, options.taints),
         "securityContext": {"seccompProfile": {"type": "RuntimeDefault"}},
         "containers": [container],
         "volumes": volumes,
     }
-    if wish.namespace == SYSTEM:
+    if options.namespace == SYSTEM:
         pod["priorityClassName"] = "system-cluster-critical"
-    if wish.pull_secret:
-        pod["imagePullSecrets"] = [{"name": wish.pull_secret}]
+    if options.pull_secret:
+        pod["imagePullSecrets"] = [{"name": options.pull_secret}]
     return pod
 
 
 def _volumes(
-    deployment: Deployment, wish: ClusterWish, *, maintains: bool
+    deployment: Deployment, options: ClusterWish, *, maintains: bool
 ) -> tuple[list[KubernetesObject], list[KubernetesObject]]:
     volumes: list[KubernetesObject] = []
     mounts: list[KubernetesObject] = []
@@ -173,21 +173,21 @@ def _volumes(
 
     add("configuration", CONFIGURATION, {"configMap": {"name": deployment.name}}, is_read_only=True)
     companions = () if maintains else companion_paths(deployment.companions)
-    seen = [each.path for each in companions]
+    seen = [path.path for path in companions]
     # Mount only these files, and not their directory, because the directory also has the keys of the CA and of the server.
     files = dict.fromkeys((*(() if maintains else deployment.pki), *deployment.authorities))
     add_host("pki", [path for path in files if path in outermost([path, *seen])], "File", is_read_only=True)
-    for number, each in enumerate(companions):
-        source = {"path": str(each.path)} | ({"type": each.kind} if each.kind else {})
-        add(f"companions-{number}", each.path, {"hostPath": source}, is_read_only=True)
+    for number, companion in enumerate(companions):
+        source = {"path": str(companion.path)} | ({"type": companion.kind} if companion.kind else {})
+        add(f"companions-{number}", companion.path, {"hostPath": source}, is_read_only=True)
     add_host("state", [deployment.state], "DirectoryOrCreate")
     # With the type `Directory`, the pod fails if the disk is not mounted. Otherwise it would fill the root file system of the host.
     inside = outermost([*deployment.places, deployment.state])
     add_host("copies", [path for path in inside if path in deployment.places and path != deployment.state], "Directory")
     if deployment.metrics is not None:
         add_host("metrics", [deployment.metrics], "Directory")
-    add_secret("signing-key", SIGNING_KEY, wish.signing_key_secret)
+    add_secret("signing-key", SIGNING_KEY, options.signing_key_secret)
     if maintains:
-        add_secret("identity", IDENTITY, wish.identity_secret)
-    add("scratch", SCRATCH, {"emptyDir": {"sizeLimit": wish.scratch}}, is_read_only=False)
+        add_secret("identity", IDENTITY, options.identity_secret)
+    add("scratch", SCRATCH, {"emptyDir": {"sizeLimit": options.scratch}}, is_read_only=False)
     return volumes, mounts

@@ -166,7 +166,7 @@ def _service(
         others.append(deployment.state)
         # `+` runs mkdir outside of the unit's sandbox, because the sandbox can only mount a directory that exists.
         before = f"ExecStartPre=+/bin/mkdir -p -m 0700 {quoted(str(deployment.state))}\n"
-    read = [PurePosixPath(each) for each in words if each.startswith("/")]
+    read = [PurePosixPath(word) for word in words if word.startswith("/")]
     uses_tmp = any(_TEMPORARY & set(map(str, path.parents)) for path in (*read, *deployment.places))
     if uses_tmp:  # without its own ones, the service could not write to these directories, and it needs temporary files
         others += map(PurePosixPath, sorted(_TEMPORARY))
@@ -209,7 +209,7 @@ def _path(path: PurePosixPath | str) -> str:
 
 
 def _in_quotes(escaped: str) -> str:
-    if escaped and not any(each in escaped for each in " \t\n\"'\\;"):
+    if escaped and not any(char in escaped for char in " \t\n\"'\\;"):
         return escaped
     for mark, written in (("\\", "\\\\"), ('"', '\\"'), ("\n", "\\n"), ("\t", "\\t")):
         escaped = escaped.replace(mark, written)

@@ -26,8 +26,8 @@ def look_at_api_server(host: Host, discovery: EtcdHost | None) -> ApiServerFacts
     if discovery is None:
         return None
     files = HostFiles(host.root)
-    own = [each for each in host.processes() if not each.is_workload]
-    processes = [each for each in own if Path(each.arguments[0]).name == API_SERVER]
+    own = [process for process in host.processes() if not process.is_workload]
+    processes = [process for process in own if Path(process.arguments[0]).name == API_SERVER]
     if pods := discovery.pods_running(API_SERVER):
         found, reader = ApiServerFacts(pods[0].path, is_running=bool(processes)), read_api_server
     elif (unit := units.find_unit(files, UNIT)) is not None and (processes or units.is_enabled(files, UNIT)):

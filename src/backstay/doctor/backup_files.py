@@ -45,14 +45,14 @@ def look(
 ) -> tuple[BackupFacts, ...]:
     """Find the backups. The result has every directory in `named`, but a usual directory only if it has backups."""
     named = tuple(named)
-    directories = dict.fromkeys([*named, *(host.path(each) for each in USUAL_DIRECTORIES)])
+    directories = dict.fromkeys([*named, *(host.path(usual) for usual in USUAL_DIRECTORIES)])
     found = []
     seen: set[Path] = set()
     for directory in directories:
         if is_below(directory, silent) or (data_dir is not None and directory.is_relative_to(data_dir)):
             continue
-        files = tuple(each for each in _files(directory, silent) if each.path not in seen)
-        seen.update(each.path for each in files)
+        files = tuple(file for file in _files(directory, silent) if file.path not in seen)
+        seen.update(file.path for file in files)
         if files or directory in named:
             found.append(BackupFacts(directory, files, host.disk(directory)))
     return tuple(found)
@@ -65,7 +65,7 @@ def problem_of(path: Path, *, with_digest: bool) -> str:
 
 def _files(directory: Path, silent: Sequence[Mount]) -> tuple[BackupFile, ...]:
     paths = [path for path in _files_below(directory, silent) if _is_snapshot(path)]
-    statuses = sorted(((path.stat(), path) for path in paths), key=lambda each: -each[0].st_mtime)
+    statuses = sorted(((path.stat(), path) for path in paths), key=lambda entry: -entry[0].st_mtime)
     found = []
     for number, (status, path) in enumerate(statuses[:MOST_FILES]):
         problem, revision = _check(path, with_digest=number == 0)
@@ -91,12 +91,12 @@ def _read_record(path: Path) -> tuple[str, BackupRecord | None]:
 
 def _files_below(directory: Path, silent: Sequence[Mount]) -> Iterator[Path]:
     """The files in a directory and in its folders, because some tools create a folder for each date."""
-    for entry in (each for each in _entries(directory) if not is_below(each, silent)):
+    for entry in (child for child in _entries(directory) if not is_below(child, silent)):
         try:
             if entry.is_file():
                 yield entry
             elif entry.is_dir() and not (entry / "member").is_dir():
-                yield from [each for each in _entries(entry) if each.is_file()]
+                yield from [child for child in _entries(entry) if child.is_file()]
         except OSError:
             continue  # not readable for this user
 

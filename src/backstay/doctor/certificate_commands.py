@@ -36,8 +36,8 @@ def renew_certificates(facts: Facts) -> str:
     if installation is not None and installation.kind is InstallationKind.OPENSHIFT:
         then = "then: oc adm certificate approve NAME"
         return suggest("sudo oc --kubeconfig {} get csr", _LOCALHOST_KUBECONFIG, note=then)
-    expired = [each for each in facts.certificates if each.not_after is not None and each.not_after <= facts.now]
-    authority = next((each for each in expired if each.what == AUTHORITY), None)
+    expired = [cert for cert in facts.certificates if cert.not_after is not None and cert.not_after <= facts.now]
+    authority = next((candidate for candidate in expired if candidate.what == AUTHORITY), None)
     if authority is not None and (renewed := sign_authority_again(authority)):
         why = "its certificates stay valid; copy this file to all members and API servers, then restart them"
         return suggest("{}{}", renewed, supervisor.and_start(facts), note=why)
@@ -49,7 +49,7 @@ def renew_certificates(facts: Facts) -> str:
     if signed := _sign_all(expired):
         return suggest("{}{}", signed, supervisor.and_start(facts), note=_NEXT)
     usual = Path("/etc/kubernetes/pki/etcd/server.crt")
-    certificate = next((each.path for each in (*expired, *facts.certificates)), usual)
+    certificate = next((cert.path for cert in (*expired, *facts.certificates)), usual)
     then = "the CA that this prints as issuer must renew the certificate; then restart etcd"
     return suggest("sudo openssl x509 -noout -issuer -enddate -in {}", certificate, note=then)
 
@@ -68,12 +68,18 @@ def correct_clock(facts: Facts) -> str:
 def correct_certificates(facts: Facts) -> str:
     """Create the missing certificates if kubeadm can do that; otherwise show which certificates and keys belong together."""
     installation = facts.installation
-    missing = [each for each in facts.certificates if each.problem and not each.may_need_sudo]
-    without_key = [each for each in facts.certificates if each.key_problem and each.key is not None]
+    missing = [
+        certificate for certificate in facts.certificates if certificate.problem and not certificate.may_need_sudo
+    ]
+    without_key = [
+        certificate for certificate in facts.certificates if certificate.key_problem and certificate.key is not None
+    ]
     is_kubeadm = installation is not None and installation.kind is InstallationKind.STATIC_POD
     if (missing or without_key) and is_kubeadm and "kubeadm" not in facts.missing_programs:
         why = "it creates missing files, and keeps the others"
-        useless = arguments(path for each in without_key for path in (each.path, each.key) if path is not None)
+        useless = arguments(
+            path for certificate in without_key for path in (certificate.path, certificate.key) if path is not None
+        )
         remove = suggest("sudo rm -f {} && ", useless) if without_key else Command("")
         return suggest("{}sudo kubeadm init phase certs all{}", remove, _certificates_elsewhere(facts), note=why)
     if signed := _sign_all(filter(_is_wrong, facts.certificates)):
@@ -83,7 +89,7 @@ def correct_certificates(facts: Facts) -> str:
         return compare_authorities(facts)
     own = installation.paths if installation is not None else {}
     usual = own.get("peer-cert-file") or own.get("cert-file") or Path("pki/etcd/server.crt")
-    wrong = next((each.path for each in facts.certificates if _is_wrong(each)), usual)
+    wrong = next((certificate.path for certificate in facts.certificates if _is_wrong(certificate)), usual)
     then = "put a certificate and its key into this directory, signed by the CA that the other members trust"
     then += supervisor.then_start(facts)
     if wrong.parent.name == "etcd" and (wrong.parent / "ca.crt").exists():  # the layout of kubeadm

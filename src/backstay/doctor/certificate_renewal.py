@@ -52,14 +52,14 @@ def sign_authority_again(authority: CertificateFile) -> Command:
 
 
 def _key_of(authority: Path) -> Path | None:
-    return next((each for each in _keys_near(authority) if read(CertificatePlace("", authority, each)).key_fits), None)
+    return next((key for key in _keys_near(authority) if read(CertificatePlace("", authority, key)).key_fits), None)
 
 
 def _keys_near(authority: Path) -> Iterator[Path]:
     """Where the key of a CA usually is."""
     name = authority.stem
-    for each in (f"{name}.key", f"{name}-key{authority.suffix}", f"private/{name}.key", f"private/{name}.key.pem"):
-        yield authority.parent / each
+    for file_name in (f"{name}.key", f"{name}-key{authority.suffix}", f"private/{name}.key", f"private/{name}.key.pem"):
+        yield authority.parent / file_name
 
 
 def _typed(name: str) -> str:

@@ -35,9 +35,9 @@ _LOOPBACK = ("127.0.0.1", "::1", "localhost")
 
 def install_again(facts: Facts) -> str:
     """Copy the data of an etcd that nothing starts any more. Only the user knows how it was installed."""
-    place = facts.other_stores[0].directory
-    then = f"then install etcd again with the program that has installed this cluster, with its data in {place}"
-    return suggest("sudo cp -a {} {}.saved", place, place, note=then)
+    directory = facts.other_stores[0].directory
+    then = f"then install etcd again with the program that has installed this cluster, with its data in {directory}"
+    return suggest("sudo cp -a {} {}.saved", directory, directory, note=then)
 
 
 def go_on_recovering(facts: Facts) -> str:
@@ -45,7 +45,7 @@ def go_on_recovering(facts: Facts) -> str:
     way = best_way_back(facts)
     source = _source_of(way) if way is not None else Command("BACKUP")
     found = suggest(
-        "sudo backstay recover --from {}{}", source, options("--gone", [each.name for each in facts.others])
+        "sudo backstay recover --from {}{}", source, options("--gone", [member.name for member in facts.others])
     )
     alone = (
         f"the report of the first recovered host shows the URL; if no other host is left: `{found}`, or undo the recovery with "
@@ -57,14 +57,14 @@ def go_on_recovering(facts: Facts) -> str:
 
 def free_space(facts: Facts) -> str:
     """Show what fills the disk under the data or the log."""
-    full = min(facts.disks, key=lambda each: each.available, default=None)
+    full = min(facts.disks, key=lambda disk: disk.available, default=None)
     return suggest("sudo du -xh -d 3 {} | sort -h | tail -20", full.mount_point if full is not None else "/")
 
 
 def free_inodes(facts: Facts) -> str:
     """Show which directories have the most files."""
     full = min(
-        (each for each in facts.disks if each.inodes_total), key=lambda each: each.inodes_available, default=None
+        (disk for disk in facts.disks if disk.inodes_total), key=lambda disk: disk.inodes_available, default=None
     )
     where = full.mount_point if full is not None else "/"
     why = "the number of files in each directory: delete small files that nobody needs"
@@ -73,7 +73,7 @@ def free_inodes(facts: Facts) -> str:
 
 def make_writable(facts: Facts) -> str:
     """Show why the kernel has mounted the disk read-only."""
-    where = next((each.mount_point for each in facts.disks if each.is_read_only), "/")
+    where = next((disk.mount_point for disk in facts.disks if disk.is_read_only), "/")
     remount = suggest("sudo mount -o remount,rw {}", where)
     why = f"if this shows a disk error, repair the file system with fsck, or replace the disk; if not: {remount}"
     return suggest("sudo dmesg -T | grep -iE {} | tail -20", "error|remount|read-only", note=why)
@@ -84,17 +84,17 @@ def bring_back(facts: Facts) -> str:
     if facts.is_of_snapshot and facts.stored is not None:
         why = "shows all damage; restore another backup instead of this file"
         return suggest("backstay snapshot verify {}", facts.stored.path, note=why)
-    serving = next((each for each in facts.others if each.serves), None)
+    serving = next((member for member in facts.others if member.serves), None)
     if serving is not None and is_by_hand(facts):
         return replace_member(facts, serving.url)
     if serving is not None and (_is_recoverable(facts) or server_of(facts) is not None):
         why = "most members run: this host copies all data from them, and nothing is lost"
         return suggest("sudo backstay recover --join {}", serving.url, note=why)
     if facts.others and _is_recoverable(facts):
-        waiting = next((each.url for each in facts.others if each.url), "")
+        waiting = next((member.url for member in facts.others if member.url), "")
         if waiting and len(facts.others) == 1 and facts.others[0].is_running:
             return _go_on_alone(facts, facts.others[0])
-        if waiting and all(each.is_running for each in facts.others):
+        if waiting and all(member.is_running for member in facts.others):
             why = "the other members run, but have no leader yet: repeat this command until it succeeds"
             return suggest("sudo backstay recover --join {}", waiting, note=why)
         return bring_back_quorum(facts)
@@ -120,12 +120,12 @@ def bring_back(facts: Facts) -> str:
 def _go_on_alone(facts: Facts, other: OtherMember) -> str:
     """In a cluster of two, let the other member create the cluster again, because it has all data. Then this host joins it."""
     own = facts.installation.name if facts.installation is not None else ""
-    place = facts.data_dir or Path("DIRECTORY")
+    data_dir = facts.data_dir or Path("DIRECTORY")
     stand_by = suggest("sudo backstay recover --stand-by --for {}", other.name)
     gone = [name for name in other.names if name != other.name] or [
         own
     ]  # a member that has never started has no name there
-    found = suggest("{} && sudo backstay recover --from {}{}", stand_by, place, options("--gone", gone))
+    found = suggest("{} && sudo backstay recover --from {}{}", stand_by, data_dir, options("--gone", gone))
     why = f"{other.name} has all data, and can work alone after this; then run the last command of its report on this host"
     return suggest("{} && {}", stand_by, on_host(host_of(other.name, facts), found), note=why)
 
@@ -201,22 +201,24 @@ def best_way_back(facts: Facts) -> WayBack | None:
 
 def _own_way(facts: Facts) -> WayBack | None:
     """What is left of the member's own files: all of them if doctor can read them, whatever etcd's log says about them."""
-    stored, place = facts.stored, facts.data_dir
-    if facts.own_way_back is not None or stored is None or stored.inspection is None or place is None:
+    stored, data_dir = facts.stored, facts.data_dir
+    if facts.own_way_back is not None or stored is None or stored.inspection is None or data_dir is None:
         return facts.own_way_back
-    return None if stored.is_damaged or facts.has_no_data else WayBack(place, facts.revision or 0)
+    return None if stored.is_damaged or facts.has_no_data else WayBack(data_dir, facts.revision or 0)
 
 
 def newest_whole_backup(facts: Facts) -> BackupFile | None:
     """The newest backup without a problem in the quick check."""
-    whole = [each for each in facts.own_backups if not each.problem]
+    whole = [backup for backup in facts.own_backups if not backup.problem]
     return whole[-1] if whole else None
 
 
 def look_at_members(facts: Facts) -> str:
     """Examine a member that does not answer. No data is lost if most members can be started again."""
     silent = (
-        [each.endpoint.host for each in facts.live.healths if each.status is None] if facts.live is not None else []
+        [health.endpoint.host for health in facts.live.healths if health.status is None]
+        if facts.live is not None
+        else []
     )
     is_here = bool(silent) and all(host in (*_LOOPBACK, *facts.start.addresses) for host in silent)
     if is_here and facts.etcd_processes and not _other_members(facts):
@@ -240,14 +242,14 @@ def look_at_members(facts: Facts) -> str:
 
 def bring_back_quorum(facts: Facts) -> str:
     """Start the members that do not answer, which loses no data. If this fails, create the cluster again from the newest data."""
-    silent = [each.name for each in facts.others if not each.is_running]
+    silent = [member.name for member in facts.others if not member.is_running]
     server = server_of(facts)
     if not silent or not (_is_recoverable(facts) or server is not None):
         return look_at_members(facts)
     if not facts.survivors:
         has_ssh = "ssh" not in facts.missing_programs
         where = f"etcd on {silent[0]}" if has_ssh else f"on {silent[0]}, whose etcd"
-        rest = f"; then on {', '.join(host_of(each, facts) for each in silent[1:])}" if silent[1:] else ""
+        rest = f"; then on {', '.join(host_of(url, facts) for url in silent[1:])}" if silent[1:] else ""
         lost = (
             "if most are lost for good: run `sudo backstay recover --stand-by` on each host that still has its disk; then, on "
             "the host whose line has the greatest `last=`, `sudo backstay recover --from DATA-DIRECTORY`, with --seen and the "
@@ -270,13 +272,15 @@ def bring_back_quorum(facts: Facts) -> str:
         return _from_repository(facts, way) or (
             restored(facts, way) if way is not None else "sudo backstay recover --from BACKUP"
         )
-    others = [each for each in facts.survivors if each is not chosen]
-    if (free := next((each for each in others if not each.stands_by), None)) is not None:
+    others = [survivor for survivor in facts.survivors if survivor is not chosen]
+    if (free := next((survivor for survivor in others if not survivor.stands_by), None)) is not None:
         why = f"then run `backstay doctor` again, with --seen and the printed line, to recover the cluster on {chosen.name}"
         vote = suggest("sudo backstay recover --stand-by --for {}", chosen.name, note=why)
         return vote if free is facts.survivors[0] else on_host(host_of(free.name, facts), vote)
     seen = options("--seen", map(str, others))
-    gone = options("--gone", sorted({each.name for each in facts.others} - {each.name for each in facts.survivors}))
+    gone = options(
+        "--gone", sorted({member.name for member in facts.others} - {survivor.name for survivor in facts.survivors})
+    )
     then = "the report ends with the command for the other hosts"
     found = suggest("sudo backstay recover --from {}{}{}", facts.data_dir or Path("DIRECTORY"), gone, seen, note=then)
     return found if chosen is facts.survivors[0] else on_host(host_of(chosen.name, facts), found)
@@ -287,7 +291,7 @@ def host_of(name: str, facts: Facts) -> str:
 
     k3s and RKE2 add eight digits to the host's name.
     """
-    url = next((each.url for each in facts.others if each.name == name), "")
+    url = next((member.url for member in facts.others if member.name == name), "")
     is_name = "/" not in name and not _MEMBER_ID.fullmatch(name) and server_of(facts) is None
     return name if is_name else urlsplit(url or name).hostname or Command("HOST")
 
@@ -306,7 +310,7 @@ def describe_best(facts: Facts) -> str:
 
 def _in_use(facts: Facts) -> Survivor | None:
     """A member that runs without a majority: its data cannot be read yet."""
-    return next((each for each in facts.survivors if each.data == IN_USE), None)
+    return next((survivor for survivor in facts.survivors if survivor.data == IN_USE), None)
 
 
 def _is_recoverable(facts: Facts) -> bool:
@@ -323,7 +327,7 @@ def save_every_member(facts: Facts) -> str:
     """A snapshot of each member, before anything changes."""
     healths = facts.live.healths if facts.live is not None else ()
     save = "sudo backstay snapshot save /var/lib/etcd-{}.db --endpoints {}"
-    saves = [suggest(save, each.endpoint.host, str(each.endpoint)) for each in healths]
+    saves = [suggest(save, health.endpoint.host, str(health.endpoint)) for health in healths]
     if len(saves) < 2:
         return saves[0] if saves else save_snapshot(facts)
     then = "then, on the member whose data differs: sudo backstay recover --join URL, with the client address of another member"
@@ -354,7 +358,7 @@ def _reset(facts: Facts, server: KubernetesServer, source: Word) -> Command:
 def _which_etcd(facts: Facts) -> Command:
     """The option that selects one of two etcds on a host."""
     found = facts.discovery.found if facts.discovery is not None else ()
-    has_several = len([each for each in found if each.data_dir is not None]) > 1
+    has_several = len([installation for installation in found if installation.data_dir is not None]) > 1
     return options("--data-dir", [facts.data_dir] if has_several and facts.data_dir is not None else [])
 
 

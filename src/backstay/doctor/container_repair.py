@@ -20,7 +20,7 @@ def repair_container(facts: Facts) -> str:
     if not problem or _COMMAND_WRONG in problem:
         return setting_commands.create_container_again(facts)
     start = supervisor.restart(facts)
-    if any(each in problem for each in _PORT_TAKEN):
+    if any(phrase in problem for phrase in _PORT_TAKEN):
         why = f"end the program that this command shows; then: {start}"
         return suggest("sudo ss -ltnp {}", f"sport = :{commands.FIRST_PORT}", note=why)
     if _SOURCE_REFUSED in problem:

@@ -28,7 +28,7 @@ def move_copy_away(facts: Facts) -> str:
     """Move the copies of manifests to where no kubelet runs them."""
     assert facts.discovery is not None
     copies = facts.discovery.copies()
-    return suggest("sudo mv -n {} {}/", arguments(each.path for each in copies), copies[0].path.parent.parent)
+    return suggest("sudo mv -n {} {}/", arguments(copy.path for copy in copies), copies[0].path.parent.parent)
 
 
 def put_manifest_back(facts: Facts) -> str:
@@ -87,25 +87,27 @@ def name_right_directory(facts: Facts) -> str:
 
 def mount_disk(facts: Facts) -> str:
     """Mount the disk while etcd does not run, because a running etcd keeps its files in the directory below."""
-    place = facts.start.unmounted or Path("DIRECTORY")
+    mount_point = facts.start.unmounted or Path("DIRECTORY")
     service = KUBELET if is_pod(facts) else unit_of(facts)
     stop, start = (control(facts.services, action, service) for action in ("stop", "start"))
     why = "if this fails, look for the disk with `lsblk -f`, and correct its line in /etc/fstab"
     if is_pod(facts) and facts.etcd_processes:
         stop = suggest("{} && sudo crictl stop $(sudo crictl ps --name etcd -q)", stop)
-    if has_unit(facts.root, place):
-        unit = Command(suggest("$(systemd-escape -p --suffix=mount {})", place))
+    if has_unit(facts.root, mount_point):
+        unit = Command(suggest("$(systemd-escape -p --suffix=mount {})", mount_point))
         why = "if this fails, look for the disk with `lsblk -f`, and correct the unit that mounts it"
         return suggest("{} && sudo systemctl start {} && {}", stop, unit, start, note=why)
-    return suggest("{} && sudo mount {} && {}", stop, place, start, note=why)
+    return suggest("{} && sudo mount {} && {}", stop, mount_point, start, note=why)
 
 
 def mount_right_disk(facts: Facts) -> str:
     """Show the disks of this host. Only the user knows which disk has etcd's data."""
-    place = facts.data_dir or Path("DIRECTORY")
+    data_dir = facts.data_dir or Path("DIRECTORY")
     start = restart(facts)
-    again = suggest("sudo umount {} && sudo mount {}{}", place, place, suggest(" && {}", start) if start else start)
-    why = f"write the UUID of etcd's disk into the line of {place} in /etc/fstab; then: {again}"
+    again = suggest(
+        "sudo umount {} && sudo mount {}{}", data_dir, data_dir, suggest(" && {}", start) if start else start
+    )
+    why = f"write the UUID of etcd's disk into the line of {data_dir} in /etc/fstab; then: {again}"
     return suggest("lsblk -f", note=why)
 
 
@@ -121,12 +123,12 @@ def _mount_data_directory(facts: Facts, installation: Installation) -> Command:
     """Mount a directory of the host into the container, or use a directory of the host that is already mounted."""
     inside = str(Path("/", installation.flags.get("data-dir") or f"{installation.name}.etcd"))
     start = suggest(" && {}", restart(facts))
-    named = next((each for each in installation.sources if contains(each, installation.image)), None)
+    named = next((file for file in installation.sources if contains(file, installation.image)), None)
     if named is not None:
         outside = inside if (facts.root / inside.lstrip("/")).is_dir() else "/var/lib/etcd"
         volume = suggest("-v {}", f"{outside}:{inside}")
         return suggest("sudo sed -i {} {}{}", f"s#{installation.image}#{volume} &#", named, start)
-    mounted = next((each for each in installation.mounted if "etcd" in each and "ssl" not in each), "")
+    mounted = next((mount for mount in installation.mounted if "etcd" in mount and "ssl" not in mount), "")
     if mounted and installation.told_in is not None:
         why = f"{mounted} is the directory of this host that the container can use"
         return suggest("{}{}", replace_path(inside, mounted, installation.told_in), start, note=why)
@@ -142,8 +144,10 @@ def _name_directory_of_server(facts: Facts, server: KubernetesServer) -> Command
     if server.told_in is not None:
         return suggest("{} && {}", replace_path(wrong, right, server.told_in), start)
     assert server.configuration is not None
-    place, setting = server.configuration, f"data-dir: {in_file(right)}"
-    return suggest("sudo mkdir -p {} && echo {} | sudo tee -a {} && {}", place.parent, setting, place, start)
+    config_path, setting = server.configuration, f"data-dir: {in_file(right)}"
+    return suggest(
+        "sudo mkdir -p {} && echo {} | sudo tee -a {} && {}", config_path.parent, setting, config_path, start
+    )
 
 
 def in_unit(word: str) -> str:
@@ -160,7 +164,7 @@ def correct_stray_word(installation: Installation) -> Command:
     """Correct a unit that passes etcd a word that is not a flag. Returns "" if the mistake in the unit is unknown."""
     word = installation.strays[0] if installation.strays else ""
     written = r"\\[\\ \t]+$" if word == "\\" else re.escape(word)  # a second backslash or a space follows it
-    has_it = (each for each in installation.sources if word and re.search(written, text_of(each), re.MULTILINE))
+    has_it = (source for source in installation.sources if word and re.search(written, text_of(source), re.MULTILINE))
     file = next(has_it, installation.found_in)
     if word == "\\":
         return suggest("sudo sed -i {} {}", r"s/\\[\\[:blank:]]*$/\\/", file)

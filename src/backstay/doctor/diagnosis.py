@@ -46,7 +46,7 @@ def diagnose(findings: Iterable[Finding], facts: Facts) -> Diagnosis:
         command = commands.bring_back_quorum(facts)
         return Diagnosis("quorum-lost", commands.describe_best(facts), command, tuple(sorted(codes & OF_LOST_MEMBERS)))
     if _blocks_recovery(codes, facts):
-        other = diagnose((each for each in findings if each.code != RECOVERY_OPEN.code), facts)
+        other = diagnose((finding for finding in findings if finding.code != RECOVERY_OPEN.code), facts)
         if other.cause in _OUTSIDE_OF_DATA:
             return replace(other, sentence=f"{other.sentence}. Afterwards, run `sudo backstay recover --resume`")
     for rule in RULES:

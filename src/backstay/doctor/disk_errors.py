@@ -13,20 +13,20 @@ from pathlib import Path
 _OF_DISKS = frozenset({errno.EIO, errno.EUCLEAN, errno.EBADMSG, errno.ENXIO, errno.ESTALE})
 
 
-def first_error(places: tuple[Path, ...]) -> str:
-    """The first file or directory below `places` that the kernel cannot read, with the error; "" if there is none."""
-    return next((f"{problem.filename}: {problem.strerror}" for place in places for problem in _errors(place)), "")
+def first_error(paths: tuple[Path, ...]) -> str:
+    """The first file or directory below `paths` that the kernel cannot read, with the error; "" if there is none."""
+    return next((f"{problem.filename}: {problem.strerror}" for path in paths for problem in _errors(path)), "")
 
 
-def _errors(place: Path) -> Iterator[OSError]:
+def _errors(path: Path) -> Iterator[OSError]:
     found: list[OSError] = []
-    for folder, _, names in os.walk(place, onerror=found.append):
+    for folder, _, names in os.walk(path, onerror=found.append):
         for name in names:
             try:
                 _read_a_little(os.path.join(folder, name))
             except OSError as problem:
                 found.append(problem)
-    yield from (each for each in found if each.errno in _OF_DISKS)
+    yield from (oserror for oserror in found if oserror.errno in _OF_DISKS)
 
 
 def _read_a_little(path: str) -> None:

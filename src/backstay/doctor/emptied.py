@@ -40,23 +40,25 @@ def earlier_history(
     """The earlier history with the highest revision; None if the running cluster is not new."""
     if live is None or not live.serves:
         return None
-    status = max((each.status for each in live.healths if each.status), key=lambda each: each.header.revision)
+    status = max((health.status for health in live.healths if health.status), key=lambda member: member.header.revision)
     revision = status.header.revision
     if status.raft_applied_index < revision:
         return None  # the cluster was restored
     limit = revision / FRESH_SHARE
-    far = [[each for each in found.files if not each.problem and (each.revision or 0) > limit] for found in backups]
+    far = [[file for file in found.files if not file.problem and (file.revision or 0) > limit] for found in backups]
     is_remembered = remembered is not None and remembered.revision > limit
     if not any(far) and not is_remembered:
         return None
     authorities = _authorities(api_server)
     if not authorities:
         return None
-    since = min(each.not_valid_before_utc for each in authorities) + BACKDATED
-    proven = [each for files in far for each in _proven(files, hex_id(status.header.cluster_id), authorities, since)]
+    since = min(authority.not_valid_before_utc for authority in authorities) + BACKDATED
+    proven = [
+        history for files in far for history in _proven(files, hex_id(status.header.cluster_id), authorities, since)
+    ]
     if remembered is not None and is_remembered and remembered.time > since:
         proven.append(EarlierHistory(remembered.revision, None, f"this host saved it on {remembered.time:%Y-%m-%d}"))
-    return max(proven, key=lambda each: each.revision, default=None)
+    return max(proven, key=lambda history: history.revision, default=None)
 
 
 def _proven(
@@ -66,14 +68,14 @@ def _proven(
 
     If there are several backups of a kind, this returns the backup with the highest revision.
     """
-    files = sorted(files, key=lambda each: -(each.revision or 0))
-    for each in files:
-        if each.saved is not None and each.saved > since and each.cluster == cluster:
+    files = sorted(files, key=lambda file: -(file.revision or 0))
+    for backup in files:
+        if backup.saved is not None and backup.saved > since and backup.cluster == cluster:
             yield EarlierHistory(
-                each.revision or 0, each.path, f"saved from cluster {cluster} on {each.saved:%Y-%m-%d}"
+                backup.revision or 0, backup.path, f"saved from cluster {cluster} on {backup.saved:%Y-%m-%d}"
             )
             break
-    silent = next((each for each in files if each.saved is None), None)
+    silent = next((file for file in files if file.saved is None), None)
     if silent is not None and _names_one_of(silent.path, authorities):
         yield EarlierHistory(silent.revision or 0, silent.path, "the backup contains the CA of this host")
 
@@ -85,7 +87,9 @@ def _names_one_of(path: Path, authorities: list[x509.Certificate]) -> bool:
             published = source.get(PUBLISHED)
     except BackstayError:
         return False
-    return published is not None and any(each.public_bytes(Encoding.PEM) in published.value for each in authorities)
+    return published is not None and any(
+        authority.public_bytes(Encoding.PEM) in published.value for authority in authorities
+    )
 
 
 def _authorities(api_server: ApiServerFacts | None) -> list[x509.Certificate]:

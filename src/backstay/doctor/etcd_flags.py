@@ -133,7 +133,7 @@ CIPHER_SUITES = frozenset(
 def minor_of(release: str) -> Minor | None:
     """`3.6.16` as (3, 6); None for text that is not a release."""
     parts = release.removeprefix("v").split(".")[:2]
-    return (int(parts[0]), int(parts[1])) if len(parts) == 2 and all(each.isdigit() for each in parts) else None
+    return (int(parts[0]), int(parts[1])) if len(parts) == 2 and all(part.isdigit() for part in parts) else None
 
 
 def missing_in(release: str, typed: Iterable[str]) -> Iterator[tuple[str, str]]:

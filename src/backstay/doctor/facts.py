@@ -67,7 +67,7 @@ class StoredFacts:
         """Whether damage prevents etcd from starting with this store. False while etcd uses the store."""
         if self.problem is not None:
             return self.problem.kind is not errors.DIRECTORY_IN_USE
-        return any(each.severity is Severity.ERROR for each in (*self.findings, *self.log_findings))
+        return any(finding.severity is Severity.ERROR for finding in (*self.findings, *self.log_findings))
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,18 +89,18 @@ class LiveFacts:
     @property
     def answers(self) -> bool:
         """Whether any member answered."""
-        return any(each.status is not None for each in self.healths)
+        return any(health.status is not None for health in self.healths)
 
     @property
     def serves(self) -> bool:
         """Whether any member serves linearizable reads."""
-        return any(each.status is not None and each.problem is None for each in self.healths)
+        return any(health.status is not None and health.problem is None for health in self.healths)
 
     @property
     def is_split(self) -> bool:
         """Whether a member has no leader, although another member has one and serves."""
-        voters = [each for each in self.healths if each.status is not None and not each.status.is_learner]
-        has_leader = [bool(each.status.leader) for each in voters if each.status is not None]
+        voters = [health for health in self.healths if health.status is not None and not health.status.is_learner]
+        has_leader = [bool(voter.status.leader) for voter in voters if voter.status is not None]
         return self.serves and any(has_leader) and not all(has_leader)
 
 
@@ -310,7 +310,7 @@ class Facts:
         On a Kubernetes host, it is more likely that the data was lost.
         """
         words, kind = self.start.last_words, self.installation.kind if self.installation is not None else None
-        has_source = any(each.serves for each in self.others) or self.own_backups or self.repositories
+        has_source = any(member.serves for member in self.others) or self.own_backups or self.repositories
         is_plain = kind in (InstallationKind.SYSTEMD, InstallationKind.CONTAINER, InstallationKind.SETTINGS_FILE)
         return is_plain and self.has_no_data and not has_source and not (words is not None and words.has_served)
 
@@ -322,19 +322,19 @@ class Facts:
     @property
     def disks(self) -> tuple[DiskSpace, ...]:
         """The disks under the data and under the log."""
-        return tuple(each for each in (self.data_disk, self.wal_disk) if each is not None)
+        return tuple(disk for disk in (self.data_disk, self.wal_disk) if disk is not None)
 
     @property
     def own_backups(self) -> tuple[BackupFile, ...]:
         """The backups of all directories, oldest first, without those whose record names another cluster."""
         ids = ("", hex_id(self.cluster_id))
-        files = (each for found in self.backups for each in found.files if not self.cluster_id or each.cluster in ids)
-        return tuple(sorted(files, key=lambda each: each.modified))
+        files = (file for found in self.backups for file in found.files if not self.cluster_id or file.cluster in ids)
+        return tuple(sorted(files, key=lambda file: file.modified))
 
     @property
     def etcd_processes(self) -> tuple[Process, ...]:
         """The processes of the examined etcd. For k3s, which runs etcd inside its own process, the processes of k3s."""
-        return tuple(each for each in self._called(_HOLDERS) if each.pid not in self.strangers)
+        return tuple(process for process in self._called(_HOLDERS) if process.pid not in self.strangers)
 
     @property
     def server_processes(self) -> tuple[Process, ...]:
@@ -342,8 +342,8 @@ class Facts:
         return self._called(_SERVERS)
 
     def _called(self, names: tuple[str, ...]) -> tuple[Process, ...]:
-        own = (each for each in self.processes if not each.is_workload)
-        return tuple(each for each in own if each.name in names or Path(each.arguments[0]).name in names)
+        own = (process for process in self.processes if not process.is_workload)
+        return tuple(process for process in own if process.name in names or Path(process.arguments[0]).name in names)
 
     @property
     def is_of_snapshot(self) -> bool:
@@ -354,18 +354,20 @@ class Facts:
     def own_member(self) -> OtherMember:
         """This host's member, in the same form as the members in `others`."""
         members = self.live.members if self.live is not None else None
-        ids = frozenset(each.member_id for each in members or ())
-        found = [each.status.header for each in (self.live.healths if self.live else ()) if each.status is not None]
+        ids = frozenset(member.member_id for member in members or ())
+        found = [
+            health.status.header for health in (self.live.healths if self.live else ()) if health.status is not None
+        ]
         cluster_id = found[0].cluster_id if found else 0
-        names = tuple(each.name or hex_id(each.member_id) for each in members or ())
+        names = tuple(member.name or hex_id(member.member_id) for member in members or ())
         return OtherMember("this host", "", bool(found), bool(found), ids, cluster_id, self.revision or 0, names)
 
     @property
     def revision(self) -> int | None:
         """The newest revision of this member, from its answer or else from its database; None if unknown."""
         if self.live is not None and self.live.answers:
-            return max(each.status.header.revision for each in self.live.healths if each.status is not None)
-        if self.stored is None or any(each.severity is Severity.ERROR for each in self.stored.findings):
+            return max(health.status.header.revision for health in self.live.healths if health.status is not None)
+        if self.stored is None or any(finding.severity is Severity.ERROR for finding in self.stored.findings):
             return None
         if self.stored.inspection is not None:
             return self.stored.inspection.current_revision

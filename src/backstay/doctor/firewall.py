@@ -18,10 +18,13 @@ def open_ports(facts: Facts) -> Command:
     The ports stay closed for everybody else, because an etcd without TLS gives its data to every client.
     """
     members = _addresses(facts) or ["MEMBER"]
-    if any("firewalld" in (each.name, *(PurePath(word).name for word in each.arguments)) for each in facts.processes):
+    if any(
+        "firewalld" in (process.name, *(PurePath(word).name for word in process.arguments))
+        for process in facts.processes
+    ):
         rule = "rule family=ipv{} source address={} port port=2379-2380 protocol=tcp accept"
-        rules = [rule.format(6 if ":" in each else 4, each) for each in members]
-        opened = [suggest("sudo firewall-cmd --permanent --add-rich-rule={}", each) for each in rules]
+        rules = [rule.format(6 if ":" in member else 4, member) for member in members]
+        opened = [suggest("sudo firewall-cmd --permanent --add-rich-rule={}", rich_rule) for rich_rule in rules]
         return Command(" && ".join([*opened, "sudo firewall-cmd --reload"]))
     try:
         has_ufw = "ENABLED=yes" in (facts.root / "etc/ufw/ufw.conf").read_text(encoding="utf-8")
@@ -29,7 +32,7 @@ def open_ports(facts: Facts) -> Command:
         has_ufw = False
     if not has_ufw:
         return suggest("sudo iptables -S | grep -E {}", "DROP|REJECT|23")
-    opened = [suggest("sudo ufw allow proto tcp from {} to any port 2379:2380", each) for each in members]
+    opened = [suggest("sudo ufw allow proto tcp from {} to any port 2379:2380", member) for member in members]
     return Command(" && ".join(opened))
 
 

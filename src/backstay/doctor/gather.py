@@ -168,7 +168,7 @@ def gather(search: Search, host: Host, clock: Clock, progress: Progress | None =
         listeners=host.listeners(),
         processes=processes,
         strangers=second_etcd.strangers(host, installation, processes),
-        connections=tuple(each for port in ports for each in host.connections(port)),
+        connections=tuple(connection for port in ports for connection in host.connections(port)),
         clock=host.clock(),
         paths=tuple(_modes(installation, data_dir)),
         certificates=_certificates(installation, api_server, discovery, serves=serves),
@@ -196,7 +196,7 @@ def gather(search: Search, host: Host, clock: Clock, progress: Progress | None =
         member_id=_member_id(installation) if others and stored is not None else 0,
         survivors=_survivors(search, installation, progress),
         cluster_id=_cluster_id(installation, answers)
-        if any(file.cluster for each in backups for file in each.files)
+        if any(file.cluster for backup in backups for file in backup.files)
         else 0,
         server_log=host.journal(discovery.server.unit) if discovery and discovery.server and not serves else (),
         earlier=emptied.earlier_history(answers, api_server, backups, search.remembered),
@@ -225,7 +225,9 @@ def _member_id(installation: Installation | None) -> int:
 
 
 def _cluster_id(installation: Installation | None, answers: LiveFacts | None) -> int:
-    found = [each.status.header.cluster_id for each in (answers.healths if answers else ()) if each.status is not None]
+    found = [
+        health.status.header.cluster_id for health in (answers.healths if answers else ()) if health.status is not None
+    ]
     return found[0] if found else _log_owner(installation).cluster_id
 
 
@@ -239,9 +241,9 @@ def _survivors(search: Search, installation: Installation | None, progress: Prog
     """This host's member, and the members in the lines from other hosts (--seen). Empty without such lines."""
     if not search.seen or installation is None or installation.data_dir is None:
         return ()
-    place = _DataPlace(installation.name, installation.data_dir, installation.wal_dir)
-    others = [each for each in search.seen if each.name != installation.name]
-    return (look(place, stands_by=False, progress=progress), *others)
+    data_paths = _DataPlace(installation.name, installation.data_dir, installation.wal_dir)
+    others = [survivor for survivor in search.seen if survivor.name != installation.name]
+    return (look(data_paths, stands_by=False, progress=progress), *others)
 
 
 @dataclass(frozen=True, slots=True)
@@ -254,7 +256,7 @@ class _DataPlace:
 def _unreadable(discovery: EtcdHost | None, data_dir: Path | None) -> Iterator[Path]:
     """Files and directories that exist and that this user may not open."""
     if discovery is not None:
-        yield from (path for each in discovery.findings if _is_closed(path := Path(each.subject)))
+        yield from (path for finding in discovery.findings if _is_closed(path := Path(finding.subject)))
     if data_dir is not None and _is_closed(data_dir):
         yield data_dir
 
@@ -278,8 +280,8 @@ def _database_directory(discovery: EtcdHost | None) -> Path | None:
 def _units(host: Host, discovery: EtcdHost | None) -> dict[str, UnitState]:
     if host.units is None or discovery is None:
         return {}
-    names = {each.unit for each in discovery.found if each.unit}
-    if any(each.manifest is not None for each in discovery.found):
+    names = {installation.unit for installation in discovery.found if installation.unit}
+    if any(installation.manifest is not None for installation in discovery.found):
         names.add(KUBELET)
     if discovery.server is not None:
         names.add(discovery.server.unit)
@@ -287,8 +289,8 @@ def _units(host: Host, discovery: EtcdHost | None) -> dict[str, UnitState]:
 
 
 def _missing_programs(host: Host) -> frozenset[str]:
-    directories = [host.path(each) for each in _PROGRAM_DIRECTORIES]
-    return frozenset(name for name in PROGRAMS if not any((each / name).exists() for each in directories))
+    directories = [host.path(directory) for directory in _PROGRAM_DIRECTORIES]
+    return frozenset(name for name in PROGRAMS if not any((directory / name).exists() for directory in directories))
 
 
 def _of_files(search: Search, host: Host, clock: Clock, progress: Progress) -> Facts:
@@ -320,8 +322,8 @@ def _large_keys(stored: StoredFacts | None, backups: tuple[BackupFacts, ...]) ->
     if stored is not None:
         is_sound = stored.inspection is not None and worst(stored.findings) is not Severity.ERROR
         return large_keys.find(stored.path) if is_sound else ()
-    whole = [each for found in backups for each in found.files if not each.problem and each.path.suffix == ".db"]
-    newest = max(whole, key=lambda each: each.modified, default=None)
+    whole = [file for found in backups for file in found.files if not file.problem and file.path.suffix == ".db"]
+    newest = max(whole, key=lambda file: file.modified, default=None)
     return large_keys.find(newest.path) if newest is not None else ()
 
 
@@ -336,7 +338,10 @@ def _modes(installation: Installation | None, data_dir: Path | None) -> Iterator
     wanted: list[tuple[Path, str, int]] = []
     if data_dir is not None and not start.holds_system(data_dir):
         member = data_dir / "member"
-        wanted += [(each, "directory", DIRECTORY_MODE) for each in (data_dir, member, member / "snap", member / "wal")]
+        wanted += [
+            (directory, "directory", DIRECTORY_MODE)
+            for directory in (data_dir, member, member / "snap", member / "wal")
+        ]
         wanted.append((member / "snap" / "db", "database", PRIVATE_FILE_MODE))
     if installation is not None:
         keys = {installation.paths[name] for name in ("key-file", "peer-key-file") if name in installation.paths}
@@ -353,15 +358,17 @@ def _certificates(
     installation: Installation | None, api_server: ApiServerFacts | None, discovery: EtcdHost | None, *, serves: bool
 ) -> tuple[CertificateFile, ...]:
     """The certificates of etcd and its clients, and the serving certificate of the API server."""
-    places = list(_places_of_etcd(installation, api_server, serves=serves)) if installation is not None else []
+    certificate_paths = (
+        list(_places_of_etcd(installation, api_server, serves=serves)) if installation is not None else []
+    )
     shown: Path | None = None
     if api_server is not None:
         shown = api_server.paths.get("tls-cert-file")
     elif discovery is not None and discovery.server is not None:
         shown = discovery.server.directory / "tls" / "serving-kube-apiserver.crt"
     if shown is not None and shown.exists():
-        places.append(CertificatePlace("certificate of the API server", shown))
-    return tuple(certificate_files.read(place) for place in _once_each(places))
+        certificate_paths.append(CertificatePlace("certificate of the API server", shown))
+    return tuple(certificate_files.read(paths) for paths in _once_each(certificate_paths))
 
 
 def _places_of_etcd(
@@ -371,10 +378,10 @@ def _places_of_etcd(
     advertised = installation.flags.get("initial-advertise-peer-urls", "").split(",")
     has_peers = installation.member_count > 1 and not serves
     peer_hosts = frozenset(Endpoint.parse(url.strip()).host for url in advertised if url.strip() and has_peers)
-    places = certificate_files.places(installation.paths, hosts, peer_hosts)
+    certificate_paths = certificate_files.places(installation.paths, hosts, peer_hosts)
     authority = Path(installation.credentials.cacert) if installation.credentials.cacert else None
     if installation.credentials.cert:
-        places.append(
+        certificate_paths.append(
             CertificatePlace(
                 "client certificate of this tool",
                 Path(installation.credentials.cert),
@@ -383,7 +390,7 @@ def _places_of_etcd(
             )
         )
     if api_server is not None and "etcd-certfile" in api_server.paths:
-        places.append(
+        certificate_paths.append(
             CertificatePlace(
                 "client certificate of the API server",
                 api_server.paths["etcd-certfile"],
@@ -391,9 +398,9 @@ def _places_of_etcd(
                 installation.paths.get("trusted-ca-file", authority),
             )
         )
-    return places
+    return certificate_paths
 
 
-def _once_each(places: Sequence[CertificatePlace]) -> list[CertificatePlace]:
+def _once_each(certificate_paths: Sequence[CertificatePlace]) -> list[CertificatePlace]:
     """Remove duplicates. If this tool uses the server's certificate as its client certificate, only the server's entry stays."""
-    return list({place.certificate: place for place in reversed(places)}.values())[::-1]
+    return list({paths.certificate: paths for paths in reversed(certificate_paths)}.values())[::-1]

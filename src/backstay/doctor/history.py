@@ -39,23 +39,26 @@ def whole(data_dir: Path, log_dir: Path) -> History:
         cluster_version=contents.cluster_version,
         v2_keys=_v2_keys(data_dir / "member" / "snap"),
         old_entry=_old_entry(data_dir / "member" / "snap", log_dir),
-        learners=tuple(each.name or hex_id(each.id) for each in contents.members if each.is_learner),
+        learners=tuple(member.name or hex_id(member.id) for member in contents.members if member.is_learner),
     )
 
 
 def other_log(data_dir: Path, log_dir: Path, own: LogEnd) -> Path | None:
     """Another log directory of this member, with newer entries than `log_dir`. --wal-dir may have named that directory earlier."""
     parents = dict.fromkeys((data_dir, data_dir.parent, log_dir.parent))
-    places = [data_dir / "member" / "wal", *(place for parent in parents for place in _folders_with_logs(parent))]
+    directories = [
+        data_dir / "member" / "wal",
+        *(folder for parent in parents for folder in _folders_with_logs(parent)),
+    ]
     member = _member_of(data_dir)
-    for place in dict.fromkeys(places):
-        if place == log_dir or not place.is_dir():
+    for directory in dict.fromkeys(directories):
+        if directory == log_dir or not directory.is_dir():
             continue
-        found = end_of_log(place)
+        found = end_of_log(directory)
         is_same = found.owner.node_id in (own.owner.node_id, *member) and found.owner.node_id != 0
         # Compare the index, and not the term: an empty new log has a later term, but begins with index 1.
         if is_same and found.last[1] > own.last[1]:
-            return place
+            return directory
     return None
 
 
@@ -68,7 +71,7 @@ def _folders_with_logs(parent: Path) -> Iterator[Path]:
 
 def _member_of(data_dir: Path) -> tuple[int, ...]:
     """The members in the database. Without a log, only these show which member the data belongs to."""
-    return tuple(each.id for each in _contents(data_dir / "member" / "snap" / "db").members)
+    return tuple(member.id for member in _contents(data_dir / "member" / "snap" / "db").members)
 
 
 def _contents(database: Path) -> Contents:
@@ -101,7 +104,7 @@ def _old_entry(snap: Path, log_dir: Path) -> int:
         log = read_segments(log_dir, taken, newest=copied)
     except (BackstayError, OSError):
         return 0
-    taken = max((each.index for each in log.usable_snapshots), default=taken)
+    taken = max((snapshot.index for snapshot in log.usable_snapshots), default=taken)
     for entry in reversed(log.entries):
         if entry.index <= taken:
             break

@@ -44,10 +44,10 @@ def move_log_inside(facts: Facts) -> str:
     """Let etcd create its log in a directory inside the present one."""
     installation = facts.installation
     assert installation is not None
-    told, place = installation.flags.get("wal-dir", ""), installation.wal_dir
-    if place is not None and (written := setting_commands.write_setting(facts, "wal-dir", f"{told.rstrip('/')}/wal")):
-        give = suggest("sudo chown {} {} && ", facts.start.owner, place) if facts.start.user else Command("")
-        make = Command("") if place.is_dir() else suggest("sudo mkdir -p {} && ", place)
+    told, wal_dir = installation.flags.get("wal-dir", ""), installation.wal_dir
+    if wal_dir is not None and (written := setting_commands.write_setting(facts, "wal-dir", f"{told.rstrip('/')}/wal")):
+        give = suggest("sudo chown {} {} && ", facts.start.owner, wal_dir) if facts.start.user else Command("")
+        make = Command("") if wal_dir.is_dir() else suggest("sudo mkdir -p {} && ", wal_dir)
         return suggest("{}{}{}{}", make, give, written, supervisor.and_start(facts))
     then = f"set --wal-dir to a new directory inside the mounted one{supervisor.then_start(facts)}"
     return suggest("sudo grep -n wal {}", arguments(setting_commands.sources_of(facts)), note=then)
@@ -75,8 +75,8 @@ def allow_writing(facts: Facts) -> str:
         then = f"etcd must write to its data directory: correct the setting{supervisor.then_start(facts)}"
         sources = arguments(setting_commands.sources_of(facts))
         return suggest("sudo grep -nE {} {}", ":ro|[Rr]ead.?[Oo]nly", sources, note=then)
-    place = facts.data_dir or _DIRECTORY
-    inside = f"/{place.relative_to(facts.root)}" if place.is_relative_to(facts.root) else str(place)
+    data_dir = facts.data_dir or _DIRECTORY
+    inside = f"/{data_dir.relative_to(facts.root)}" if data_dir.is_relative_to(facts.root) else str(data_dir)
     is_home = facts.start.forbids_writing.startswith("ProtectHome") and inside.startswith(("/home/", "/root/"))
     line = "ProtectHome=no" if is_home else f"ReadWritePaths={inside}"
     return _changed_unit(facts, [line], "90-writing.conf")
@@ -120,8 +120,8 @@ def offer_cgroups(facts: Facts) -> str:
     server = supervisor.server_of(facts)
     if server is not None and any("host using cgroup v1" in line for line in _lines(facts)):
         folder = server.directory.parent / "agent/etc/kubelet.conf.d"
-        lines, place = arguments(_ALLOWS_CGROUP_V1), folder / "99-cgroup-v1.conf"
-        written = suggest("sudo mkdir -p {} && printf '%s\\n' {} | sudo tee {}", folder, lines, place)
+        lines, path = arguments(_ALLOWS_CGROUP_V1), folder / "99-cgroup-v1.conf"
+        written = suggest("sudo mkdir -p {} && printf '%s\\n' {} | sudo tee {}", folder, lines, path)
         why = "later, let this host boot with cgroup v2, because Kubernetes will no longer support v1"
         return suggest("{} && sudo systemctl restart {}", written, server.unit, note=why)
     why = (
@@ -137,8 +137,8 @@ def prepare_for_profile(facts: Facts, message: str) -> str:
     start = suggest("sudo systemctl restart {}", server.unit if server is not None else "rke2-server")
     if "unknown user etcd" in message:
         return suggest("sudo useradd --system --no-create-home --shell /usr/sbin/nologin etcd && {}", start)
-    place = "/etc/sysctl.d/60-rke2-cis.conf"
-    written = suggest("printf '%s\\n' {} | sudo tee {}", arguments(_KERNEL_OF_PROFILE), place)
+    path = "/etc/sysctl.d/60-rke2-cis.conf"
+    written = suggest("printf '%s\\n' {} | sudo tee {}", arguments(_KERNEL_OF_PROFILE), path)
     return suggest("{} && sudo sysctl --system && {}", written, start)
 
 

@@ -64,8 +64,8 @@ def join_again(facts: Facts) -> str:
     if is_by_hand(facts) or not _is_restored_alone(facts):
         return command
     typed, _ = split_note(command)
-    place = facts.data_dir or Path("DIRECTORY")
-    everywhere = suggest("sudo backstay recover --from {}", place)
+    data_dir = facts.data_dir or Path("DIRECTORY")
+    everywhere = suggest("sudo backstay recover --from {}", data_dir)
     why = (
         "this copies the data of the other members, and keeps that of this host in another directory; if somebody has restored a "
         f"backup here for the whole cluster: {everywhere}"
@@ -75,7 +75,7 @@ def join_again(facts: Facts) -> str:
 
 def _is_unanswered(facts: Facts) -> bool:
     """Whether this member has no data, and no other member answers. They may listen, while they also look for a cluster."""
-    return _NO_ANSWER in _reason(facts) and facts.has_no_data and not any(each.lists for each in facts.others)
+    return _NO_ANSWER in _reason(facts) and facts.has_no_data and not any(member.lists for member in facts.others)
 
 
 def _look_for_data(facts: Facts, name: str) -> str:
@@ -93,9 +93,9 @@ def _look_for_data(facts: Facts, name: str) -> str:
 
 def _is_restored_alone(facts: Facts) -> bool:
     """Whether this member has data of another cluster than the members that serve, as after a restore on one host only."""
-    own, serving = facts.start.own.cluster_id, [each for each in facts.others if each.serves]
+    own, serving = facts.start.own.cluster_id, [member for member in facts.others if member.serves]
     has_data = (facts.revision or 0) > 1
-    return has_data and bool(own and serving) and all(each.cluster_id not in (0, own) for each in serving)
+    return has_data and bool(own and serving) and all(member.cluster_id not in (0, own) for member in serving)
 
 
 def stop_other_cluster(facts: Facts) -> str:
@@ -104,8 +104,8 @@ def stop_other_cluster(facts: Facts) -> str:
     The cluster with less history was left over from a recovery, or was created on an emptied disk.
     """
     own = facts.own_member
-    strangers = [each for each in facts.others if each.is_apart_from(own)]
-    best = max(strangers, key=lambda each: (each.revision, len(each.lists)), default=None)
+    strangers = [member for member in facts.others if member.is_apart_from(own)]
+    best = max(strangers, key=lambda stranger: (stranger.revision, len(stranger.lists)), default=None)
     if best is None:  # only the endpoints that the user has specified disagree
         why = "run it on each of these hosts; it compares their data, and shows which hosts must join"
         return on_host(Command("HOST"), suggest("sudo backstay doctor", note=why))
@@ -143,16 +143,16 @@ def start_unstarted(facts: Facts) -> str:
     new = _unstarted(facts)
     host = next(iter(new.values()))
     why = f"etcd on {host} must start for the first time, with --initial-cluster-state=existing and an empty data directory"
-    old = [each for each in facts.others if each.name not in new]
+    old = [member for member in facts.others if member.name not in new]
     kind = facts.installation.kind if facts.installation is not None else None
-    if stopped := [each.name for each in old if not each.is_running]:
+    if stopped := [member.name for member in old if not member.is_running]:
         why += f"; or start etcd on {', '.join(stopped)} again"
     elif not old and kind in _RECOVERABLE:
         stop = Command(
             "sudo backstay recover --stand-by && "
         )  # etcd runs here, and `recover` refuses a directory in use
-        place, gone = facts.data_dir or Path("DIRECTORY"), options("--gone", list(new))
-        alone = suggest("{}sudo backstay recover --from {}{}", stop, place, gone)
+        data_dir, gone = facts.data_dir or Path("DIRECTORY"), options("--gone", list(new))
+        alone = suggest("{}sudo backstay recover --from {}{}", stop, data_dir, gone)
         why += f"; if that address is wrong, or you do not want the new member, run this here instead: {alone}"
     look = suggest("sudo backstay doctor", note=why)
     return look if "ssh" in facts.missing_programs else on_host(host, look)
@@ -161,8 +161,8 @@ def start_unstarted(facts: Facts) -> str:
 def _unstarted(facts: Facts) -> dict[str, str]:
     """The host of each member that has never started, by its id. After a restart without a quorum, etcd lists no members."""
     members = (facts.live.members if facts.live is not None else None) or ()
-    urls = {each.name: each.url for each in facts.others if each.is_unstarted}
-    urls |= {hex_id(each.member_id): next(iter(each.peer_urls), "") for each in members if not each.name}
+    urls = {member.name: member.url for member in facts.others if member.is_unstarted}
+    urls |= {hex_id(member.member_id): next(iter(member.peer_urls), "") for member in members if not member.name}
     return {name: urlsplit(url).hostname or name for name, url in urls.items()}
 
 

@@ -29,13 +29,11 @@ def pull_image(facts: Facts) -> str:
 
 def stop_endings(facts: Facts) -> str:
     """Let containerd use the kubelet's cgroup driver. If the drivers are equal, show the journal of the program that ends etcd."""
-    place = facts.start.container_settings
-    if place is None:
+    path = facts.start.container_settings
+    if path is None:
         return supervisor.journal_of_starter(facts)
     change, restart = "s/SystemdCgroup *= *false/SystemdCgroup = true/", "sudo systemctl restart containerd kubelet"
-    if contains(place, "SystemdCgroup"):
-        return suggest("sudo sed -i {} {} && {}", change, place, Command(restart))
-    written = suggest(
-        "sudo mkdir -p {} && containerd config default | sed {} | sudo tee {}", place.parent, change, place
-    )
+    if contains(path, "SystemdCgroup"):
+        return suggest("sudo sed -i {} {} && {}", change, path, Command(restart))
+    written = suggest("sudo mkdir -p {} && containerd config default | sed {} | sudo tee {}", path.parent, change, path)
     return suggest("{} && {}", written, Command(restart))

@@ -145,7 +145,7 @@ _ERROR = re.compile(r"(?:^|\s)[EF]\d{4} ")
 def reason_in(lines: Sequence[str]) -> tuple[Reason, str] | None:
     """The newest known reason why the kubelet does not work, and the log line that shows it."""
     for line in reversed(lines):
-        if found := next((each for each in REASONS if each.words.search(line)), None):
+        if found := next((reason for reason in REASONS if reason.words.search(line)), None):
             return found, line
     return None
 
@@ -161,7 +161,9 @@ def missing_image(lines: Sequence[str]) -> tuple[str, str] | None:
 
     The image may be that of etcd, or the small one (`pause`) that each pod needs first. The name is "" if the line has none.
     """
-    line = next((each for each in reversed(lines) if _NOT_PULLED.search(each) and "etcd" in each), None)
+    line = next(
+        (candidate for candidate in reversed(lines) if _NOT_PULLED.search(candidate) and "etcd" in candidate), None
+    )
     if line is None:
         return None
     found = _IMAGE.search(line)

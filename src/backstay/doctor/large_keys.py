@@ -29,7 +29,7 @@ def find(path: Path) -> tuple[LargeKey, ...]:
     except BackstayError:
         return ()  # the check of the database reports the problem of the file
     return tuple(
-        LargeKey(key_text(each.key), each.size, path)
-        for each in largest
-        if each.size and each.size >= WORTH_A_WORD_BYTES
+        LargeKey(key_text(entry.key), entry.size, path)
+        for entry in largest
+        if entry.size and entry.size >= WORTH_A_WORD_BYTES
     )

@@ -50,9 +50,9 @@ _TIME = re.compile(r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d")
 
 def read(host: Host, installation: Installation) -> LastWords | None:
     """The end of the log; None if there is none, or if this user may not read it."""
-    for place, lines in _sources(host, installation):
+    for origin, lines in _sources(host, installation):
         if lines:
-            return of_lines(place, lines)
+            return of_lines(origin, lines)
     return None
 
 
@@ -65,7 +65,7 @@ def lacks_container(host: Host, installation: Installation) -> bool:
         return False
 
 
-def of_lines(place: str, lines: Sequence[str]) -> LastWords:
+def of_lines(origin: str, lines: Sequence[str]) -> LastWords:
     """The relevant part of `lines`."""
     plain = [_plain(line) for line in lines]
     served = max((number for number, line in enumerate(plain) if _SERVES in line), default=-1)
@@ -73,7 +73,7 @@ def of_lines(place: str, lines: Sequence[str]) -> LastWords:
     kept = [
         number for number in range(served + 1, len(plain)) if plain[number].strip() and plain[number] not in repeated
     ]
-    return LastWords(place, tuple(plain[number] for number in kept), _killed(plain), served >= 0, _times(lines, kept))
+    return LastWords(origin, tuple(plain[number] for number in kept), _killed(plain), served >= 0, _times(lines, kept))
 
 
 def _times(lines: Sequence[str], kept: Iterable[int]) -> tuple[datetime | None, ...]:
@@ -85,8 +85,8 @@ def _times(lines: Sequence[str], kept: Iterable[int]) -> tuple[datetime | None, 
 
 
 def _sources(host: Host, installation: Installation) -> Iterable[tuple[str, Sequence[str]]]:
-    named = [each.strip() for each in installation.flags.get("log-outputs", "").split(",")]
-    files = [host.path(each) for each in named if each not in _NO_FILES]
+    named = [output.strip() for output in installation.flags.get("log-outputs", "").split(",")]
+    files = [host.path(output) for output in named if output not in _NO_FILES]
     if installation.output is not None:
         files.append(installation.output)
     for path in files:

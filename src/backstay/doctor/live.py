@@ -34,7 +34,7 @@ def ask(options: ConnectionOptions, clock: Clock) -> LiveFacts:
         healths = check_health(options, clock=clock)
     except BackstayError as problem:
         return LiveFacts(tuple(EndpointHealth(endpoint, problem=problem) for endpoint in options.endpoints))
-    if not any(each.status is not None for each in healths):
+    if not any(health.status is not None for health in healths):
         return LiveFacts(healths)
     members = _members(options, clock)
     by_endpoint = tuple(_by_endpoint(options, healths, clock)) if len(healths) > 1 else ()
@@ -57,8 +57,8 @@ def _by_endpoint(options: ConnectionOptions, healths: Iterable[EndpointHealth], 
     """Ask each endpoint for its own list of members, because the endpoints may belong to different clusters."""
     for health in healths:
         if health.status is not None and (members := _members(options.only(health.endpoint), clock)):
-            ids = frozenset(each.member_id for each in members)
-            names = tuple(each.name or hex_id(each.member_id) for each in members)
+            ids = frozenset(member.member_id for member in members)
+            names = tuple(member.name or hex_id(member.member_id) for member in members)
             header, serves = health.status.header, health.problem is None
             yield OtherMember(str(health.endpoint), "", True, serves, ids, header.cluster_id, header.revision, names)
 
@@ -94,8 +94,8 @@ def _hashes(
 
     All hashes are for the same revision: the lowest of these members' newest revisions.
     """
-    answering = [each for each in healths if each.status is not None]
-    revision = min(each.status.header.revision for each in answering if each.status is not None)
+    answering = [member for member in healths if member.status is not None]
+    revision = min(member.status.header.revision for member in answering if member.status is not None)
     hashes: dict[str, HashKV] = {}
     problem = ""
     for health in answering:
@@ -108,6 +108,6 @@ def _hashes(
 
 
 def _compact_lag(hashes: dict[str, HashKV], healths: tuple[EndpointHealth, ...]) -> int | None:
-    newest = max((each.status.header.revision for each in healths if each.status is not None), default=0)
-    compacted = max((each.compact_revision for each in hashes.values()), default=None)
+    newest = max((health.status.header.revision for health in healths if health.status is not None), default=0)
+    compacted = max((hash_kv.compact_revision for hash_kv in hashes.values()), default=None)
     return newest - max(compacted, 0) if compacted is not None else None

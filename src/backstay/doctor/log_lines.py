@@ -100,4 +100,4 @@ def _is_error(line: str) -> bool:
         " level=panic ",
         "Error: failed to start ",
     )
-    return not any(each in line for each in no_error) and any(mark in line for mark in marks)
+    return not any(phrase in line for phrase in no_error) and any(mark in line for mark in marks)

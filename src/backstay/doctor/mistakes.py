@@ -76,7 +76,7 @@ def in_flags(installation: Installation, addresses: frozenset[str]) -> Iterator[
         has_pair = flags.get(f"{side}cert-file") and flags.get(f"{side}key-file")
         if is_encrypted and not has_pair and flags.get(f"{side}auto-tls", "false") == "false":
             yield Mistake(f"--{name} has an https address, but --{side}cert-file and --{side}key-file are not both set")
-    for suite in filter(None, (each.strip() for each in flags.get("cipher-suites", "").split(","))):
+    for suite in filter(None, (entry.strip() for entry in flags.get("cipher-suites", "").split(","))):
         if suite not in CIPHER_SUITES:
             yield Mistake(f"--cipher-suites has {suite}, which etcd does not know")
     state = flags.get("initial-cluster-state", "new")
@@ -96,7 +96,9 @@ def _overlapping(flags: Mapping[str, str]) -> Iterator[Mistake]:
         includes = host != other_host and not _EVERYWHERE.isdisjoint((host, other_host))
         if port == other_port and (includes or (host == other_host and name != other_name)):
             broad = url if host in _EVERYWHERE else other
-            kept = [each for each in _urls(flags, name) if _place(each)[1] != port or each == broad]
+            kept = [
+                listen_url for listen_url in _urls(flags, name) if _place(listen_url)[1] != port or listen_url == broad
+            ]
             why = f"--{name} has {url}, and --{other_name} has {other}, but etcd cannot listen twice at one port"
             yield Mistake(why, name, ",".join(kept) if name == other_name else "")
             return
@@ -150,10 +152,12 @@ def in_membership(installation: Installation, addresses: frozenset[str]) -> Mist
     listed = [part.strip().partition("=")[::2] for part in flags.get("initial-cluster", "").split(",") if "=" in part]
     if not listed:
         return None
-    own = {url.rstrip("/") for each, url in listed if each == name}
+    own = {url.rstrip("/") for member_name, url in listed if member_name == name}
     if not own:
-        here = [each for each, url in listed if urlsplit(url).hostname in addresses] or [each for each, _ in listed]
-        why = f"--name is {name}, and --initial-cluster has {', '.join(sorted({each for each, _ in listed}))}"
+        here = [member_name for member_name, url in listed if urlsplit(url).hostname in addresses] or [
+            member_name for member_name, _ in listed
+        ]
+        why = f"--name is {name}, and --initial-cluster has {', '.join(sorted({member_name for member_name, _ in listed}))}"
         return Mistake(why, "name", here[0] if len(set(here)) == 1 else "")
     advertised = {url.rstrip("/") for url in _urls(flags, ADVERTISED)} or {DEFAULT_PEER_URL}
     if advertised < own:
@@ -162,7 +166,9 @@ def in_membership(installation: Installation, addresses: frozenset[str]) -> Mist
         )
     if _plain(own) == _plain(advertised) or (_has_names(own) and DEFAULT_PEER_URL not in advertised):
         return None  # etcd looks up host names, and two different names may have the same address
-    if known_as := next((each for each, url in listed if each != name and url.rstrip("/") in advertised), ""):
+    if known_as := next(
+        (member_name for member_name, url in listed if member_name != name and url.rstrip("/") in advertised), ""
+    ):
         why = f"--name is {name}, but --initial-cluster has the name {known_as} for the address of this host"
         return Mistake(why, "name", known_as)
     told, wanted = ",".join(sorted(advertised)), ",".join(sorted(own))
@@ -212,9 +218,9 @@ def _is_address(url: str) -> bool:
 
 def own_address(installation: Installation, addresses: frozenset[str]) -> str:
     """The IPv4 address of this host that etcd's settings contain, or else its only IPv4 address; "" if several are possible."""
-    known = [each for each in addresses if ":" not in each and not each.startswith("127.")]
+    known = [address for address in addresses if ":" not in address and not address.startswith("127.")]
     text = " ".join(installation.flags.values())
-    named = [each for each in known if re.search(rf"//{re.escape(each)}\b", text)]
+    named = [candidate for candidate in known if re.search(rf"//{re.escape(candidate)}\b", text)]
     return next((found[0] for found in (named, known) if len(found) == 1), "")
 
 

@@ -17,15 +17,15 @@ _UNITS = "/etc/systemd/system"
 
 def unmounted(host: Host, data_dir: Path) -> Path | None:
     """A mount point at or above the data directory where nothing is mounted; None if there is none."""
-    wanted = (host.path(each) for each in (*_in_fstab(host.root), *_in_units(host.root)))
-    above = (place for place in wanted if place != host.root and data_dir.is_relative_to(place))
-    return next((place for place in above if not os.path.ismount(place)), None)
+    wanted = (host.path(mount_point) for mount_point in (*_in_fstab(host.root), *_in_units(host.root)))
+    above = (mount_point for mount_point in wanted if mount_point != host.root and data_dir.is_relative_to(mount_point))
+    return next((mount_point for mount_point in above if not os.path.ismount(mount_point)), None)
 
 
-def has_unit(root: Path, place: Path) -> bool:
-    """Whether a unit mounts the disk at `place`, and not /etc/fstab."""
-    places = (root / each.lstrip("/") for each in _in_fstab(root))
-    return place not in places
+def has_unit(root: Path, mount_point: Path) -> bool:
+    """Whether a unit mounts the disk at `mount_point`, and not /etc/fstab."""
+    mount_points = (root / entry.lstrip("/") for entry in _in_fstab(root))
+    return mount_point not in mount_points
 
 
 def _in_fstab(root: Path) -> Iterator[str]:
@@ -35,7 +35,7 @@ def _in_fstab(root: Path) -> Iterator[str]:
 
 def _in_units(root: Path) -> Iterator[str]:
     folder = root / _UNITS.lstrip("/")
-    enabled = {each.name for each in folder.glob("*.*/*.mount")}  # in *.wants and *.requires
+    enabled = {path.name for path in folder.glob("*.*/*.mount")}  # in *.wants and *.requires
     for unit in sorted(folder.glob("*.mount")):
         lines = _lines(unit) if unit.is_file() else []  # a masked unit is a link to /dev/null
         if unit.name in enabled or "[Install]" not in lines:  # if not, somebody has disabled it

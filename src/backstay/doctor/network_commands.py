@@ -48,14 +48,14 @@ def correct_address(facts: Facts) -> str:
         why = "the loopback interface is down, so no program can use 127.0.0.1"
         return suggest("sudo ip link set lo up{}", and_start, note=why)
     hosts = facts.root / "etc/hosts"
-    if refused and contains(hosts, refused) and not any(refused in each for each in _told(facts)):
+    if refused and contains(hosts, refused) and not any(refused in value for value in _told(facts)):
         why = f"a name in etcd's settings has the address {refused} in this file; localhost must be 127.0.0.1"
         if re.search(rf"^{re.escape(refused)}\s.*\blocalhost\b", text_of(hosts), re.MULTILINE):
             return suggest("sudo sed -i {} {}{}", f"s/^{sed_pattern(refused)}/127.0.0.1/", hosts, and_start, note=why)
         return suggest("sudo grep -n {} {}", refused, hosts, note=why)
     if supervisor.server_of(facts) is None:
         return _correct_missing(facts, _missing_address(facts), and_start)
-    if any(each.serves for each in facts.others):
+    if any(member.serves for member in facts.others):
         return commands.bring_back(facts)
     anew = commands.restored(facts, WayBack(facts.data_dir or Path("DIRECTORY"), facts.revision or 0))
     return suggest("ip -brief address", note=f"give this host its old address back; if it is gone for good: {anew}")
@@ -74,7 +74,7 @@ def _correct_missing(facts: Facts, wrong: str, and_start: Command) -> str:
         why = f"the cloud translates {wrong}, so etcd can only advertise this address, and not listen on it"
         if corrected := _rename_host(facts, wrong, own or "0.0.0.0", _LISTENING):
             return suggest("{}{}", corrected, and_start, note=why)
-    source = next((each for each in setting_commands.sources_of(facts) if wrong and contains(each, wrong)), None)
+    source = next((file for file in setting_commands.sources_of(facts) if wrong and contains(file, wrong)), None)
     if facts.has_no_data and source is not None and own:
         return suggest("{}{}", replace_path(wrong, own, source), and_start)
     if facts.has_no_data or not wrong:
@@ -105,8 +105,8 @@ def _listed_here(facts: Facts, wrong: str) -> tuple[str, str] | None:
 def _is_translated(address: str, own: Iterable[str]) -> bool:
     """Whether `address` is public, and this host has only private addresses of the same kind (IPv4 or IPv6)."""
     public = ip_address(address)
-    same_kind = (each for each in map(ip_address, own) if each.version == public.version)
-    return public.is_global and not any(each.is_global for each in same_kind)
+    same_kind = (candidate for candidate in map(ip_address, own) if candidate.version == public.version)
+    return public.is_global and not any(candidate.is_global for candidate in same_kind)
 
 
 def _rename_host(facts: Facts, wrong: str, right: str, names: Iterable[str], name: str = "") -> Command:
@@ -114,9 +114,9 @@ def _rename_host(facts: Facts, wrong: str, right: str, names: Iterable[str], nam
     assert facts.installation is not None
     flags = facts.installation.flags
     found = [
-        Mistake("", each, _moved(flags[each], wrong, right))
-        for each in names
-        if f"//{_in_url(wrong)}" in flags.get(each, "")
+        Mistake("", flag, _moved(flags[flag], wrong, right))
+        for flag in names
+        if f"//{_in_url(wrong)}" in flags.get(flag, "")
     ]
     if name and name != flags.get("name", name):
         found.append(Mistake("", "name", name))
@@ -126,7 +126,7 @@ def _rename_host(facts: Facts, wrong: str, right: str, names: Iterable[str], nam
 def _moved(urls: str, wrong: str, right: str) -> str:
     """The addresses of a setting with another host. 0.0.0.0 includes all other addresses."""
     moved = [url.strip().replace(f"//{_in_url(wrong)}:", f"//{_in_url(right)}:") for url in urls.split(",")]
-    return ",".join(dict.fromkeys([each for each in moved if "//0.0.0.0:" in each] or moved))
+    return ",".join(dict.fromkeys([url for url in moved if "//0.0.0.0:" in url] or moved))
 
 
 def _in_url(host: str) -> str:
@@ -144,7 +144,9 @@ def _missing_address(facts: Facts) -> str:
     hosts = [
         host for url in urls if (host := urlsplit(url.strip()).hostname) and re.fullmatch(r"[\d.]+|[\da-f:]+", host)
     ]
-    return next((each for each in hosts if each not in (*facts.start.addresses, *_LOOPBACK, "0.0.0.0", "::")), "")
+    return next(
+        (candidate for candidate in hosts if candidate not in (*facts.start.addresses, *_LOOPBACK, "0.0.0.0", "::")), ""
+    )
 
 
 def listen_for_members(facts: Facts) -> str:
@@ -182,13 +184,13 @@ def go_without_proxy(facts: Facts) -> str:
     assert installation is not None
     if server is not None:  # it needs the proxy for images
         name, restart = server.unit.removesuffix(".service"), control(facts.services, "restart", server.unit)
-        place = Path("/etc/default", name)
-        files = (place, Path("/etc/sysconfig", name), Path("/etc/systemd/system", f"{server.unit}.env"))
-        told = [each for each in files if contains(facts.root / each.relative_to("/"), "NO_PROXY=")]
+        path = Path("/etc/default", name)
+        files = (path, Path("/etc/sysconfig", name), Path("/etc/systemd/system", f"{server.unit}.env"))
+        told = [file for file in files if contains(facts.root / file.relative_to("/"), "NO_PROXY=")]
         if told:  # the last line counts, so a new line would replace it, or be ignored
             then = f"add the addresses of all servers; then: {restart}"
             return suggest("sudo grep -n NO_PROXY {}", arguments(told), note=then)
-        return suggest("echo {} | sudo tee -a {} && {}", f"NO_PROXY={_PRIVATE}", place, restart)
+        return suggest("echo {} | sudo tee -a {} && {}", f"NO_PROXY={_PRIVATE}", path, restart)
     if installation.kind is InstallationKind.SYSTEMD and not installation.image:
         unset = setting_commands.drop_in(facts, [f"UnsetEnvironment={_PROXIES}"], "90-proxy.conf")
         return suggest(
@@ -200,7 +202,7 @@ def go_without_proxy(facts: Facts) -> str:
 
 def ask_refusing_member(facts: Facts) -> str:
     """Run doctor on the host of a member that refuses this member's certificate."""
-    other = next((host for each in facts.others if each.is_running and (host := urlsplit(each.url).hostname)), "")
+    other = next((host for member in facts.others if member.is_running and (host := urlsplit(member.url).hostname)), "")
     if not other or "ssh" in facts.missing_programs:
         return correct_certificates(facts)
     return on_host(
@@ -231,10 +233,10 @@ def correct_etcd_authority(facts: Facts) -> str:
     installation, server = facts.installation, facts.api_server
     assert installation is not None
     assert server is not None
-    shown = (each for each in facts.certificates if each.path == installation.paths["cert-file"])
-    right = next((each.authority for each in shown if each.is_issued_by_authority), None)
+    shown = (certificate for certificate in facts.certificates if certificate.path == installation.paths["cert-file"])
+    right = next((certificate.authority for certificate in shown if certificate.is_issued_by_authority), None)
     paths = (server.paths["etcd-cafile"], right)
-    wrong, wanted = (f"/{each.relative_to(facts.root)}" if each is not None else "" for each in paths)
+    wrong, wanted = (f"/{path.relative_to(facts.root)}" if path is not None else "" for path in paths)
     return _correct_api_server(facts, "etcd-cafile", wrong, wanted)
 
 
@@ -244,7 +246,7 @@ def _correct_api_server(facts: Facts, name: str, wrong: str, right: str) -> str:
     assert server is not None
     sources, restart = server.sources or (server.manifest,), restart_changed(facts.services, server.unit)
     before = f"({name}[= ][^ ]*)"
-    has_it = (each for each in server.sources if re.search(before + re.escape(wrong), text_of(each)))
+    has_it = (file for file in server.sources if re.search(before + re.escape(wrong), text_of(file)))
     source = next(has_it, None) if server.unit else server.manifest
     if source is None or not right:
         then = f"; then: {restart}" if server.unit else ""

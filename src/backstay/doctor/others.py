@@ -35,16 +35,16 @@ def look_at_others(
     named += [Member(MemberId(0), (), url, (url,)) for url in etcd_servers]
     named += [Member(MemberId(0), (), name, (url,)) for name, url in known_to_recovery(host, clock)]
     others = sorted(_others(named, installation), key=name_of)
-    running = {each.member: each for each in who_runs(others, installation, clock)}
-    known = {url for each in others for url in each.peer_urls}
+    running = {member.member: member for member in who_runs(others, installation, clock)}
+    known = {url for member in others for url in member.peer_urls}
     told = _others(known_members(installation, ()), installation)
-    unlisted = sorted((each for each in told if known.isdisjoint(each.peer_urls)), key=name_of)
+    unlisted = sorted((member for member in told if known.isdisjoint(member.peer_urls)), key=name_of)
     found = who_runs(unlisted, installation, clock)
     if found and not running:  # the data may be older than the present addresses
-        others, running, found = unlisted, {each.member: each for each in found}, ()
+        others, running, found = unlisted, {member.member: member for member in found}, ()
     listed = [_described(member, running.get(member), installation) for member in others]
-    twins = _twins((_described(each.member, each, installation) for each in found), listed)
-    return tuple(sorted((*listed, *twins), key=lambda each: each.name))
+    twins = _twins((_described(member.member, member, installation) for member in found), listed)
+    return tuple(sorted((*listed, *twins), key=lambda member: member.name))
 
 
 def _twins(unlisted: Iterable[OtherMember], listed: Sequence[OtherMember]) -> Iterator[OtherMember]:
@@ -53,7 +53,7 @@ def _twins(unlisted: Iterable[OtherMember], listed: Sequence[OtherMember]) -> It
     A host with another cluster id is left out: it was probably removed, and is now used for something else.
     """
     for host in unlisted:
-        if any(host.cluster_id == each.cluster_id and host.is_apart_from(each) for each in listed):
+        if any(host.cluster_id == member.cluster_id and host.is_apart_from(member) for member in listed):
             yield host
 
 
@@ -62,8 +62,8 @@ def _still_there(present: Iterable[Member], installation: Installation) -> Itera
 
     In that case, this host was removed from the cluster. Otherwise the one member is this host, maybe under an old name.
     """
-    urls = {url for each in present for url in each.peer_urls}
-    return (each for each in known_members(installation, ()) if not urls.isdisjoint(each.peer_urls))
+    urls = {url for member in present for url in member.peer_urls}
+    return (member for member in known_members(installation, ()) if not urls.isdisjoint(member.peer_urls))
 
 
 def _described(member: Member, found: RunningMember | None, installation: Installation) -> OtherMember:

@@ -37,7 +37,7 @@ def use_one_scheme(facts: Facts) -> str:
     own, installation = own_member(facts), facts.installation
     assert installation is not None
     told = installation.flags.get(LISTEN, "")
-    is_new = facts.is_blank and any(each.serves for each in facts.others)
+    is_new = facts.is_blank and any(member.serves for member in facts.others)
     if own is not None and not is_new and own.peer_urls[0].partition("://")[0] != told.partition("://")[0]:
         note = (
             f"{_ON_EACH}; to change it later, first run `backstay ctl member update ID --peer-urls URL` for each member"
@@ -54,8 +54,8 @@ def use_one_scheme(facts: Facts) -> str:
 
 def begin_together(facts: Facts) -> str:
     """Show the settings that must be the same on all hosts before their first start."""
-    place = facts.data_dir or Path("DIRECTORY")
-    again = suggest("sudo mv {} {}.empty", place, place)
+    data_dir = facts.data_dir or Path("DIRECTORY")
+    again = suggest("sudo mv {} {}.empty", data_dir, data_dir)
     note = (
         "write the same value on each host; then, on each host, stop etcd, move its empty data away, and start etcd: "
         f"{again}{supervisor.and_start(facts)}"
@@ -65,8 +65,11 @@ def begin_together(facts: Facts) -> str:
 
 def stand_by(facts: Facts) -> str:
     """Begin a recovery with the newest data of all hosts."""
-    place = facts.data_dir or Path("DIRECTORY")
-    found, give_up = suggest("sudo backstay recover --from {}", place), suggest("sudo mv {} {}.old", place, place)
+    data_dir = facts.data_dir or Path("DIRECTORY")
+    found, give_up = (
+        suggest("sudo backstay recover --from {}", data_dir),
+        suggest("sudo mv {} {}.old", data_dir, data_dir),
+    )
     why = (
         f"do this on each host; then, on the host whose line has the greatest `last=`: {found}, with --seen and the line of each "
         f"other host; if nobody needs this data, do this on each host instead: {give_up}"
@@ -79,7 +82,7 @@ def _changed(facts: Facts, names: tuple[str, ...], between: Command, note: str) 
     assert facts.installation is not None
     values = (facts.installation.flags.get(name, "") for name in names)
     urls = {part.rpartition("=")[2].strip() for value in values for part in value.split(",")} - {""}
-    source = next((each for each in sources_of(facts) if any(contains(each, url) for url in urls)), None)
+    source = next((file for file in sources_of(facts) if any(contains(file, url) for url in urls)), None)
     if source is None:
         return suggest("sudo grep -nE peer {}", arguments(sources_of(facts)), note=note)
     edits = Command(" ".join(suggest("-e {}", f"s#{url}#{_other_scheme(url)}#g") for url in sorted(urls)))

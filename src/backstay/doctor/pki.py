@@ -49,8 +49,8 @@ def check_directory(directory: Path, now: datetime) -> tuple[list[ShownCertifica
             "with kubeadm, specify the directory /etc/kubernetes/pki",
         )
     certificates = [(kind, read(_certificate_place(kind, directory))) for kind in present]
-    shown = [_shown(kind, each, directory, now) for kind, each in certificates]
-    found = [finding for kind, each in certificates for finding in _findings(kind, each, directory, now)]
+    shown = [_shown(kind, certificate, directory, now) for kind, certificate in certificates]
+    found = [finding for kind, certificate in certificates for finding in _findings(kind, certificate, directory, now)]
     return shown, found
 
 

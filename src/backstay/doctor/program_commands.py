@@ -66,31 +66,33 @@ def _missing_account(facts: Facts, installation: Installation) -> Command:
     if not facts.start.program_problem.startswith("User="):
         return Command("")
     created = suggest("sudo useradd --system --shell /usr/sbin/nologin {}", installation.user)
-    place = facts.data_dir
-    if place is None or facts.start.is_other_disk:  # the owners of an operating system must not change
+    data_dir = facts.data_dir
+    if data_dir is None or facts.start.is_other_disk:  # the owners of an operating system must not change
         return created
-    return suggest("{} && sudo mkdir -p {} && sudo chown -R {} {}", created, place, f"{installation.user}:", place)
+    return suggest(
+        "{} && sudo mkdir -p {} && sudo chown -R {} {}", created, data_dir, f"{installation.user}:", data_dir
+    )
 
 
 def _missing_directory(facts: Facts, installation: Installation) -> Command:
     """Create the directory that systemd does not find; empty if it finds all."""
     absent = _ABSENT.search(_last_failure(facts))
-    place = Path(absent[1]) if absent is not None and not facts.start.program_problem else None
+    path = Path(absent[1]) if absent is not None and not facts.start.program_problem else None
     if "WorkingDirectory" in facts.start.program_problem:
-        place = installation.working_directory
-    if place is None:
+        path = installation.working_directory
+    if path is None:
         return Command("")
-    owned = suggest(" && sudo chown {} {}", facts.start.owner, place) if facts.start.user else Command("")
-    return suggest("sudo mkdir -p {}{}", place, owned)
+    owned = suggest(" && sudo chown {} {}", facts.start.owner, path) if facts.start.user else Command("")
+    return suggest("sudo mkdir -p {}{}", path, owned)
 
 
 def _allow(installation: Installation, said: str) -> Command:
     """Let systemd open the file that it may not open."""
     program = installation.program
     if program is None or "step EXEC" not in said:
-        files = [each for each in installation.sources if not _OF_UNITS.search(str(each))]
+        files = [file for file in installation.sources if not _OF_UNITS.search(str(file))]
         return suggest("sudo restorecon -v {}", arguments(files or installation.sources))
-    closed = [each for each in program.parents if each.is_dir() and not each.stat().st_mode & 0o001]
+    closed = [ancestor for ancestor in program.parents if ancestor.is_dir() and not ancestor.stat().st_mode & 0o001]
     if closed and installation.user not in ("", "root", "0"):
         return suggest("sudo chmod a+x {}", arguments(closed))
     return suggest("sudo restorecon -v {}", program)

@@ -62,11 +62,11 @@ def _members(facts: Facts) -> tuple[list[str], list[str]]:
     If the members on other hosts are unknown, the endpoints that were asked take the place of the names.
     """
     if facts.others:
-        running = ["this member", *(_described(each) for each in facts.others if each.is_running)]
-        return running, [_described(each) for each in facts.others if not each.is_running]
+        running = ["this member", *(_described(member) for member in facts.others if member.is_running)]
+        return running, [_described(member) for member in facts.others if not member.is_running]
     healths = facts.live.healths if facts.live is not None else ()
-    running = [str(each.endpoint) for each in healths if each.status is not None]
-    return running, [str(each.endpoint) for each in healths if each.status is None]
+    running = [str(health.endpoint) for health in healths if health.status is not None]
+    return running, [str(health.endpoint) for health in healths if health.status is None]
 
 
 def _described(member: OtherMember) -> str:

@@ -37,17 +37,21 @@ def show_settings_file(facts: Facts) -> str:
     """Show the settings file, which is not valid YAML. The command makes tabs visible, because YAML does not allow them."""
     installation = facts.installation
     assert installation is not None
-    place = installation.paths.get("config-file", installation.found_in)
-    return suggest("sudo cat -nT {}", place, note=f"correct the YAML error in this file{supervisor.then_start(facts)}")
+    config_path = installation.paths.get("config-file", installation.found_in)
+    return suggest(
+        "sudo cat -nT {}", config_path, note=f"correct the YAML error in this file{supervisor.then_start(facts)}"
+    )
 
 
 def begin_or_bring_back(facts: Facts) -> str:
     """For a member without data: restore the data if another member or a backup has it. Otherwise correct the settings."""
-    has_source = any(each.serves for each in facts.others) or commands.newest_whole_backup(facts) or facts.repositories
+    has_source = (
+        any(member.serves for member in facts.others) or commands.newest_whole_backup(facts) or facts.repositories
+    )
     if not has_source:
         return setting_commands.correct_setting(facts)
     # `recover` cannot join under the name of another member. The kubelet would start a corrected pod at once, without any data.
-    is_joining = any(each.serves for each in facts.others) and not supervisor.is_pod(facts)
+    is_joining = any(member.serves for member in facts.others) and not supervisor.is_pod(facts)
     renamed = setting_commands.correct_name(facts) if is_joining else Command("")
     return suggest("{} && {}", renamed, Command(commands.bring_back(facts))) if renamed else commands.bring_back(facts)
 
@@ -57,18 +61,18 @@ def give_to_user(facts: Facts) -> str:
 
     The directories above these files keep their owners, but get the permission that etcd's user needs to pass them.
     """
-    tops = dict.fromkeys(each.top for each in facts.start.closed if not each.is_parent)
-    parents = [each.path for each in facts.start.closed if each.is_parent]
+    tops = dict.fromkeys(closed.top for closed in facts.start.closed if not closed.is_parent)
+    parents = [closed.path for closed in facts.start.closed if closed.is_parent]
     if not facts.start.closed and is_denied_to_root(facts):
-        place = _denied_path(facts)
-        why = f"the file may have a wrong SELinux label: {suggest('sudo restorecon -Rv {}', place)}"
+        path = _denied_path(facts)
+        why = f"the file may have a wrong SELinux label: {suggest('sudo restorecon -Rv {}', path)}"
         if facts.installation is not None and (facts.installation.manifest is not None or facts.installation.image):
-            why = f"SELinux must allow containers to use it: {suggest('sudo chcon -R -t container_file_t {}', place)}"
-        return suggest("sudo ls -ldZ {}", place, note=why)
+            why = f"SELinux must allow containers to use it: {suggest('sudo chcon -R -t container_file_t {}', path)}"
+        return suggest("sudo ls -ldZ {}", path, note=why)
     if not facts.start.closed:
         why = f"{facts.start.user} must own the last directory that exists, and must have `x` for all others"
         return suggest("sudo namei -l {}", _denied_path(facts), note=why)
-    missing = [each.top for each in facts.start.closed if each.is_missing]
+    missing = [closed.top for closed in facts.start.closed if closed.is_missing]
     make = suggest("sudo mkdir -p {} && ", arguments(missing)) if missing else Command("")
     give = suggest("sudo chown -R {} {}", facts.start.owner, arguments(tops)) if tops else Command("")
     let_pass = suggest("sudo chmod a+x {}", arguments(parents)) if parents else Command("")
@@ -78,7 +82,7 @@ def give_to_user(facts: Facts) -> str:
 def _denied_path(facts: Facts) -> Path:
     """The path in etcd's newest message about a missing permission, or the data directory if no message has a path."""
     lines = facts.start.lines
-    found = next((each for line in reversed(lines) if (each := _DENIED.search(line))), None)
+    found = next((match for line in reversed(lines) if (match := _DENIED.search(line))), None)
     return Path(found[1]) if found is not None else facts.data_dir or Path("DIRECTORY")
 
 
@@ -95,13 +99,13 @@ def close_to_others(facts: Facts) -> str:
 
 def continue_process(facts: Facts) -> str:
     """Resume an etcd that a signal has suspended."""
-    return suggest("sudo kill -CONT {}", next(each.pid for each in facts.etcd_processes if each.is_stopped))
+    return suggest("sudo kill -CONT {}", next(process.pid for process in facts.etcd_processes if process.is_stopped))
 
 
 def free_port(facts: Facts) -> str:
     """Stop a second etcd that uses the port. If another program uses the port, show that program."""
-    second = next((each for each in facts.processes if each.pid in facts.strangers), None)
-    if second is None or not any(each.pid in facts.strangers for each in facts.listeners):
+    second = next((process for process in facts.processes if process.pid in facts.strangers), None)
+    if second is None or not any(listener.pid in facts.strangers for listener in facts.listeners):
         why = f"end the program that this command shows{supervisor.then_start(facts) or '; then etcd starts'}"
         return suggest(
             "sudo ss {} {}",
@@ -109,20 +113,23 @@ def free_port(facts: Facts) -> str:
             f"sport = :{commands.FIRST_PORT}",
             note=why,
         )
-    place = data_dir_of(second)
-    why = f"this stops the second etcd; its data stays in {place}, and is not copied; if you need both, give them different ports"
+    data_dir = data_dir_of(second)
+    why = f"this stops the second etcd; its data stays in {data_dir}, and is not copied; if you need both, give them different ports"
     return suggest("{}{}", _stop_second(facts, second), supervisor.and_start(facts), note=why)
 
 
 def _stop_second(facts: Facts, second: Process) -> Command:
     """Stop a second etcd for good if its unit or container is known."""
-    place = second.setting("data-dir", "")
-    for each in facts.discovery.found if facts.discovery is not None else ():
-        is_it = each.data_dir is not None and place in (each.flags.get("data-dir"), str(each.data_dir))
-        if is_it and each.unit and facts.services is ServiceManager.SYSTEMD:
-            return suggest("sudo systemctl disable --now {}", each.unit)
-        if is_it and each.container:
-            return suggest("sudo docker stop {}", each.container)
+    data_dir = second.setting("data-dir", "")
+    for installation in facts.discovery.found if facts.discovery is not None else ():
+        is_it = installation.data_dir is not None and data_dir in (
+            installation.flags.get("data-dir"),
+            str(installation.data_dir),
+        )
+        if is_it and installation.unit and facts.services is ServiceManager.SYSTEMD:
+            return suggest("sudo systemctl disable --now {}", installation.unit)
+        if is_it and installation.container:
+            return suggest("sudo docker stop {}", installation.container)
     return suggest("sudo kill {}", second.pid)
 
 
@@ -141,7 +148,7 @@ def name_right_log(facts: Facts) -> str:
     assert installation is not None and found is not None
     right = f"/{found.relative_to(facts.root)}"
     told = installation.flags.get("wal-dir", "")
-    source = next((each for each in installation.sources if told and contains(each, told)), None)
+    source = next((file for file in installation.sources if told and contains(file, told)), None)
     if source is not None:
         return suggest("{}{}", replace_path(told, right, source), supervisor.and_start(facts))
     then = f"add --wal-dir={right} below that line{supervisor.then_start(facts)}"
@@ -161,7 +168,7 @@ def choose_release(facts: Facts) -> str:
     assert installation is not None
     wanted = history.storage_version or history.cluster_version
     release = f"etcd {wanted.rpartition('.')[0]}" if wanted else "the release that ran before"
-    if not wanted and (running := next((each.url for each in facts.others if each.is_running), "")):
+    if not wanted and (running := next((member.url for member in facts.others if member.is_running), "")):
         release = f"the release that {running}/version shows"
     if history.learners:
         release = "etcd 3.5.24 or later"
@@ -176,7 +183,7 @@ def choose_release(facts: Facts) -> str:
 def show_unit(facts: Facts) -> str:
     """Show a unit that cannot be understood."""
     units = facts.discovery.findings if facts.discovery is not None else ()
-    unit = next((each for each in units if each.subject.endswith(".service")), None)
+    unit = next((finding for finding in units if finding.subject.endswith(".service")), None)
     assert unit is not None
     start = restart_changed(facts.services, Path(unit.subject).name)
     return suggest("sudo cat {}", Path(unit.subject), note=f"{unit.evidence}: correct this; then: {start}")
@@ -190,7 +197,7 @@ def correct_service_type(facts: Facts) -> str:
 def show_memory(facts: Facts) -> str:
     """Raise the memory limit if a unit runs etcd in a container. Else show etcd's memory limit and the memory of the host."""
     sources = facts.installation.sources if facts.installation is not None else ()
-    if (named := next((each for each in sources if contains(each, "--memory")), None)) is not None:
+    if (named := next((file for file in sources if contains(file, "--memory")), None)) is not None:
         more = r"s/--memory[= ][0-9]+[a-zA-Z]?/--memory=4g/"
         return suggest(
             "sudo sed -i -E {} {}{}",
@@ -218,25 +225,27 @@ def allow_processor(facts: Facts) -> str:
 
 def put_proxy_away(facts: Facts) -> str:
     """Move the leftovers of etcd 2 out of the data directory."""
-    place = facts.data_dir or Path("DIRECTORY")
-    return suggest("sudo mv {}/proxy {}.proxy{}", place, place, supervisor.and_start(facts))
+    data_dir = facts.data_dir or Path("DIRECTORY")
+    return suggest("sudo mv {}/proxy {}.proxy{}", data_dir, data_dir, supervisor.and_start(facts))
 
 
 def begin_again(facts: Facts) -> str:
     """Move away what an interrupted first start has left. The kubelet starts a pod again after its process has ended."""
     installation = facts.installation
     assert installation is not None
-    left = [each for each in (facts.data_dir and facts.data_dir / "member", installation.wal_dir) if each is not None]
-    moves = Command(" && ".join(suggest("sudo mv -T {} {}.unfinished", each, each) for each in left))
-    ends = [suggest(" && sudo kill {}", each.pid) for each in facts.etcd_processes if supervisor.is_pod(facts)]
+    left = [path for path in (facts.data_dir and facts.data_dir / "member", installation.wal_dir) if path is not None]
+    moves = Command(" && ".join(suggest("sudo mv -T {} {}.unfinished", path, path) for path in left))
+    ends = [suggest(" && sudo kill {}", process.pid) for process in facts.etcd_processes if supervisor.is_pod(facts)]
     return suggest("{}{}{}", moves, Command("".join(ends)), supervisor.and_start(facts))
 
 
 def promote(facts: Facts) -> str:
     """Let another member make this learner a voter."""
-    statuses = [each.status for each in (facts.live.healths if facts.live is not None else ())]
-    learner = next((hex_id(each.header.member_id) for each in statuses if each is not None and each.is_learner), "ID")
-    voter = next((each.url for each in facts.others if each.serves), "")
+    statuses = [health.status for health in (facts.live.healths if facts.live is not None else ())]
+    learner = next(
+        (hex_id(status.header.member_id) for status in statuses if status is not None and status.is_learner), "ID"
+    )
+    voter = next((member.url for member in facts.others if member.serves), "")
     if not voter:
         return suggest(
             "sudo backstay ctl member promote {}",

@@ -39,9 +39,9 @@ def plan(
         steps += _free_the_quota(facts, options, clock)
     if "mode-too-open" in codes:
         steps += [
-            _mode_step(each.path, each.mode & each.wanted_mode)
-            for each in facts.paths
-            if each.mode & ~each.wanted_mode & 0o077
+            _mode_step(path.path, path.mode & path.wanted_mode)
+            for path in facts.paths
+            if path.mode & ~path.wanted_mode & 0o077
         ]
     return tuple(steps)
 

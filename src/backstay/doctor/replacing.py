@@ -27,10 +27,10 @@ def is_by_hand(facts: Facts) -> bool:
 
 def replace_member(facts: Facts, url: str) -> str:
     """Stop this member, and keep its data aside. The note has the commands that let it join the member at `url` again."""
-    installation, place = facts.installation, facts.data_dir or Path("DIRECTORY")
+    installation, data_dir = facts.installation, facts.data_dir or Path("DIRECTORY")
     assert installation is not None
-    keep = Command("") if "data-dir" in installation.unmounted else suggest(" && sudo mv {} {}.old", place, place)
-    is_listed = any(facts.member_id in each.lists for each in facts.others) or not facts.member_id
+    keep = Command("") if "data-dir" in installation.unmounted else suggest(" && sudo mv {} {}.old", data_dir, data_dir)
+    is_listed = any(facts.member_id in other_member.lists for other_member in facts.others) or not facts.member_id
     member = hex_id(facts.member_id) if facts.member_id else Command("ID")
     remove = suggest("sudo backstay ctl member remove {} --endpoints {}", member, url)
     first = f"the other members have all data; then: {remove}" if is_listed else "the other members have all data"

@@ -21,9 +21,9 @@ def strangers(host: Host, installation: Installation | None, processes: Iterable
     holder = host.lock_holder(data_dir / "member" / "snap" / "db")
     own = {installation.flags.get("data-dir", ""), str(data_dir), f"/{data_dir.relative_to(host.root)}"}
     found = {
-        each.pid
-        for each in processes
-        if each.name == "etcd" and not each.is_workload and data_dir_of(each) not in (*own, "")
+        process.pid
+        for process in processes
+        if process.name == "etcd" and not process.is_workload and data_dir_of(process) not in (*own, "")
     }
     return frozenset(found) - ({holder.pid, *holder.waiting} if holder is not None else set())
 
@@ -43,5 +43,5 @@ def answers_instead(
     if installation is None or not others:
         return False
     own = {Endpoint.parse(url) for url in installation.client_urls}
-    ports = {each.port for each in listeners if each.pid in others}
-    return all(each in own and each.port in ports for each in options.endpoints)
+    ports = {listener.port for listener in listeners if listener.pid in others}
+    return all(endpoint in own and endpoint.port in ports for endpoint in options.endpoints)

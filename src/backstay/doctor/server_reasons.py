@@ -45,7 +45,9 @@ def last_failure(lines: Sequence[str], now: datetime) -> str:
     for number in reversed(range(len(lines))):
         line = lines[number]
         if message := fatal_text(line):
-            differ = dict.fromkeys(found[1].strip() for each in lines[:number] for found in _DIFFERENT.finditer(each))
+            differ = dict.fromkeys(
+                found[1].strip() for earlier in lines[:number] for found in _DIFFERENT.finditer(earlier)
+            )
             is_about = differ and "configuration value mismatch" in message
             return f"{message}: {', '.join(differ)}"[:LONGEST] if is_about else message[:LONGEST]
         written = moment_of(line) if _RUNS.search(line) else None
@@ -56,7 +58,7 @@ def last_failure(lines: Sequence[str], now: datetime) -> str:
 
 def reason_for(message: str) -> Reason | None:
     """The known reason in a message; None if it is unknown."""
-    return next((each for each in _REASONS if each.words.search(message)), None)
+    return next((reason for reason in _REASONS if reason.words.search(message)), None)
 
 
 def describe(facts: Facts) -> str:
@@ -84,10 +86,10 @@ def _delete_reset(facts: Facts, server: KubernetesServer, message: str) -> str:
 def _compare_names(facts: Facts, server: KubernetesServer, message: str) -> str:
     """Show the nodes. `recover --join` suggests to delete the old node, which must not be another host that runs."""
     join = suggest("sudo backstay recover --join {}", url_of_joined(server))
-    place = server.configuration or "its settings"
+    where = server.configuration or "its settings"
     why = (
         "on a server that works, look for the node with the name of this server: if it has the address of another host, write "
-        f"`node-name: NEW` into {place} here, and restart {server.unit}; only if it was this host: {join}"
+        f"`node-name: NEW` into {where} here, and restart {server.unit}; only if it was this host: {join}"
     )
     look, host = suggest("{}", Command(_NODES[server.program]), note=why), urlsplit(server.joins).hostname
     return on_host(host, look) if host and "ssh" not in facts.missing_programs else look
@@ -102,7 +104,7 @@ def _show_token(facts: Facts, server: KubernetesServer, message: str) -> str:
 
 
 def _put_files_away(facts: Facts, server: KubernetesServer, message: str) -> str:
-    moves = [suggest("sudo mv {} {}.old", each, each) for each in dict.fromkeys(_FILE.findall(message))]
+    moves = [suggest("sudo mv {} {}.old", match, match) for match in dict.fromkeys(_FILE.findall(message))]
     if not moves:
         return show_log(facts.services, server.unit)
     why = f"{server.program} writes these files again, from the data of etcd"

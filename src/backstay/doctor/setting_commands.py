@@ -50,13 +50,13 @@ def correct_setting(facts: Facts) -> str:
     if installation.set_twice and installation.program is not None:
         return suggest("{}{}", _without_variables(facts, installation, installation.program), and_start)
     unknown = [name for name, _ in missing_in(facts.start.release, installation.typed)]
-    if renamed := _joined(installation, (_rename(facts, installation, each) for each in unknown)):
+    if renamed := _joined(installation, (_rename(facts, installation, flag) for flag in unknown)):
         return suggest("{}{}", renamed, and_start)
     if correction := correct_stray_word(installation):
         return suggest("{}{}", correction, and_start)
     membership = mistakes.in_membership(installation, facts.start.addresses) if facts.has_no_data else None
     found = [*mistakes.in_flags(installation, facts.start.addresses), *([membership] if membership else [])]
-    written = [_write(facts, installation, each) if each.right else Command("") for each in found]
+    written = [_write(facts, installation, mistake) if mistake.right else Command("") for mistake in found]
     if corrected := _joined(installation, written):
         return suggest("{}{}", corrected, and_start)
     if _is_single_container(installation):
@@ -94,7 +94,7 @@ def write_values(facts: Facts, found: Iterable[Mistake]) -> Command:
     """Write the right values of `found`; only the first one, or nothing, if no file contains a wrong value literally."""
     installation = facts.installation
     assert installation is not None
-    return _joined(installation, [_write(facts, installation, each) for each in found])
+    return _joined(installation, [_write(facts, installation, mistake) for mistake in found])
 
 
 def delete_flag(name: str) -> Callable[[Facts], str]:
@@ -121,7 +121,7 @@ def create_container_again(facts: Facts, change: Change = lambda word: word) -> 
     assert installation is not None
     lines = facts.start.lines
     absent = next((match[1] for line in reversed(lines) if (match := _ABSENT.search(line))), "")
-    if absent and (named := next((each for each in sources_of(facts) if contains(each, absent)), None)):
+    if absent and (named := next((file for file in sources_of(facts) if contains(file, absent)), None)):
         why = f"the image has no {absent}; docker finds `etcd` itself"
         return suggest("{}{}", replace_path(absent, "etcd", named), supervisor.and_start(facts), note=why)
     if installation.unit:
@@ -137,7 +137,7 @@ def create_container_again(facts: Facts, change: Change = lambda word: word) -> 
         volume = suggest("-v {} ", f"{outside}:{inside}")
         if not installation.start_problem:  # etcd has run, so its data is in the container
             copy = suggest("sudo docker cp {} {} && ", f"{name}:{inside}", outside)
-    words = [changed for each in installation.run_again if (changed := change(each))]
+    words = [changed for word in installation.run_again if (changed := change(word))]
     is_corrected = installation.start_problem or words != list(installation.run_again)
     why = "" if is_corrected else "correct the setting in this command before you run it"
     run = Command(" ".join(map(quoted, words)))
@@ -157,12 +157,14 @@ def _write(facts: Facts, installation: Installation, mistake: Mistake) -> Comman
         if not wrong:
             return Command(create_container_again(facts) + suggest(" {}", Command(f"--{name}={quoted(right)}")))
         changed = {
-            each: each.replace(wrong, right) for at, each in enumerate(told) if name in each or name in told[at - 1]
+            argument: argument.replace(wrong, right)
+            for at, argument in enumerate(told)
+            if name in argument or name in told[at - 1]
         }
         return Command(create_container_again(facts, lambda word: changed.get(word, word)))
     before = f"({pattern_of(f'--{name}')}[\"' :=]+)"
     has_wrong = re.compile(f"{before}{re.escape(wrong)}", re.IGNORECASE)
-    source = next((each for each in sources_of(facts) if wrong and has_wrong.search(text_of(each))), None)
+    source = next((file for file in sources_of(facts) if wrong and has_wrong.search(text_of(file))), None)
     if source is not None:
         return replace_after(before, wrong, right, source)
     is_plain_unit = installation.kind is InstallationKind.SYSTEMD and not installation.image
@@ -214,7 +216,7 @@ def _rename(facts: Facts, installation: Installation, name: str) -> Command:
                 facts, lambda word: pattern.sub(new + value, word) if pattern.fullmatch(word) else word
             )
         )
-    source = next((each for each in sources_of(facts) if contains(each, f"-{name}")), None)
+    source = next((file for file in sources_of(facts) if contains(file, f"-{name}")), None)
     if source is None:
         return Command("")
     is_list = installation.manifest is not None and not new

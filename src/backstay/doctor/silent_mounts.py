@@ -37,18 +37,18 @@ class Mount(NamedTuple):
 
 def find(table: Path) -> tuple[Mount, ...]:
     """The mounts in `table` (/proc/mounts) that do not answer in time. An error, such as a missing permission, is an answer."""
-    asked = {each: threading.Thread(target=_ask, args=(each.place,), daemon=True) for each in _with_server(table)}
+    asked = {mount: threading.Thread(target=_ask, args=(mount.place,), daemon=True) for mount in _with_server(table)}
     for thread in asked.values():
         thread.start()
     deadline = time.monotonic() + ANSWER_SECONDS
     for thread in asked.values():
         thread.join(max(0.0, deadline - time.monotonic()))
-    return tuple(each for each, thread in asked.items() if thread.is_alive())
+    return tuple(mount for mount, thread in asked.items() if thread.is_alive())
 
 
 def is_below(path: Path, mounts: Iterable[Mount]) -> bool:
     """Whether `path` is on one of `mounts`. Only the names are compared, so no link is followed."""
-    return any(Path(os.path.abspath(path)).is_relative_to(each.place) for each in mounts)
+    return any(Path(os.path.abspath(path)).is_relative_to(mount.place) for mount in mounts)
 
 
 def unless_stuck(work: Callable[[], Result]) -> Result | None:
@@ -89,6 +89,6 @@ def _plain(word: str) -> str:
     return re.sub(r"\\([0-7]{3})", lambda found: chr(int(found[1], 8)), word)
 
 
-def _ask(place: Path) -> None:
+def _ask(path: Path) -> None:
     with contextlib.suppress(OSError):
-        os.statvfs(place)  # NFS always asks its server for this, whereas it may answer `stat` from its cache
+        os.statvfs(path)  # NFS always asks its server for this, whereas it may answer `stat` from its cache

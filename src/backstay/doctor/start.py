@@ -106,7 +106,7 @@ def _last_change(installation: Installation, data_dir: Path) -> datetime | None:
     if installation.container:
         return None
     program = [installation.program] if installation.program is not None else []
-    drop_ins = {each.parent for each in installation.sources if each.parent.suffix == ".d"}
+    drop_ins = {file.parent for file in installation.sources if file.parent.suffix == ".d"}
     times = []
     for path in {*installation.sources, *drop_ins, *installation.paths.values(), *program, data_dir}:
         try:
@@ -118,14 +118,14 @@ def _last_change(installation: Installation, data_dir: Path) -> datetime | None:
 
 def holds_system(directory: Path) -> bool:
     """Whether `directory` has an operating system. Its owners and modes must never change."""
-    return all((directory / each).is_dir() for each in ("bin", "etc", "usr"))
+    return all((directory / name).is_dir() for name in ("bin", "etc", "usr"))
 
 
 def _why_not_started(host: Host, installation: Installation) -> str:
     """Why systemd cannot run the unit's command, "" if it can."""
-    place = installation.working_directory
-    if place is not None and not place.is_dir():
-        return f"WorkingDirectory={place} does not exist"
+    directory = installation.working_directory
+    if directory is not None and not directory.is_dir():
+        return f"WorkingDirectory={directory} does not exist"
     if installation.unit and installation.user and ids_of(host.root, installation.user, installation.group) is None:
         is_group = ids_of(host.root, installation.user) is not None
         missing = f"Group={installation.group}" if is_group else f"User={installation.user}"
@@ -189,21 +189,25 @@ def _closed(host: Host, installation: Installation, data_dir: Path) -> Iterator[
         return
     user, groups = ids[0], groups_of(host.root, installation.user) | {ids[1]}
     if not data_dir.exists():  # etcd must create it
-        parent = next(each for each in data_dir.parents if each.is_dir())
+        parent = next(ancestor for ancestor in data_dir.parents if ancestor.is_dir())
         for found in _unusable([parent], data_dir, user, groups, stat.S_IWUSR):
             yield found._replace(is_missing=True)
-    tops = [each for each in (data_dir, installation.wal_dir) if each is not None and not holds_system(each)]
+    tops = [
+        candidate
+        for candidate in (data_dir, installation.wal_dir)
+        if candidate is not None and not holds_system(candidate)
+    ]
     for top in tops:
         yield from _first(_unusable(_tree(top), top, user, groups, stat.S_IRUSR | stat.S_IWUSR))
     keys = list(dict.fromkeys(installation.paths[name] for name in _READ if name in installation.paths))
     for key in keys:
         yield from _first(_unusable([key], key, user, groups, stat.S_IRUSR))
     if installation.manifest is None and not installation.image:  # a container mounts the parent directories itself
-        place = installation.working_directory
-        folders = {each for path in (*tops, *keys) for each in path.parents} | (
-            {place, *place.parents} if place else set()
+        directory = installation.working_directory
+        folders = {ancestor for path in (*tops, *keys) for ancestor in path.parents} | (
+            {directory, *directory.parents} if directory else set()
         )
-        inside = sorted(each for each in folders if each.is_relative_to(host.root))
+        inside = sorted(folder for folder in folders if folder.is_relative_to(host.root))
         for found in _unusable(inside, None, user, groups, 0):
             yield found._replace(is_parent=True)
 

@@ -83,7 +83,7 @@ def _last_write(path: Path) -> int | None:
 def _of_files(data_dir: Path, log_dir: Path) -> StoredFacts:
     contents = check_directory(_listings(data_dir, log_dir))
     # Omit findings about wrong modes, because the check `permissions` reports them.
-    around = [each for each in contents.findings if each.code != DIRECTORY_MODE_WRONG.code]
+    around = [finding for finding in contents.findings if finding.code != DIRECTORY_MODE_WRONG.code]
     stored = _inspected(data_dir / "member" / "snap" / "db", with_trailer=False)
     if not contents.segments and _was_never_used(stored):
         absent = errors.SOURCE_NOT_FOUND.error(
@@ -95,14 +95,14 @@ def _of_files(data_dir: Path, log_dir: Path) -> StoredFacts:
         around += _log_findings(data_dir / "member" / "snap", log_dir, stored.inspection, contents)
     except BackstayError as problem:
         stored = replace(stored, problem=stored.problem or problem)
-    named = (replace(each, subject=str(data_dir)) if each.subject == "." else each for each in around)
+    named = (replace(finding, subject=str(data_dir)) if finding.subject == "." else finding for finding in around)
     return replace(stored, log_findings=tuple(named))
 
 
 def _was_never_used(stored: StoredFacts) -> bool:
     """Whether etcd has only begun to create the database. It does so before it looks for the other members."""
     is_small = stored.path.is_file() and stored.path.stat().st_size <= NEW_DATABASE_BYTES
-    return is_small and any(each.code == NOT_ETCD.code for each in stored.findings)
+    return is_small and any(finding.code == NOT_ETCD.code for finding in stored.findings)
 
 
 def _listings(data_dir: Path, log_dir: Path) -> Listings:
@@ -114,7 +114,7 @@ def _names(directory: Path) -> list[ListedName] | None:
     """The entries of a directory; None if it does not exist or cannot be read."""
     try:
         with os.scandir(directory) as entries:
-            return [ListedName(each.name, each.stat(follow_symlinks=False).st_size) for each in entries]
+            return [ListedName(entry.name, entry.stat(follow_symlinks=False).st_size) for entry in entries]
     except OSError:
         return None
 
@@ -151,7 +151,7 @@ def _log_findings(
         raise source_error(problem, log_dir) from problem
     raft = [entry.name for _, entry in contents.raft_snapshots if entry.size < RAFT_SNAPSHOT_LIMIT]
     whole, found = check_files({name: _content(snap / name) for name in raft}, log.usable_snapshots)
-    received = [each for each, _ in contents.received_databases]
+    received = [snapshot_index for snapshot_index, _ in contents.received_databases]
     return [*log.findings, *found, *check_start(index, log, whole, received)]
 
 

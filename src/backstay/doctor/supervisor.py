@@ -87,7 +87,10 @@ def _kubelet(facts: Facts) -> str:
 
 def kubelet_runs(facts: Facts) -> bool:
     """Whether a kubelet runs on this host."""
-    return any("kubelet" in (each.name, Path(each.arguments[0]).name, *each.arguments[1:2]) for each in facts.processes)
+    return any(
+        "kubelet" in (process.name, Path(process.arguments[0]).name, *process.arguments[1:2])
+        for process in facts.processes
+    )
 
 
 def has_no_service(facts: Facts) -> bool:
@@ -141,7 +144,7 @@ def restart(facts: Facts) -> Command:
         )
     if facts.installation is None or facts.installation.kind not in has_service or facts.installation.process:
         return Command("")
-    has_no_majority = 2 * sum(each.is_running for each in facts.others) < len(facts.others)
+    has_no_majority = 2 * sum(member.is_running for member in facts.others) < len(facts.others)
     return restart_changed(facts.services, unit_of(facts), waits=not has_no_majority)
 
 

@@ -42,11 +42,14 @@ def other_stores(
     """
     if data_dir is None and server is not None:
         data_dir = server.directory
-    usual = [host.path(each) for each in _USUAL_PARENTS]
+    usual = [host.path(path) for path in _USUAL_PARENTS]
     parents = dict.fromkeys(usual if server is not None or data_dir is None else [data_dir.parent, *usual])
     found: list[OtherStore] = []
     for directory in (
-        each for parent in parents for child in _directories(parent, silent) for each in _stores_in(child, server)
+        candidate
+        for parent in parents
+        for child in _directories(parent, silent)
+        for candidate in _stores_in(child, server)
     ):
         is_kept = any(part in directory.name for part in _OF_RECOVERIES)
         if directory == data_dir or is_kept or len(found) >= MOST_STORES:
@@ -58,7 +61,7 @@ def other_stores(
                     found.append(OtherStore(directory, store.revision))
         except (BackstayError, OSError):
             continue
-    return tuple(sorted(found, key=lambda each: -each.revision))
+    return tuple(sorted(found, key=lambda other_store: -other_store.revision))
 
 
 def _stores_in(directory: Path, server: KubernetesServer | None) -> tuple[Path, ...]:
@@ -94,9 +97,9 @@ def _is_in_container(pid: int, host: Host) -> bool:
 
 def moved_manifest(host: Host, found: EtcdHost) -> Path | None:
     """A manifest of etcd near the kubelet's directory, where somebody may have moved it to stop etcd."""
-    places = dict.fromkeys([found.manifests.parent, *(host.path(each) for each in _USUAL_PLACES_OF_MANIFESTS)])
-    for place in places:
-        for folder in (place, *_directories(place)):
+    directories = dict.fromkeys([found.manifests.parent, *(host.path(usual) for usual in _USUAL_PLACES_OF_MANIFESTS)])
+    for directory in directories:
+        for folder in (directory, *_directories(directory)):
             path = folder / "etcd.yaml"
             if folder != found.manifests and _is_of_etcd(path):
                 return path
@@ -107,7 +110,11 @@ def masked_unit(host: Host) -> str:
     """`etcd.service` if somebody has masked this unit, and the unit itself still exists; "" if not."""
     mask = host.path(f"{units.DIRECTORIES[0]}/{UNIT}")
     is_masked = mask.is_symlink() and os.readlink(mask) == os.devnull
-    return UNIT if is_masked and any(host.path(f"{each}/{UNIT}").is_file() for each in units.DIRECTORIES[1:]) else ""
+    return (
+        UNIT
+        if is_masked and any(host.path(f"{directory}/{UNIT}").is_file() for directory in units.DIRECTORIES[1:])
+        else ""
+    )
 
 
 def unfinished_recovery(host: Host, clock: Clock) -> str:
@@ -155,13 +162,17 @@ def known_to_recovery(host: Host, clock: Clock) -> tuple[tuple[str, str], ...]:
         return ()
     if isinstance(found.plan, JoinPlan):
         return tuple((urlsplit(url).hostname or url, url) for url in found.plan.endpoints)
-    return tuple((each.name, each.url) for each in found.plan.others) if isinstance(found.plan, RecoverPlan) else ()
+    return (
+        tuple((other_host.name, other_host.url) for other_host in found.plan.others)
+        if isinstance(found.plan, RecoverPlan)
+        else ()
+    )
 
 
 def _directories(parent: Path, silent: Sequence[Mount] = ()) -> Iterator[Path]:
     try:
         entries = () if is_below(parent, silent) else parent.iterdir()
-        yield from sorted(each for each in entries if not is_below(each, silent) and each.is_dir())
+        yield from sorted(entry for entry in entries if not is_below(entry, silent) and entry.is_dir())
     except OSError:
         return
 

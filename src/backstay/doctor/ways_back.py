@@ -23,7 +23,7 @@ def of_member(data_dir: Path, log_dir: Path | None, progress: Progress) -> WayBa
     whole = _restorable_revision(data_dir, log_dir, progress)
     if whole is not None:
         return WayBack(data_dir, whole)
-    return max(_parts(data_dir, log_dir, progress), key=lambda each: each.revision, default=None)
+    return max(_parts(data_dir, log_dir, progress), key=lambda back: back.revision, default=None)
 
 
 def of_silent_member(data_dir: Path, stored: StoredFacts) -> WayBack | None:
@@ -41,10 +41,10 @@ def _parts(data_dir: Path, log_dir: Path | None, progress: Progress) -> Iterator
     if (revision := _restorable_revision(database, None, progress)) is not None:
         yield WayBack(database, revision, Rest.DATABASE)
     # A log that begins with its first entry has all data, so it can be read without the database.
-    with tempfile.TemporaryDirectory() as place:
+    with tempfile.TemporaryDirectory() as scratch_dir:
         for name in ("snap", "wal"):
-            (Path(place) / "member" / name).mkdir(parents=True)
-        revision = _restorable_revision(Path(place), log_dir or data_dir / "member" / "wal", progress)
+            (Path(scratch_dir) / "member" / name).mkdir(parents=True)
+        revision = _restorable_revision(Path(scratch_dir), log_dir or data_dir / "member" / "wal", progress)
     if revision is not None:
         yield WayBack(data_dir, revision, Rest.LOG_WITH_SNAPSHOTS if any(database.parent.glob("*.snap")) else Rest.LOG)
 

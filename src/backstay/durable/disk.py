@@ -135,14 +135,14 @@ class LocalDisk:
 
 
 @contextlib.contextmanager
-def _optional(place: Path | int, what: str, also: frozenset[int] = frozenset()) -> Iterator[None]:
+def _optional(target: Path | int, what: str, also: frozenset[int] = frozenset()) -> Iterator[None]:
     """Skip the step in the block, with a warning, if the file system does not support it. `also` has more errors that show this."""
     try:
         yield
     except OSError as problem:
         if problem.errno not in UNSUPPORTED | also:
             raise
-        lacks(place, what)
+        lacks(target, what)
 
 
 def _pieces(buffers: Buffers) -> Iterator[bytes | bytearray | memoryview]:

@@ -21,8 +21,8 @@ def unmounted(path: str | Path, table: Path = FSTAB) -> str:
         return ""
     rows = [line.split() for line in lines if not line.lstrip().startswith("#")]
     points = {_plain(row[1]) for row in rows if len(row) > 2}
-    place = Path(os.path.abspath(path))
-    above = next((str(each) for each in (place, *place.parents) if str(each) in points), "/")
+    absolute = Path(os.path.abspath(path))
+    above = next((str(ancestor) for ancestor in (absolute, *absolute.parents) if str(ancestor) in points), "/")
     return "" if above == "/" or _is_mounted(above) else above
 
 

@@ -20,7 +20,7 @@ def refuse_occupied(target: Path) -> None:
         return
     if not target.is_dir() or target.is_symlink():
         raise errors.TARGET_EXISTS.error(f"`{target}` exists and is not a directory", where=str(target))
-    if names := sorted(each.name for each in target.iterdir()):
+    if names := sorted(path.name for path in target.iterdir()):
         more = f" and {len(names) - 1} more" if len(names) > 1 else ""
         raise errors.TARGET_EXISTS.error(
             f"`{target}` exists and is not an empty directory: it contains {names[0]}{more}", where=str(target)

@@ -41,7 +41,7 @@ def _is_half_a_directory(path: Path) -> bool:
     if not stat.S_ISDIR(os.lstat(path).st_mode):
         return False
     half = Path("member", "snap", "db.part")
-    found = {each.relative_to(path) for each in path.rglob("*")}
+    found = {entry.relative_to(path) for entry in path.rglob("*")}
     return found == {half, *half.parents} - {Path()} and _is_half_a_database(path / half)
 
 

@@ -37,7 +37,7 @@ def require_room(
     It also raises if this process may not write a file of `largest_file_bytes`. `next_step` is the next step in the error.
     Returns the free space; None if unknown. Leftovers of killed runs count as free space, because the next write removes them.
     """
-    existing = next(each for each in (directory.absolute(), *directory.absolute().parents) if each.is_dir())
+    existing = next(ancestor for ancestor in (directory.absolute(), *directory.absolute().parents) if ancestor.is_dir())
     try:
         free = (count_free or free_bytes)(existing)
     except OSError:

@@ -23,15 +23,15 @@ def report_to(reporter: Callable[[str], None]) -> None:
     _known.clear()
 
 
-def lacks(place: Path | int, what: str) -> None:
-    """Warn that the file system of `place` cannot do `what`, but only once for each file system.
+def lacks(target: Path | int, what: str) -> None:
+    """Warn that the file system of `target` cannot do `what`, but only once for each file system.
 
-    `place` is a path or a file descriptor. `what` also names the consequence.
+    `target` is a path or a file descriptor. `what` also names the consequence.
     """
-    device = os.stat(place).st_dev
+    device = os.stat(target).st_dev
     if device in _known:
         return
     _known.add(device)
-    where = place if isinstance(place, Path) else os.path.dirname(os.readlink(f"/proc/self/fd/{place}"))
+    where = target if isinstance(target, Path) else os.path.dirname(os.readlink(f"/proc/self/fd/{target}"))
     for report in _reporters:
         report(f"the file system of `{where}` cannot {what}")

@@ -88,10 +88,10 @@ def remove_leftovers(directory: Path) -> None:
 def leftover_bytes(directory: Path) -> int:
     """The number of bytes that `remove_leftovers` would free."""
     return sum(
-        each.st_size
+        entry.st_size
         for path, status in _leftovers(directory)
-        for each in ([status] if stat.S_ISREG(status.st_mode) else _statuses(path))
-        if each.st_nlink == 1  # if a file has a second name (a hard link), removing it frees nothing
+        for entry in ([status] if stat.S_ISREG(status.st_mode) else _statuses(path))
+        if entry.st_nlink == 1  # if a file has a second name (a hard link), removing it frees nothing
     )
 
 
@@ -150,16 +150,16 @@ def _is_dead(path: Path, status: os.stat_result, *, is_of_this_kernel: bool) -> 
         return False
     if is_of_this_kernel:
         return True
-    changed = max((each.st_mtime for each in _statuses(path)), default=0.0)
+    changed = max((entry.st_mtime for entry in _statuses(path)), default=0.0)
     return time.time() - max(changed, status.st_mtime) > _STILL_SECONDS
 
 
 def _statuses(directory: Path) -> Iterator[os.stat_result]:
     """The status of everything below `directory`."""
-    for place, folders, files in os.walk(directory):
+    for parent, folders, files in os.walk(directory):
         for name in (*folders, *files):
             with contextlib.suppress(OSError):
-                yield os.lstat(os.path.join(place, name))
+                yield os.lstat(os.path.join(parent, name))
 
 
 @contextlib.contextmanager

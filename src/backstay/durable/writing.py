@@ -98,10 +98,10 @@ def make_parents(disk: Disk, path: Path) -> None:
 
 def make_directories(disk: Disk, directory: Path, mode: int) -> None:
     """Create `directory` and its missing parents, each durably. Raises `OSError`."""
-    missing = [each for each in (directory, *directory.parents) if not each.exists()]
-    for each in reversed(missing):
-        disk.make_directory(each, mode)
-        disk.sync_directory(each.parent)
+    missing = [parent for parent in (directory, *directory.parents) if not parent.exists()]
+    for ancestor in reversed(missing):
+        disk.make_directory(ancestor, mode)
+        disk.sync_directory(ancestor.parent)
 
 
 def rewrite(disk: Disk, path: Path, data: bytes, *, mode: int = 0o644) -> None:

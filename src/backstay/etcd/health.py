@@ -70,7 +70,7 @@ def check_health(options: ConnectionOptions, *, clock: Clock | None = None) -> t
     Raises only errors of the client's own configuration: `CREDENTIALS_UNREADABLE`, `CREDENTIALS_INVALID`.
     """
     with contextlib.ExitStack() as stack:
-        clients = [stack.enter_context(Client(options.only(each), clock=clock)) for each in options.endpoints]
+        clients = [stack.enter_context(Client(options.only(endpoint), clock=clock)) for endpoint in options.endpoints]
         return health_of(clients)
 
 

@@ -35,7 +35,7 @@ def described(module: str, file: bytes) -> tuple[FileDescriptor, Callable[[str],
 
             found = EnumTypeWrapper(description.enum_types_by_name[name])
         else:
-            values = [each.values_by_name for each in description.enum_types_by_name.values()]
+            values = [descriptor.values_by_name for descriptor in description.enum_types_by_name.values()]
             numbers = [value[name].number for value in values if name in value]
             if not numbers:
                 raise AttributeError(f"module {module!r} has no attribute {name!r}")

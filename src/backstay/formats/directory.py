@@ -172,15 +172,15 @@ def parse_received_database_name(name: str) -> int | None:
     return int(found[1], 16) if found else None
 
 
-def classify(place: Folder, name: str) -> NameKind:
-    """The kind of the file `name` in `place`."""
-    if place is Folder.DATA:
+def classify(folder: Folder, name: str) -> NameKind:
+    """The kind of the file `name` in `folder`."""
+    if folder is Folder.DATA:
         return _classify_data(name)
-    if place is Folder.MEMBER:
+    if folder is Folder.MEMBER:
         if name in (SNAP, WAL):
             return NameKind.DIRECTORY
         return NameKind.LEFTOVER if name == "wal.tmp" or name.startswith("wal.broken.") else NameKind.UNKNOWN
-    if place is Folder.SNAP:
+    if folder is Folder.SNAP:
         return _classify_snap(name)
     if parse_segment_name(name):
         return NameKind.SEGMENT
@@ -193,27 +193,27 @@ def check_directory(listings: Listings) -> DirectoryContents:
     """Sort the listed names by kind, and report problems."""
     contents = DirectoryContents()
     odd: dict[tuple[Folder, NameKind], list[str]] = {}
-    places = {
+    folders = {
         Folder.DATA: listings.data,
         Folder.MEMBER: listings.member,
         Folder.SNAP: listings.snap,
         Folder.WAL: listings.wal,
     }
-    for place, listed in places.items():
+    for folder, listed in folders.items():
         for entry in listed or ():
-            kind = classify(place, entry.name)
+            kind = classify(folder, entry.name)
             if kind in _REPORTED:
-                odd.setdefault((place, kind), []).append(entry.name)
+                odd.setdefault((folder, kind), []).append(entry.name)
             else:
                 _sort_in(contents, kind, entry)
             if kind is NameKind.DIRECTORY:
-                _check_mode(contents, entry.name if place is Folder.DATA else f"{MEMBER}/{entry.name}", entry.mode)
+                _check_mode(contents, entry.name if folder is Folder.DATA else f"{MEMBER}/{entry.name}", entry.mode)
     contents.segments.sort()
     contents.raft_snapshots.sort(key=lambda pair: (pair[0].index, pair[0].term))
     contents.received_databases.sort()
     _check_mode(contents, Folder.DATA.value, listings.data_mode)
-    for (place, kind), names in odd.items():
-        contents.findings.append(_REPORTED[kind].at(place.value, _name_some(names)))
+    for (folder, kind), names in odd.items():
+        contents.findings.append(_REPORTED[kind].at(folder.value, _name_some(names)))
     _check_completeness(contents, listings)
     return contents
 

@@ -170,7 +170,7 @@ def read_text(value: object, name: str) -> str:
 
 def read_texts(fields: JsonObject, name: str) -> tuple[str, ...]:
     """A JSON list of strings; null or a missing field gives an empty list. Raises `FormatError`."""
-    return tuple(read_text(each, name) for each in _list(fields, name))
+    return tuple(read_text(element, name) for element in _list(fields, name))
 
 
 def read_flag(fields: JsonObject, name: str) -> bool:
@@ -182,7 +182,7 @@ def read_flag(fields: JsonObject, name: str) -> bool:
 
 
 def _ids(fields: JsonObject, name: str) -> tuple[MemberId, ...]:
-    return tuple(MemberId(_id(each, name)) for each in _list(fields, name))
+    return tuple(MemberId(_id(element, name)) for element in _list(fields, name))
 
 
 def _id(value: object, name: str) -> int:

@@ -134,7 +134,7 @@ def decode_file(content: bytes) -> RaftSnapshot:
 def encode_v2_store(store: V2Store) -> bytes:
     """The smallest v2 store with which 3.4, 3.5 and 3.6 start. A member that has never started has no client URLs."""
     folders: JsonObject = {}
-    for member in sorted(store.members, key=lambda each: each.id):
+    for member in sorted(store.members, key=lambda listed: listed.id):
         path = f"/0/members/{hex_id(member.id)}"
         raft_attributes: JsonObject = {"peerURLs": list(member.peer_urls)}
         if member.is_learner:
@@ -163,7 +163,7 @@ def decode_v2_store(data: bytes) -> V2Store:
     members = [_member(name, _children(node)) for name, node in _children(cluster.get("members")).items()]
     removed = [membership.decode_member_key(name.encode()) for name in _children(cluster.get("removed_members"))]
     return V2Store(
-        tuple(sorted(members, key=lambda each: each.id)), tuple(sorted(removed)), _value(cluster.get("version"))
+        tuple(sorted(members, key=lambda member: member.id)), tuple(sorted(removed)), _value(cluster.get("version"))
     )
 
 

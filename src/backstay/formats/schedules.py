@@ -55,7 +55,7 @@ def read_schedule(text: str) -> str:
             if not _PART.fullmatch(part) or not _is_span(part, name, least, most):
                 raise ValueError(f"`{part}` is not a valid {name}: numbers from {least} to {most} are allowed")
     if "7" in fields[4]:  # cron has 0 and 7 for Sunday, Kubernetes only 0
-        weekdays = sorted({each % 7 for each in _numbers(fields[4], *_FIELDS[4])})
+        weekdays = sorted({number % 7 for number in _numbers(fields[4], *_FIELDS[4])})
         return " ".join((*fields[:4], ",".join(map(str, weekdays))))
     return plain
 
@@ -109,14 +109,14 @@ def first_times(schedule: str) -> str:
 
 def is_time_of_day(text: str) -> bool:
     """Whether `text` is a time of each day or a span of such times: `03:00`, `3am`, `03:00-05:00`."""
-    return all(_CLOCK.fullmatch(each) or _HALF_DAY.fullmatch(each) for each in re.split(r"(?<=\w) ?- ?", text.strip()))
+    return all(_CLOCK.fullmatch(part) or _HALF_DAY.fullmatch(part) for part in re.split(r"(?<=\w) ?- ?", text.strip()))
 
 
 def _starts(schedule: str) -> Iterator[timedelta]:
     """The starts within thirteen months, so that they include the turn of a year. Each is a time since the first day."""
     fields = _SPELT.get(schedule, schedule).split()
-    minutes, hours, days, months, weekdays = (_numbers(text, *each) for text, each in zip(fields, _FIELDS, strict=True))
-    weekdays = {each % 7 for each in weekdays}
+    minutes, hours, days, months, weekdays = (_numbers(text, *spec) for text, spec in zip(fields, _FIELDS, strict=True))
+    weekdays = {weekday % 7 for weekday in weekdays}
     times = [timedelta(hours=hour, minutes=minute) for hour in sorted(hours) for minute in sorted(minutes)]
     for number in range(397):
         day = date(2024, 1, 1) + timedelta(days=number)
@@ -124,15 +124,17 @@ def _starts(schedule: str) -> Iterator[timedelta]:
         # If both fields are restricted, cron starts on days that match one of them.
         is_either = fields[2][0] not in "*?" and fields[4][0] not in "*?"
         if day.month in months and ((by_day or by_weekday) if is_either else (by_day and by_weekday)):
-            yield from (timedelta(days=number) + each for each in times)
+            yield from (timedelta(days=number) + time_of_day for time_of_day in times)
 
 
 def _is_span(part: str, name: str, least: int, most: int) -> bool:
     """Whether the numbers or names of `part` exist in this field, and the first one is not after the last one."""
     names = _NAMES.get(name, {})
-    ends = [names.get(each, each) for each in part.lower().partition("/")[0].split("-") if each not in ("*", "?")]
-    numbers = [int(each) for each in ends if str(each).isdecimal()]
-    return len(numbers) == len(ends) and numbers == sorted(numbers) and all(least <= each <= most for each in numbers)
+    ends = [names.get(end, end) for end in part.lower().partition("/")[0].split("-") if end not in ("*", "?")]
+    numbers = [int(end) for end in ends if str(end).isdecimal()]
+    return (
+        len(numbers) == len(ends) and numbers == sorted(numbers) and all(least <= number <= most for number in numbers)
+    )
 
 
 def _numbers(text: str, name: str, least: int, most: int) -> set[int]:
@@ -140,7 +142,7 @@ def _numbers(text: str, name: str, least: int, most: int) -> set[int]:
     found, names = set[int](), _NAMES.get(name, {})
     for part in text.lower().split(","):
         span, _, step = part.partition("/")
-        ends = [names[each] if each in names else int(each) for each in span.split("-") if each not in ("*", "?")]
+        ends = [names[end] if end in names else int(end) for end in span.split("-") if end not in ("*", "?")]
         first, last = (least, most) if not ends else (ends[0], ends[-1] if len(ends) > 1 or not step else most)
         found |= set(range(first, last + 1, int(step or 1)))
     return found

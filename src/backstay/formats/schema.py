@@ -201,7 +201,7 @@ def permission_type(kind: int) -> PermissionType | int:
 def encode_role(role: Role) -> tuple[bytes, bytes]:
     """The element of bucket `authRoles`."""
     name = role.name.encode()
-    permissions = b"".join(protowire.bytes_field(2, encode_permission(each)) for each in role.permissions)
+    permissions = b"".join(protowire.bytes_field(2, encode_permission(permission)) for permission in role.permissions)
     return name, protowire.optional_bytes(1, name) + permissions
 
 

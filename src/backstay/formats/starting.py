@@ -38,9 +38,9 @@ def check_start(
     `consistent_index` is the last entry in the database, `whole` are the readable raft snapshots, and `received` are the raft
     indexes of databases that came from a leader and have not been used yet.
     """
-    records = {(each.term, each.index) for each in log.usable_snapshots if each.index}
+    records = {(snapshot.term, snapshot.index) for snapshot in log.usable_snapshots if snapshot.index}
     # etcd 3.7 uses only the records in the log; older releases also need the .snap file of a record.
-    of_files = {(each.term, each.index) for each in whole} & records
+    of_files = {(snapshot.term, snapshot.index) for snapshot in whole} & records
     newest = max((index for _, index in of_files or records), default=0)
     if consistent_index and newest > consistent_index and newest not in received:
         yield DATABASE_BEHIND_SNAPSHOT.at(
@@ -48,7 +48,7 @@ def check_start(
             f"the database ends at log entry {consistent_index}, but the newest raft snapshot at entry {newest}; the database "
             f"of that snapshot, {received_database_name(newest)}, does not exist",
         )
-    last = max([log.last_index, *(each.index for each in log.snapshots)])
-    if consistent_index > last and not any(each.severity is Severity.ERROR for each in log.findings):
+    last = max([log.last_index, *(snapshot.index for snapshot in log.snapshots)])
+    if consistent_index > last and not any(finding.severity is Severity.ERROR for finding in log.findings):
         evidence = f"the database has entries up to {consistent_index}, but the log ends at entry {last}"
         yield LOG_ENDS_EARLY.at("log", evidence)

@@ -24,16 +24,16 @@ _PIECE = 1 << 18
 
 def is_own_authority(authority_pem: bytes, address: str) -> bool:
     """Whether one of the given certificates names the server at `address`, and is also a CA."""
-    place = urlsplit(address)
-    if place.scheme != "https" or not authority_pem:
+    url = urlsplit(address)
+    if url.scheme != "https" or not authority_pem:
         return False
     with warnings.catch_warnings():
         warnings.simplefilter("ignore")  # CA bundles contain certificates that violate today's rules
         try:
             certificates = x509.load_pem_x509_certificates(authority_pem)
-            host = place.hostname or ""
+            host = url.hostname or ""
             fitting = {host, f"*.{host.partition('.')[2]}"}
-            return any(_signs(each) and fitting & _names(each) for each in certificates)
+            return any(_signs(certificate) and fitting & _names(certificate) for certificate in certificates)
         except ValueError:
             return False
 
@@ -58,8 +58,8 @@ class Relay:
     """Listens on a port of its own, from its creation until `close`."""
 
     def __init__(self, server: str, authority_pem: bytes) -> None:
-        place = urlsplit(server)
-        self._server = (place.hostname or "", place.port or 443)
+        url = urlsplit(server)
+        self._server = (url.hostname or "", url.port or 443)
         # Not `create_default_context`: newer Pythons reject certificates without some extensions, which self-made ones often lack.
         self._context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         self._context.load_verify_locations(cadata=authority_pem.decode("ascii", "replace"))

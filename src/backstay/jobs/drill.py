@@ -124,7 +124,7 @@ def _drill(
         comparisons: tuple[ServerAnswer, ...] = ()
         notes: tuple[str, ...] = ()
         recorded = _recorded(options.source, source_hash) if source_hash is not None else ()
-        if not all(each.agrees for each in recorded):
+        if not all(answer.agrees for answer in recorded):
             notes = ("no etcd was started, because the file differs from the backup that was saved",)
         elif options.program is not None and options.members > 1:
             comparisons, notes = _ask_several(options, scratch, result, resources, disk, clock, progress, watch)
@@ -138,8 +138,8 @@ def _drill(
             )
     if plan.encrypted_with:
         notes += (encryption_notice(plan.encrypted_with), "the drill did not test whether you still have the key file")
-    passed = all(each.agrees for each in (*recorded, *comparisons))
-    answered = any(each.answered is not None for each in comparisons)
+    passed = all(answer.agrees for answer in (*recorded, *comparisons))
+    answered = any(comparison.answered is not None for comparison in comparisons)
     return DrillReport(
         source=str(options.source),
         began=began,
@@ -167,7 +167,7 @@ def _recorded(source: Path, found: HashKV) -> tuple[ServerAnswer, ...]:
         return ()
     if saved is None:
         return ()
-    predicted, answered = (f"{each} at revision {at}" for each, at in (saved, (found.hash, found.revision)))
+    predicted, answered = (f"{value} at revision {at}" for value, at in (saved, (found.hash, found.revision)))
     return (ServerAnswer("HashKV of the file, compared with its .json", predicted, answered),)
 
 
@@ -216,7 +216,7 @@ def _ask(
                 f"the server requires a user ({problem.why or problem.what}): specify --user to compare its content",
             )
     hash_kv, keys, *by_resource = answered
-    return (hash_kv, keys, *(each for each in by_resource if not each.agrees)), ()
+    return (hash_kv, keys, *(answer for answer in by_resource if not answer.agrees)), ()
 
 
 def _ask_several(
@@ -246,9 +246,10 @@ def _ask_several(
                 reached = cluster.options(member, user=options.user, password=options.password)
                 with Client(reached, clock=clock) as client:
                     hash_kv, keys, *by_resource = ask(client, result, resources)
-                differing = [each for each in by_resource if not each.agrees]
+                differing = [answer for answer in by_resource if not answer.agrees]
                 answers += [
-                    replace(each, what=f"{each.what}, member {member.number}") for each in (hash_kv, keys, *differing)
+                    replace(answer, what=f"{answer.what}, member {member.number}")
+                    for answer in (hash_kv, keys, *differing)
                 ]
     return tuple(answers), ()
 

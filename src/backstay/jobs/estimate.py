@@ -55,15 +55,16 @@ def measure(
 
     Raises `SOURCE_UNSOUND`, and `USAGE` unless `second` is a later snapshot of the same cluster.
     """
-    place = scratch / "estimate"
-    place.mkdir()
+    directory = scratch / "estimate"
+    directory.mkdir()
     key, now = SigningKey(entropy(SEED_SIZE)), clock.now()
     identities = [identity_of(entropy(32)), identity_of(entropy(32))]
     recipients = tuple(
-        TrustedRecipient(each.public, str(number), offline=bool(number)) for number, each in enumerate(identities)
+        TrustedRecipient(identity.public, str(number), offline=bool(number))
+        for number, identity in enumerate(identities)
     )
     founding = Founding(Encryption.SEALED, recipients, (TrustedWriter(key.public, "estimate"),), key)
-    repository = create(LocalStore(place), founding, now=now, entropy=entropy)
+    repository = create(LocalStore(directory), founding, now=now, entropy=entropy)
     writer = Writer(key, new_epoch(now, entropy), now, entropy, scratch, progress)
     one = _point(repository, first, None, writer, progress)
     two = _point(repository, second, one.memory, writer, progress)

@@ -27,7 +27,7 @@ from backstay.values import Revision
 _BATCH_KEYS = 64
 _BATCH_BYTES = 512 << 10
 """By default, etcd accepts 128 operations and 1.5 MiB in a request."""
-_KUBERNETES = tuple(f"{each}/".encode() for each in PREFIXES)
+_KUBERNETES = tuple(f"{prefix}/".encode() for prefix in PREFIXES)
 _KUBERNETES_VALUES = (b"k8s\x00", b"k8s:enc:")
 
 
@@ -90,29 +90,31 @@ def write_keys(
 
     Returns how many were written.
     """
-    planned = {each.key: each for each in steps if each.action in (KeyAction.CREATE, KeyAction.OVERWRITE)}
+    planned = {step.key: step for step in steps if step.action in (KeyAction.CREATE, KeyAction.OVERWRITE)}
     written = 0
-    for batch in _batches(_once(planned, (each for selection in selections for each in source.items(selection, at)))):
+    for batch in _batches(
+        _once(planned, (key_value for selection in selections for key_value in source.items(selection, at)))
+    ):
         written += _put(client, batch, planned)
-        report(sum(len(each.value) for each in batch))
+        report(sum(len(key_value.value) for key_value in batch))
     return written
 
 
 def _put(client: Client, items: Sequence[KeyValue], planned: Mapping[bytes, KeyStep]) -> int:
     """Write those of `items` that have not changed since the plan, in one transaction. Returns how many were written."""
     while items:
-        unchanged = tuple(Compare.mod_revision(each.key, "=", planned[each.key].living) for each in items)
-        puts = tuple(Operation.put(each.key, each.value, lease=each.lease) for each in items)
-        reads = tuple(Operation.range(each.key, keys_only=True) for each in items)
+        unchanged = tuple(Compare.mod_revision(written.key, "=", planned[written.key].living) for written in items)
+        puts = tuple(Operation.put(written.key, written.value, lease=written.lease) for written in items)
+        reads = tuple(Operation.range(written.key, keys_only=True) for written in items)
         answer = client.kv.txn(unchanged, puts, reads)
         if answer.succeeded:
             break
-        found = (each for part in answer.responses if isinstance(part, RangeResult) for each in part.items)
-        revisions = {each.key: each.mod_revision for each in found}
-        for each in items:
-            if revisions.get(each.key, 0) != planned[each.key].living:
-                planned[each.key].action = KeyAction.CONFLICT
-        items = [each for each in items if planned[each.key].action is not KeyAction.CONFLICT]
+        found = (current for part in answer.responses if isinstance(part, RangeResult) for current in part.items)
+        revisions = {current.key: current.mod_revision for current in found}
+        for item in items:
+            if revisions.get(item.key, 0) != planned[item.key].living:
+                planned[item.key].action = KeyAction.CONFLICT
+        items = [written for written in items if planned[written.key].action is not KeyAction.CONFLICT]
     return len(items)
 
 

@@ -47,7 +47,7 @@ def as_v1(value: JsonObject) -> JsonObject:
     columns = spec.pop("additionalPrinterColumns", None)
     shared = {name: spec.pop(name) for name in _PER_VERSION if name in spec}
     if isinstance(versions, list):
-        spec["versions"] = [_version(each, validation, columns, shared) for each in versions]
+        spec["versions"] = [_version(entry, validation, columns, shared) for entry in versions]
     if isinstance(spec.get("conversion"), dict):
         spec["conversion"] = _conversion(spec["conversion"])
     if spec.get("preserveUnknownFields", True) is False:
@@ -68,14 +68,14 @@ def _version(value: Any, validation: Any, columns: Any, shared: dict[str, Any]) 
     for name, part in shared.items():
         version.setdefault(name, part)
     if isinstance(version.get("additionalPrinterColumns"), list):
-        version["additionalPrinterColumns"] = [_column(each) for each in version["additionalPrinterColumns"]]
+        version["additionalPrinterColumns"] = [_column(column) for column in version["additionalPrinterColumns"]]
     return version
 
 
 def _column(value: Any) -> Any:
     if not isinstance(value, dict):
         return value
-    return {"jsonPath" if name == "JSONPath" else name: each for name, each in value.items()}
+    return {"jsonPath" if name == "JSONPath" else name: element for name, element in value.items()}
 
 
 def _conversion(value: JsonObject) -> JsonObject:
@@ -120,4 +120,4 @@ def _is_name(value: object) -> TypeGuard[str]:
 
 
 def _texts(value: object) -> tuple[str, ...]:
-    return tuple(each for each in value if isinstance(each, str)) if isinstance(value, list) else ()
+    return tuple(element for element in value if isinstance(element, str)) if isinstance(value, list) else ()

@@ -99,4 +99,4 @@ def _is_text(value: bytes) -> bool:
         text = value.decode("utf-8")
     except UnicodeDecodeError:
         return False
-    return all(each.isprintable() or each in "\n\r\t" for each in text)
+    return all(char.isprintable() or char in "\n\r\t" for char in text)

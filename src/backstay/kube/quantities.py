@@ -64,5 +64,5 @@ def is_quantity_place(parent: str, name: str) -> bool:
 
 def same_quantity(before: Any, after: Any) -> bool:
     """Whether two values are quantities of the same size, in any notation."""
-    mine, other = (quantity(str(each)) if isinstance(each, str | int) else None for each in (before, after))
+    mine, other = (quantity(str(value)) if isinstance(value, str | int) else None for value in (before, after))
     return mine is not None and mine == other

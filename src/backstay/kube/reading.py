@@ -27,7 +27,7 @@ def text(value: Any, *path: str) -> str:
 def mappings(value: Any, *path: str) -> list[JsonObject]:
     """The objects in the list at `path`, in order."""
     found = mapping(value, *path[:-1]).get(path[-1])
-    return [each for each in found if isinstance(each, dict)] if isinstance(found, list) else []
+    return [element for element in found if isinstance(element, dict)] if isinstance(found, list) else []
 
 
 def is_true(value: Any, *path: str) -> bool:
@@ -38,8 +38,8 @@ def is_true(value: Any, *path: str) -> bool:
 def has_condition(value: JsonObject, *types: str) -> bool:
     """Whether one of the conditions `types` is true."""
     return any(
-        text(each, "type") in types and text(each, "status") == "True"
-        for each in mappings(value, "status", "conditions")
+        text(condition, "type") in types and text(condition, "status") == "True"
+        for condition in mappings(value, "status", "conditions")
     )
 
 

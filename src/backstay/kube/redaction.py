@@ -47,26 +47,26 @@ def redacted(json: JsonObject) -> JsonObject:
 
 def holds_copy(annotation: str, value: object, values: SecretValues) -> bool:
     """Whether an annotation of a Secret contains a copy of it, judged by its name or its content."""
-    if any(each in annotation for each in _COPIES):
+    if any(marker in annotation for marker in _COPIES):
         return True
     said = value if isinstance(value, str) else ""
     return _FIELDS_OF_VALUES.search(said) is not None or values.occur_in(said)
 
 
-def redact(each: KubernetesObject) -> KubernetesObject:
-    """`each` without its values if it is a Secret; other objects stay as they are."""
+def redact(obj: KubernetesObject) -> KubernetesObject:
+    """`obj` without its values if it is a Secret; other objects stay as they are."""
     # Damaged JSON is decoded as text if its key is outside the prefix of Kubernetes. It may still be a Secret.
-    if not is_secret(each.identity, each.json) and _SECRET_TEXT not in each.text:
-        return each
-    json = redacted(each.json) if each.json is not None else None
+    if not is_secret(obj.identity, obj.json) and _SECRET_TEXT not in obj.text:
+        return obj
+    json = redacted(obj.json) if obj.json is not None else None
     if json is not None and UNDECODED in json:
         json = {**json, UNDECODED: REDACTED}
-    return replace(each, json=json, text=REDACTED if each.text else "")
+    return replace(obj, json=json, text=REDACTED if obj.text else "")
 
 
 def _without(value: Any) -> Any:
     if isinstance(value, dict):
-        return {name: _size(each) for name, each in value.items()}
+        return {name: _size(element) for name, element in value.items()}
     return value if value is None else REDACTED
 
 

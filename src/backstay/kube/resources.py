@@ -100,7 +100,7 @@ _SPECIAL = (
     Resource("", "masterleases", "Endpoints", False, "masterleases", is_special=True),
     Resource("", "peerserverleases", "Endpoints", False, "peerserverleases", is_special=True),
 )
-SPECIAL = frozenset(each.resource for each in _SPECIAL)
+SPECIAL = frozenset(resource.resource for resource in _SPECIAL)
 """The allocators and leases of API servers. The key alone tells the type of such an object. Its value is never encrypted."""
 
 _IN_ALL = frozenset(
@@ -148,12 +148,12 @@ class Resources:
         self._all = (*BUILT_IN, *custom)
         self._by_place: dict[str, Resource] = {}
         self._by_name: dict[str, Resource] = {}
-        for each in self._all:
-            self._by_place.setdefault(each.stored_below, each)  # a CRD cannot replace a built-in resource
-            for name in (each.resource, each.singular, each.kind.lower(), *each.short_names):
-                self._by_name.setdefault(f"{name}.{each.group}", each)
-                if not each.is_special:
-                    self._by_name.setdefault(name, each)
+        for resource in self._all:
+            self._by_place.setdefault(resource.stored_below, resource)  # a CRD cannot replace a built-in resource
+            for name in (resource.resource, resource.singular, resource.kind.lower(), *resource.short_names):
+                self._by_name.setdefault(f"{name}.{resource.group}", resource)
+                if not resource.is_special:
+                    self._by_name.setdefault(name, resource)
 
     def __iter__(self) -> Iterator[Resource]:
         return iter(self._all)
@@ -168,9 +168,9 @@ class Resources:
             found = self._by_name.get(f"{plural}.{group}")
         return found
 
-    def stored_at(self, place: str) -> Resource | None:
-        """The resource whose objects are stored below `place` (`pods`, `services/specs`, `shop.example.com/orders`)."""
-        return self._by_place.get(place)
+    def stored_at(self, prefix: str) -> Resource | None:
+        """The resource whose objects are stored below `prefix` (`pods`, `services/specs`, `shop.example.com/orders`)."""
+        return self._by_place.get(prefix)
 
     def of_kind(self, group: str, kind: str) -> Resource | None:
         """The resource of a kind in a group, in any version; None if there is none."""
@@ -179,9 +179,9 @@ class Resources:
 
     def in_category(self, name: str) -> tuple[Resource, ...]:
         """The members of a category such as `all`, in order."""
-        return tuple(each for each in self._all if name in each.categories)
+        return tuple(resource for resource in self._all if name in resource.categories)
 
     @property
     def custom(self) -> tuple[Resource, ...]:
         """The resources that CRDs add."""
-        return tuple(each for each in self._all if each.is_custom)
+        return tuple(resource for resource in self._all if resource.is_custom)

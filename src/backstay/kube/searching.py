@@ -41,14 +41,14 @@ def for_text(wanted: str, *, ignore_case: bool) -> Search:
         while waiting:
             path, value = waiting.pop()
             if isinstance(value, dict):
-                below = [(_joined(path, name), each) for name, each in value.items()]
-                for (inner, each), name in zip(below, value, strict=True):
+                below = [(_joined(path, name), element) for name, element in value.items()]
+                for (inner, child), name in zip(below, value, strict=True):
                     # If the value contains the text too, the loop yields this field later, when it reaches the value.
-                    if fits(name) and not isinstance(each, dict | list) and not fits(_text(each)):
-                        yield Match(inner, each)
+                    if fits(name) and not isinstance(child, dict | list) and not fits(_text(child)):
+                        yield Match(inner, child)
                 waiting += reversed(below)
             elif isinstance(value, list):
-                waiting += reversed([(f"{path}[{index}]", each) for index, each in enumerate(value)])
+                waiting += reversed([(f"{path}[{index}]", element) for index, element in enumerate(value)])
             elif value is not None and fits(_text(value)):
                 yield Match(path, value)
 
@@ -58,7 +58,7 @@ def for_text(wanted: str, *, ignore_case: bool) -> Search:
 def for_label(selector: str) -> Search:
     """Objects whose labels match a selector such as `app=web,tier in (a,b)`. Raises `FormatError`."""
     wanted = read_label_selector(selector)
-    names = tuple(each.name for each in wanted.requirements)
+    names = tuple(requirement.name for requirement in wanted.requirements)
 
     def search(item: JsonObject) -> Iterator[Match]:
         metadata = item.get("metadata")

@@ -39,8 +39,8 @@ class SecretValues:
     def __init__(self, *states: JsonObject | None) -> None:
         values = {value for state in states for value in _values(state) if value}
         needles = {_letters(_text(value)) for value in values} | {_coded(value) for value in values}
-        self._long = tuple(each for each in needles if len(each) >= _TELLING)
-        short = "|".join(re.escape(each) for each in sorted(needles) if 0 < len(each) < _TELLING)
+        self._long = tuple(needle for needle in needles if len(needle) >= _TELLING)
+        short = "|".join(re.escape(needle) for needle in sorted(needles) if 0 < len(needle) < _TELLING)
         self._short = re.compile(rf"(?<![A-Za-z0-9])(?:{short})(?![A-Za-z0-9])") if short else None
 
     def occur_in(self, text: str) -> bool:
@@ -50,11 +50,11 @@ class SecretValues:
         left, layer = LARGEST, [text]
         for _ in range(_DEEPEST):
             inner: list[str] = []
-            for each in layer:
-                left -= len(each)
-                if left < 0 or self._stand_in(each):
+            for candidate in layer:
+                left -= len(candidate)
+                if left < 0 or self._stand_in(candidate):
                     return True
-                inner += _unwrapped(each)
+                inner += _unwrapped(candidate)
             layer = inner
         return False
 
@@ -62,7 +62,7 @@ class SecretValues:
         if self._short is not None and self._short.search(text):
             return True
         letters = _letters(text)
-        return any(each in letters for each in self._long)
+        return any(secret in letters for secret in self._long)
 
 
 def _values(state: JsonObject | None) -> Iterator[bytes]:

@@ -89,6 +89,6 @@ def _why_not(question: object, scene: Scene) -> str:
 def _why_not_settled(scene: Scene, seconds: float) -> str:
     """Why the lab does not settle: a pod that keeps restarting."""
     for pod in ("etcd", "kube-apiserver"):
-        if scene.running(pod) is None and any(each.pod == pod for each in scene.containers):
+        if scene.running(pod) is None and any(container.pod == pod for container in scene.containers):
             return f"{pod} has been restarting for {seconds:.0f} s; its last line: {scene.last_words(pod)}"
     return ""

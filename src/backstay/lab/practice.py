@@ -47,8 +47,8 @@ class Start:
 class Practice:
     """The labs of one user."""
 
-    def __init__(self, place: LabsPlace, environment: Mapping[str, str]) -> None:
-        self.place = place
+    def __init__(self, labs_dir: LabsPlace, environment: Mapping[str, str]) -> None:
+        self.place = labs_dir
         self.environment = environment
 
     @property
@@ -61,16 +61,16 @@ class Practice:
         name = self.progress.current
         if name not in NAMES:
             return None
-        place = self.place.of(name)
-        attempt = read_attempt(place)
+        lab_dir = self.place.of(name)
+        attempt = read_attempt(lab_dir)
         if attempt is None:
             return None
-        current = Current(load(name), place, attempt)
-        beat = read_beat(place)
+        current = Current(load(name), lab_dir, attempt)
+        beat = read_beat(lab_dir)
         if attempt.is_running and beat is not None and attempt.skip_sleep(beat.slept):
             current.keep()
-        if attempt.is_running and find_supervisor(place) is None:
-            stop_supervisor(place)
+        if attempt.is_running and find_supervisor(lab_dir) is None:
+            stop_supervisor(lab_dir)
             current.interrupted = (beat.ended if beat else "") or KILLED
             attempt.stop(max(beat.at, attempt.began) if beat else attempt.began)
             attempt.note(f"interrupted: {current.interrupted}", now())
@@ -118,12 +118,12 @@ class Practice:
             )
         with self.place.held():
             self._pause()
-            place = self.place.of(lab.name)
-            stop_supervisor(place)
-            place.clear()
-            place.make()
+            lab_dir = self.place.of(lab.name)
+            stop_supervisor(lab_dir)
+            lab_dir.clear()
+            lab_dir.make()
             settings = make_settings(
-                place,
+                lab_dir,
                 start.engine,
                 port_names=lab.ports,
                 scheme=lab.scheme,
@@ -134,19 +134,19 @@ class Practice:
                 watched_key=lab.watched_key,
                 until=start.until,
             )
-            write_shell(lab, place, settings)
+            write_shell(lab, lab_dir, settings)
             watching.begin("starting the lab's servers", None)
-            supervisor = start_supervisor(place, is_owned=start.is_owned)
+            supervisor = start_supervisor(lab_dir, is_owned=start.is_owned)
             try:
-                scene = Scene(place, settings, host=settings.hosts[0])
+                scene = Scene(lab_dir, settings, host=settings.hosts[0])
                 lab.build(scene)
                 lab.harm(scene)
             except (BackstayError, OSError, TimeoutError) as problem:
-                stop_supervisor(place)
+                stop_supervisor(lab_dir)
                 raise errors.LAB_FAILED.error(
-                    f"the lab `{lab.name}` could not be set up", where=str(place.behind), why=str(problem)
+                    f"the lab `{lab.name}` could not be set up", where=str(lab_dir.behind), why=str(problem)
                 ) from problem
-            current = Current(lab, place, Attempt(lab.name, began=now(), is_blind=start.is_blind, held_since=now()))
+            current = Current(lab, lab_dir, Attempt(lab.name, began=now(), is_blind=start.is_blind, held_since=now()))
             current.attempt.note("begun", now())
             current.keep()
             self._make_current(lab.name)
@@ -270,13 +270,13 @@ class Practice:
         with self.place.held():
             self._pause()
             removed = []
-            for place in self._places():
-                stop_supervisor(place)
-                place.clear()
-                notes = place.host / "notes"
+            for lab_dir in self._places():
+                stop_supervisor(lab_dir)
+                lab_dir.clear()
+                notes = lab_dir.host / "notes"
                 if not (notes.is_dir() and any(notes.iterdir())):
-                    remove(place.directory)
-                removed.append(place.directory.name)
+                    remove(lab_dir.directory)
+                removed.append(lab_dir.directory.name)
             progress = self.progress
             progress.current = ""
             if removed:
@@ -286,7 +286,7 @@ class Practice:
     def _places(self) -> list[LabPlace]:
         if not self.place.directory.is_dir():
             return []
-        return [self.place.of(each.name) for each in sorted(self.place.directory.iterdir()) if each.is_dir()]
+        return [self.place.of(path.name) for path in sorted(self.place.directory.iterdir()) if path.is_dir()]
 
     def _achieve(self, attempt: Attempt) -> None:
         progress = self.progress

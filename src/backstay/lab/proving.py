@@ -60,14 +60,14 @@ class Bench:
 
     def run(self, commands: str, *, seconds: float = COMMANDS_SECONDS) -> subprocess.CompletedProcess[str]:
         """Run commands like the learner would; returns their output. `sleep` waits until the lab has settled."""
-        lab, place = self.current.lab, self.current.place
-        environment = shell_environment(lab, place, self.current.settings, os.environ)
-        waiting, until = place.behind / "waiting", time.monotonic() + seconds
+        lab, lab_dir = self.current.lab, self.current.place
+        environment = shell_environment(lab, lab_dir, self.current.settings, os.environ)
+        waiting, until = lab_dir.behind / "waiting", time.monotonic() + seconds
         waiting.unlink(missing_ok=True)
         with tempfile.TemporaryFile("w+", errors="replace") as printed:
             process = subprocess.Popen(
                 ["bash", "--noprofile", "--norc", "-c", f"{_SLEEP}{commands}"],
-                cwd=place.host,
+                cwd=lab_dir.host,
                 env=environment,
                 stdin=subprocess.DEVNULL,
                 stdout=printed,

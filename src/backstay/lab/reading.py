@@ -38,7 +38,7 @@ def problem_of(path: Path) -> str:
             report = verify(store)
     except (BackstayError, OSError) as problem:
         return str(problem)
-    wrong = [each for each in report.findings if each.severity is not Severity.NOTE]
+    wrong = [finding for finding in report.findings if finding.severity is not Severity.NOTE]
     return "" if report.reached is Level.COHERENT else str(wrong[0]) if wrong else "it does not verify"
 
 

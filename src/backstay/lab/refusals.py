@@ -16,7 +16,7 @@ CLUSTER_MARKS = (Path("/etc/kubernetes/manifests"), Path("/var/lib/etcd"))
 
 def refuse_machine(marks: tuple[Path, ...] = CLUSTER_MARKS) -> None:
     """Raise `LAB_REFUSED` for root, and on machines that belong to a cluster."""
-    found = [str(each) for each in marks if os.path.lexists(each)]
+    found = [str(marker) for marker in marks if os.path.lexists(marker)]
     if found:
         raise errors.LAB_REFUSED.error(
             "labs do not run here, because this machine is or was part of a cluster",
@@ -31,9 +31,9 @@ def refuse_machine(marks: tuple[Path, ...] = CLUSTER_MARKS) -> None:
         )
 
 
-def refuse_full_disk(place: LabsPlace, needed: int = NEEDED_BYTES) -> None:
+def refuse_full_disk(labs_dir: LabsPlace, needed: int = NEEDED_BYTES) -> None:
     """Raise `TARGET_FULL` if the disk has less free space than a lab needs."""
-    existing = next(each for each in (place.directory, *place.directory.parents) if each.exists())
+    existing = next(ancestor for ancestor in (labs_dir.directory, *labs_dir.directory.parents) if ancestor.exists())
     free = shutil.disk_usage(existing).free
     if free < needed:
         raise errors.TARGET_FULL.error(

@@ -42,9 +42,9 @@ export -f ctl
 """
 
 
-def write_shell(lab: Lab, place: LabPlace, settings: LabSettings) -> None:
+def write_shell(lab: Lab, lab_dir: LabPlace, settings: LabSettings) -> None:
     """Write the programs and the shell's start file. This happens at each start, because the ports change."""
-    programs = place.behind / "bin"
+    programs = lab_dir.behind / "bin"
     programs.mkdir(exist_ok=True)
     python = " ".join(f"{name}={shlex.quote(text)}" for name, text in settings.python.items())
     interpreter = shlex.quote(settings.interpreter)
@@ -57,27 +57,27 @@ def write_shell(lab: Lab, place: LabPlace, settings: LabSettings) -> None:
     certificates = ""
     if lab.scheme == "https":
         certificates = '--cacert "$K/ca.crt" --cert "$K/server.crt" --key "$K/server.key"'
-    write_whole(place.behind / "bashrc", _PROMPT.replace("CERTIFICATES", certificates))
+    write_whole(lab_dir.behind / "bashrc", _PROMPT.replace("CERTIFICATES", certificates))
     variables = lab_variables(lab, settings)
     lines = [f"export {name}={shlex.quote(text)}\n" for name, text in variables.items()]
-    write_whole(place.behind / "variables", "".join(lines))
-    write_whole(place.behind / "backstay.toml", "# A lab has no configured clusters.\n")
-    _write_kubeconfig(place, settings)
+    write_whole(lab_dir.behind / "variables", "".join(lines))
+    write_whole(lab_dir.behind / "backstay.toml", "# A lab has no configured clusters.\n")
+    _write_kubeconfig(lab_dir, settings)
 
 
 def shell_environment(
-    lab: Lab, place: LabPlace, settings: LabSettings, environment: Mapping[str, str]
+    lab: Lab, lab_dir: LabPlace, settings: LabSettings, environment: Mapping[str, str]
 ) -> dict[str, str]:
     """The environment of a lab's shell."""
     kept = {name: text for name, text in environment.items() if not name.startswith(FOREIGN)}
-    host = place.host / settings.hosts[0]
+    host = lab_dir.host / settings.hosts[0]
     own = {
-        marks.INSIDE: str(place.behind),
+        marks.INSIDE: str(lab_dir.behind),
         "BACKSTAY_HOST_ROOT": str(host),
-        "BACKSTAY_CONFIG": str(place.behind / "backstay.toml"),
-        "KUBECONFIG": str(place.behind / "kubeconfig"),
-        "PATH": f"{place.behind / 'bin'}{os.pathsep}{_outer_path(environment)}",
-        "HISTFILE": str(place.behind / "history"),
+        "BACKSTAY_CONFIG": str(lab_dir.behind / "backstay.toml"),
+        "KUBECONFIG": str(lab_dir.behind / "kubeconfig"),
+        "PATH": f"{lab_dir.behind / 'bin'}{os.pathsep}{_outer_path(environment)}",
+        "HISTFILE": str(lab_dir.behind / "history"),
         "LAB_NAME": lab.name,
         "LAB_MINUTES": str(lab.words.minutes),
     }
@@ -103,13 +103,13 @@ def _outer_path(environment: Mapping[str, str]) -> str:
     """The PATH without the stand-ins of the surrounding lab."""
     stand_ins = f"{environment.get(marks.INSIDE, '')}/bin"
     folders = environment.get("PATH", os.defpath).split(os.pathsep)
-    return os.pathsep.join(each for each in folders if each != stand_ins)
+    return os.pathsep.join(folder for folder in folders if folder != stand_ins)
 
 
-def shell_command(place: LabPlace) -> list[str]:
+def shell_command(lab_dir: LabPlace) -> list[str]:
     """An interactive bash with the lab's prompt; a plain shell if there is no bash."""
     if bash := shutil.which("bash"):
-        return [bash, "--noprofile", "--rcfile", str(place.behind / "bashrc"), "-i"]
+        return [bash, "--noprofile", "--rcfile", str(lab_dir.behind / "bashrc"), "-i"]
     return [shutil.which("sh") or "/bin/sh", "-i"]
 
 
@@ -117,12 +117,12 @@ def _script(path: Path, line: str) -> None:
     write_whole(path, f"#!/bin/sh\n{line}\n", 0o755)
 
 
-def _write_kubeconfig(place: LabPlace, settings: LabSettings) -> None:
+def _write_kubeconfig(lab_dir: LabPlace, settings: LabSettings) -> None:
     """Write a kubeconfig, so that other programs find the lab's API server and never the learner's own cluster."""
     port = settings.ports.get("api-server", 1)
     cluster = {
         "server": f"https://127.0.0.1:{port}",
-        "certificate-authority": str(place.host / settings.hosts[0] / "etc/kubernetes/pki/ca.crt"),
+        "certificate-authority": str(lab_dir.host / settings.hosts[0] / "etc/kubernetes/pki/ca.crt"),
     }
     content = {
         "apiVersion": "v1",
@@ -132,4 +132,4 @@ def _write_kubeconfig(place: LabPlace, settings: LabSettings) -> None:
         "users": [{"name": "lab", "user": {}}],
         "contexts": [{"name": "lab", "context": {"cluster": "lab", "user": "lab"}}],
     }
-    write_whole(place.behind / "kubeconfig", json.dumps(content))  # JSON is YAML too
+    write_whole(lab_dir.behind / "kubeconfig", json.dumps(content))  # JSON is YAML too

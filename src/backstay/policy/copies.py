@@ -31,9 +31,9 @@ def missing(site: str, copies: Sequence[CopyPlace]) -> tuple[str, ...]:
     """The requirements that `copies` do not meet, for a cluster at `site`."""
     wanted = {
         SECOND_COPY: len(copies) > 1,
-        OTHER_SYSTEM: len({each.system for each in copies}) > 1,
-        OTHER_SITE: bool(site) and any(each.site not in ("", site) for each in copies),
-        OBJECT_STORE: any(each.object_store for each in copies),
-        PLAIN_COPY: any(each.plain for each in copies),
+        OTHER_SYSTEM: len({copy.system for copy in copies}) > 1,
+        OTHER_SITE: bool(site) and any(copy.site not in ("", site) for copy in copies),
+        OBJECT_STORE: any(copy.object_store for copy in copies),
+        PLAIN_COPY: any(copy.plain for copy in copies),
     }
     return tuple(what for what, there in wanted.items() if not there)

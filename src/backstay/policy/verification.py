@@ -26,12 +26,12 @@ def due(points: Iterable[Checked], now: datetime, *, within: timedelta, last_rou
     waiting = sorted(points, key=_waits_since)
     pause = within / 2 if last_round is None else min(max(now - last_round, timedelta(0)), within / 2)
     share = max(1, -(-len(waiting) * pause // (within / 2)))
-    return tuple(each.id for each in waiting[:share])
+    return tuple(checked.id for checked in waiting[:share])
 
 
 def oldest(points: Iterable[Checked]) -> datetime | None:
     """When the longest wait for a verification began; None without points."""
-    return min((_since(each) for each in points), default=None)
+    return min((_since(point) for point in points), default=None)
 
 
 def _since(point: Checked) -> datetime:

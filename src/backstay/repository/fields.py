@@ -80,7 +80,10 @@ class Fields:
 
     def objects(self, name: str) -> list[Fields]:
         """A list of objects."""
-        return [Fields(each, self.where) if isinstance(each, dict) else self._refuse(name) for each in self.list(name)]
+        return [
+            Fields(element, self.where) if isinstance(element, dict) else self._refuse(name)
+            for element in self.list(name)
+        ]
 
     def list(self, name: str) -> list[Any]:
         """A list with items of any type."""

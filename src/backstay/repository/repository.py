@@ -102,7 +102,7 @@ class Repository:
 
     def _about_passphrase(self) -> str:
         """The next step if a passphrase opens the repository and none was given; otherwise empty."""
-        if self._identities or all(each.passphrase is None for each in self.trust.recipients):
+        if self._identities or all(recipient.passphrase is None for recipient in self.trust.recipients):
             return ""
         return (
             "a passphrase opens this repository: add --passphrase, or set the variable for the command with "
@@ -187,8 +187,8 @@ def create(
 
 def require_recipients(recipients: Sequence[TrustedRecipient]) -> None:
     """Raise `RECIPIENTS_TOO_FEW` unless there are two recipients, one of them offline."""
-    count = len({each.public for each in recipients})
-    offline = sum(each.offline and not each.is_service for each in recipients)
+    count = len({recipient.public for recipient in recipients})
+    offline = sum(recipient.offline and not recipient.is_service for recipient in recipients)
     if count < FEWEST_RECIPIENTS or not offline:
         raise errors.RECIPIENTS_TOO_FEW.error(
             f"the repository would have {counted(count, 'recipient')}, {offline} of them with an offline key; "

@@ -88,14 +88,14 @@ class OpenedServer:
     @property
     def ports(self) -> tuple[int, ...]:
         """The ports in use, beginning with the ports of the client URLs; 0 for a unix socket."""
-        return tuple(each.port for each in self._addresses.listeners)
+        return tuple(listener.port for listener in self._addresses.listeners)
 
     @property
     def traffic(self) -> tuple[tuple[str, str, bool], ...]:
         """For each address: the protocols (`grpc+http`), the address, and whether it uses TLS."""
         return tuple(
-            (_protocols(each.serves), each.unix_path or each.where, each.tls is not None)
-            for each in self._addresses.listeners
+            (_protocols(listener.serves), listener.unix_path or listener.where, listener.tls is not None)
+            for listener in self._addresses.listeners
         )
 
     @property
@@ -276,4 +276,4 @@ def _key(path: str | None) -> bytes | None:
 
 def _protocols(serves: Serves) -> str:
     words = {Serves.GRPC: "grpc", Serves.HTTP: "http", Serves.METRICS: "metrics"}
-    return "+".join(word for each, word in words.items() if each in serves)
+    return "+".join(word for flag, word in words.items() if flag in serves)

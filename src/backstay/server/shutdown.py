@@ -29,10 +29,10 @@ class Shutdown:
             late.cancel()
 
     async def _wait(self, idle: Coroutine[Any, Any, None]) -> None:
-        both = [asyncio.ensure_future(each) for each in (idle, self._is_late.wait())]
+        both = [asyncio.ensure_future(awaitable) for awaitable in (idle, self._is_late.wait())]
         await asyncio.wait(both, return_when=asyncio.FIRST_COMPLETED)
-        for each in both:
-            each.cancel()
+        for task in both:
+            task.cancel()
 
 
 WaitFor = Callable[[Coroutine[Any, Any, None]], Awaitable[None]]

@@ -223,7 +223,8 @@ def check_membership(inspection: Inspection) -> Iterator[Finding]:
     zombies = sorted(members.keys() & set(contents.removed_members))
     if zombies:
         yield MEMBER_ZOMBIE.at(
-            "bucket members", "listed as active and as removed: " + _listed([hex_id(each) for each in zombies])
+            "bucket members",
+            "listed as active and as removed: " + _listed([hex_id(member_id) for member_id in zombies]),
         )
     state = contents.conf_state
     if state is None:
@@ -232,10 +233,10 @@ def check_membership(inspection: Inspection) -> Iterator[Finding]:
     if named != members.keys():
         yield CONF_STATE_STALE.at(
             "bucket meta, confState",
-            f"raft's list has the members {_listed([hex_id(each) for each in sorted(named)])}; "
-            f"the bucket `members` has {_listed([hex_id(each) for each in sorted(members)])}",
+            f"raft's list has the members {_listed([hex_id(member_id) for member_id in sorted(named)])}; "
+            f"the bucket `members` has {_listed([hex_id(member) for member in sorted(members)])}",
         )
-    stale = [hex_id(each) for each in state.voters if each in members and members[each].is_learner]
+    stale = [hex_id(voter) for voter in state.voters if voter in members and members[voter].is_learner]
     if stale:
         yield LEARNER_STALE.at("bucket members", "voting members that are listed as learners: " + _listed(stale))
 
@@ -263,7 +264,11 @@ def check_reachability(inspection: Inspection) -> Iterator[Finding]:
     if inspection.trailer is Trailer.MISSING and total >= _FEW_PAGES and reachable * _SMALL_SHARE < total:
         yield REACHABLE_FEW.at("file", f"{reachable} of {total} pages are in use")
     signs = sorted(
-        {each.code for each in inspection.findings if each.severity is Severity.ERROR and each.code in _TORN_CODES}
+        {
+            finding.code
+            for finding in inspection.findings
+            if finding.severity is Severity.ERROR and finding.code in _TORN_CODES
+        }
     )
     if inspection.root_strays:
         signs.insert(0, ROOT_STRAY.code)

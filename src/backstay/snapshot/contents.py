@@ -98,7 +98,7 @@ def contents_with_log(store: OpenedStore, before: Contents) -> Contents:
             for key, value in store.bucket_items(name):
                 contents.take(name, key, value)
     known = set(contents.findings)
-    contents.findings += [each for each in before.findings if each not in known]
+    contents.findings += [finding for finding in before.findings if finding not in known]
     return contents
 
 

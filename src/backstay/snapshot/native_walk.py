@@ -48,7 +48,7 @@ def read(
     check.check_free_pages()
     records, tombstones, live, last = kernel.totals
     hash_kv = None
-    if rule is not None and not any(each.severity is Severity.ERROR for each in check.findings):
+    if rule is not None and not any(finding.severity is Severity.ERROR for finding in check.findings):
         progress.begin("hashing", database.data_size)
         at = Revision(max(last, compact, 1))
         hash_kv = _hashed(kernel, database, at, compact, rule, progress, classifies=classifies)

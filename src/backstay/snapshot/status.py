@@ -85,8 +85,8 @@ def damage_of(inspection: Inspection) -> list[Finding]:
     """The findings that make the numbers unreliable: errors of structure and records, and a wrong SHA-256."""
     from backstay.snapshot.coherence import check_schema
 
-    damage = [each for each in inspection.findings if each.severity is Severity.ERROR]
-    damage += [each for each in check_schema(inspection) if each.severity is Severity.ERROR]
+    damage = [finding for finding in inspection.findings if finding.severity is Severity.ERROR]
+    damage += [finding for finding in check_schema(inspection) if finding.severity is Severity.ERROR]
     if inspection.trailer is Trailer.WRONG:
         from backstay.snapshot.verify import TRAILER_WRONG
 
@@ -96,7 +96,7 @@ def damage_of(inspection: Inspection) -> list[Finding]:
 
 def doubts_about(inspection: Inspection) -> list[Finding]:
     """Warnings about problems that do not affect the numbers."""
-    doubts = [each for each in inspection.findings if each.severity is Severity.WARNING]
+    doubts = [finding for finding in inspection.findings if finding.severity is Severity.WARNING]
     if inspection.trailer is Trailer.MISSING:
         from backstay.snapshot.verify import TRAILER_MISSING
 

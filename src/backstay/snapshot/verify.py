@@ -144,9 +144,9 @@ def reached(checks: Iterable[Check], wanted: Level) -> Level:
 
 def _intact(inspection: Inspection) -> Iterator[Check]:
     structure = inspection.structure_findings
-    metas = [each for each in structure if each.code == "bbolt-meta-invalid"]
-    sizes = [each for each in structure if each.code == "bbolt-truncated"]
-    rest = [each for each in structure if each not in metas and each not in sizes]
+    metas = [finding for finding in structure if finding.code == "bbolt-meta-invalid"]
+    sizes = [finding for finding in structure if finding.code == "bbolt-truncated"]
+    rest = [finding for finding in structure if finding not in metas and finding not in sizes]
     beyond = inspection.content_size - inspection.data_size
     if beyond > 0 and inspection.trailer not in (Trailer.MISSING, Trailer.NOT_DUE):
         sizes.append(SIZE_ODD.at("file", f"bytes between the last page and the SHA-256: {beyond}"))
@@ -175,8 +175,8 @@ def _authentic(inspection: Inspection) -> Check:
 
 def _coherent(inspection: Inspection, etcd_version: str) -> Iterator[Check]:
     records, contents = inspection.records, inspection.contents
-    gaps = tuple(each for each in inspection.record_findings if each.code == "revision-gap")
-    others = tuple(each for each in inspection.record_findings if each.code != "revision-gap")
+    gaps = tuple(finding for finding in inspection.record_findings if finding.code == "revision-gap")
+    others = tuple(finding for finding in inspection.record_findings if finding.code != "revision-gap")
     first = max(inspection.compact_revision, 1) + 1
     dense = f"revisions {first} to {records.last_revision}" if records.last_revision >= first else "none to check"
     entries = inspection.element_count - inspection.buckets.get(schema.KEY, 0)
@@ -204,7 +204,7 @@ def _coherent(inspection: Inspection, etcd_version: str) -> Iterator[Check]:
     yield check("torn copy", share, coherence.check_reachability)
     yield check("carried along", "authentication, downgrade", coherence.check_carried)
     release = etcd_version or "traces of the writer"
-    yield check("release", release, lambda each: coherence.check_release(each, etcd_version))
+    yield check("release", release, lambda inspected: coherence.check_release(inspected, etcd_version))
 
 
 def _rebuilt(store: OpenedStore, inspection: Inspection, progress: Progress) -> Check:
@@ -248,4 +248,4 @@ def _feed_survey(store: OpenedStore, survey: KeyspaceSurvey) -> None:
 
 
 def _has_error(found: Iterable[Finding]) -> bool:
-    return any(each.severity is Severity.ERROR for each in found)
+    return any(finding.severity is Severity.ERROR for finding in found)

@@ -114,7 +114,7 @@ class _Walk:
         """The results, after `run`."""
         database, check = self._database, self._check
         self._survey.finish()
-        sound = not any(each.severity is Severity.ERROR for each in (*check.findings, *self._survey.findings))
+        sound = not any(finding.severity is Severity.ERROR for finding in (*check.findings, *self._survey.findings))
         return Inspection(
             file_size=len(database.buffer),
             content_size=len(database.buffer),

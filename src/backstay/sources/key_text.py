@@ -18,7 +18,7 @@ def key_text(key: bytes) -> str:
     text = key.replace(b"\\", rb"\\").decode("utf-8", "backslashreplace")
     if text.isprintable():
         return text
-    return "".join(each if each.isprintable() else _escaped(each) for each in text)
+    return "".join(char if char.isprintable() else _escaped(char) for char in text)
 
 
 def key_bytes(text: str) -> bytes:

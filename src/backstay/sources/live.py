@@ -138,7 +138,7 @@ class LiveSource(Closing):
             live_history.records(self._client, key, range_end, newest, compacted, first)
             for key, range_end in self._ranges(selection)
         ]
-        for record in heapq.merge(*parts, key=lambda each: each.revision[:2]):
+        for record in heapq.merge(*parts, key=lambda stored: stored.revision[:2]):
             if record.revision.main >= first and matches(record.item.key):
                 yield record
 
@@ -179,15 +179,15 @@ class LiveSource(Closing):
 
     def _may_read(self, key: bytes) -> bool:
         """Whether to ask etcd for `key`. Without `in_part`, etcd itself refuses the request."""
-        return not self._in_part or any(each.holds(key) for each in self._permitted())
+        return not self._in_part or any(permitted.holds(key) for permitted in self._permitted())
 
     def _ranges(self, selection: Selection) -> list[tuple[bytes, bytes]]:
         """The key and the range end of each request that is necessary for `selection`."""
         whole = _range_of(selection)
         if not self._in_part:
             return [whole]
-        common = (live_access.common_part(key_range(*whole), each) for each in self._permitted())
-        return [(each.start, live_access.request_end(each)) for each in common if not each.is_empty]
+        common = (live_access.common_part(key_range(*whole), permitted) for permitted in self._permitted())
+        return [(permitted.start, live_access.request_end(permitted)) for permitted in common if not permitted.is_empty]
 
     def _pages(
         self, selection: Selection, revision: Revision, page_keys: int, *, keys_only: bool = False

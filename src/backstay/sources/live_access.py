@@ -38,14 +38,16 @@ def readable_ranges(client: Client) -> tuple[KeyRange, ...]:
     name = client.options.credentials.user
     if not name:
         return ()
-    permissions = [each for role in client.auth.user_roles(name) for each in client.auth.role_permissions(role)]
-    readable = (each for each in permissions if each.kind is not PermissionType.WRITE)
-    return tuple(RangeSet(key_range(each.key, each.range_end) for each in readable))
+    permissions = [
+        permission for role in client.auth.user_roles(name) for permission in client.auth.role_permissions(role)
+    ]
+    readable = (permission for permission in permissions if permission.kind is not PermissionType.WRITE)
+    return tuple(RangeSet(key_range(permission.key, permission.range_end) for permission in readable))
 
 
 def common_part(one: KeyRange, other: KeyRange) -> KeyRange:
     """The keys that are in both ranges; the result may be empty."""
-    ends = [each.end for each in (one, other) if each.end is not None]
+    ends = [side.end for side in (one, other) if side.end is not None]
     return KeyRange(max(one.start, other.start), min(ends, default=None))
 
 
@@ -77,7 +79,7 @@ def keys_of_version_2(client: Client) -> Finding | None:
     options = client.options
     try:
         nodes = json.loads(read_page(options, options.endpoints[0], "/v2/keys/"))["node"]["nodes"]
-        names = ", ".join(str(each["key"]) for each in nodes[:_MOST_NAMED])
+        names = ", ".join(str(node["key"]) for node in nodes[:_MOST_NAMED])
     except (ValueError, LookupError, TypeError, RecursionError):
         return None
     evidence = f"also has keys of the old API v2, which backstay neither shows nor backs up: {names}"

@@ -96,7 +96,7 @@ def follow(
 def _state(client: Client, key: bytes, range_end: bytes, at: Revision) -> Iterator[Record]:
     """The records that a compaction at `at` has kept, oldest first. Each value is read only when its record is needed."""
     found = client.kv.range(key, range_end=range_end, revision=at, keys_only=True).items
-    for item in sorted(found, key=lambda each: (each.mod_revision, each.key)):
+    for item in sorted(found, key=lambda key_value: (key_value.mod_revision, key_value.key)):
         whole = client.kv.get(item.key, revision=at)
         if whole is not None:
             yield Record(RevisionKey(whole.mod_revision, 0), as_stored(whole))

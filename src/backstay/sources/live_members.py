@@ -31,16 +31,16 @@ def members_of(client: Client) -> list[MemberHealth]:
     given = client.options
     options = replace(given, dial_timeout_seconds=_SECONDS, command_timeout_seconds=_SECONDS)
     members = client.cluster.members(linearizable=False).members
-    answers = {each.status.header.member_id: each for each in check_health(options) if each.status is not None}
+    answers = {result.status.header.member_id: result for result in check_health(options) if result.status is not None}
     others = {
-        each.member_id: address
-        for each in members
-        if each.member_id not in answers and (address := _address(each, given))
+        listed.member_id: address
+        for listed in members
+        if listed.member_id not in answers and (address := _address(listed, given))
     }
     if others:
         answers |= zip(others, check_health(replace(options, endpoints=tuple(others.values()))), strict=True)
     found = []
-    for member in sorted(members, key=lambda each: each.name):
+    for member in sorted(members, key=lambda listed: listed.name):
         health = answers.get(member.member_id)
         if health is not None and health.status is not None and health.status.header.member_id != member.member_id:
             health = None  # every member may name 127.0.0.1, where another member answers
@@ -50,7 +50,7 @@ def members_of(client: Client) -> list[MemberHealth]:
 
 def _address(member: Member, options: ConnectionOptions) -> Endpoint | None:
     """The first address of a member. A user of TLS must not send the password to an address without TLS."""
-    needs_tls = any(each.is_tls for each in options.endpoints)
+    needs_tls = any(configured.is_tls for configured in options.endpoints)
     for url in member.client_urls:
         with suppress(errors.BackstayError):
             endpoint = Endpoint.parse(url)

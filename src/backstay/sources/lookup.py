@@ -49,7 +49,7 @@ def newest_record(
 
 def all_records(buffer: Buffer, bucket: Bucket, key: bytes, *, descriptor: int | None = None) -> Iterator[Record]:
     """Every record of `key`, oldest first, tombstones included. Raises the errors of `newest_record` before the first record."""
-    for revision in sorted(each for each in _candidates(buffer, key, descriptor) if each.main > 0):
+    for revision in sorted(candidate for candidate in _candidates(buffer, key, descriptor) if candidate.main > 0):
         value = bucket.get(mvcc.encode_revision(revision))
         if value is not None and hashkv.user_key(value, 0, len(value)) == key:
             yield Record(revision, mvcc.decode_key_value(value))

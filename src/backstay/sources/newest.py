@@ -33,7 +33,7 @@ class Places(Protocol):
     """The place of each key's newest record."""
 
     def __len__(self) -> int: ...
-    def __setitem__(self, key: bytes, place: Place, /) -> None: ...
+    def __setitem__(self, key: bytes, location: Place, /) -> None: ...
     def pop(self, key: bytes, default: None, /) -> object: ...
     def get(self, key: bytes, /) -> Place | None: ...
     def in_order(self) -> Iterator[tuple[bytes, Place]]:
@@ -70,9 +70,9 @@ class NativePlaces:
     def __len__(self) -> int:
         return len(self._records) + len(self._elsewhere)
 
-    def __setitem__(self, key: bytes, place: Place, /) -> None:
+    def __setitem__(self, key: bytes, location: Place, /) -> None:
         self._records.remove(self._buffer, key)
-        self._elsewhere[key] = place
+        self._elsewhere[key] = location
 
     def pop(self, key: bytes, default: None, /) -> object:
         self._records.remove(self._buffer, key)
@@ -91,7 +91,7 @@ class NativePlaces:
         """The keys that begin with `prefix`, with their places, and perhaps some other keys. The keys are not sorted."""
         read, buffer = self._records.in_order, self._buffer
         first = bisect_left(range(len(self._records)), prefix, key=lambda index: read(buffer, index, 1)[0][0])
-        found = itertools.takewhile(lambda each: each[0].startswith(prefix), _in_pieces(read, buffer, first))
+        found = itertools.takewhile(lambda record: record[0].startswith(prefix), _in_pieces(read, buffer, first))
         return itertools.chain(found, self._elsewhere.items())
 
     def sifted(self, hits: Sequence[int], lets_through: Callable[[bytes], bool]) -> Iterator[tuple[bytes, Place]]:
@@ -121,15 +121,15 @@ def _in_pieces(read: Callable[[Buffer, int, int], list[_Item]], buffer: Buffer, 
         first += len(piece)
 
 
-def chosen(places: Places, selection: Selection) -> Places:
+def chosen(locations: Places, selection: Selection) -> Places:
     """The places of the selected keys."""
-    found = places.below(selection.prefix) if isinstance(places, NativePlaces) else places.in_order()
+    found = locations.below(selection.prefix) if isinstance(locations, NativePlaces) else locations.in_order()
     matches = selection.matches
-    return PlainPlaces(each for each in found if matches(each[0]))
+    return PlainPlaces(entry for entry in found if matches(entry[0]))
 
 
 def keys_to_compare(before: Places, after: Places) -> list[bytes]:
     """The sorted keys whose records may differ between `before` and `after`."""
     if isinstance(before, NativePlaces) and isinstance(after, NativePlaces):
         return before.differing(after)
-    return sorted({key for each in (before, after) for key, _ in each.in_order()})
+    return sorted({key for offsets in (before, after) for key, _ in offsets.in_order()})

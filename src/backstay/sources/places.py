@@ -109,10 +109,10 @@ class _Walk:
             size = buffer[value_at + 1] if value_size > 2 and buffer[value_at] == 0x0A else 0x80
             key_end = value_at + 2 + size
             if size < 0x80 and key_end <= value_end:
-                key, place = buffer[value_at + 2 : key_end], value_at << _LENGTH_BITS | value_size
+                key, location = buffer[value_at + 2 : key_end], value_at << _LENGTH_BITS | value_size
             else:
                 key = hashkv.user_key(buffer, value_at, value_end)
-                place = value_at << _LENGTH_BITS | value_size if len(key) >= 0x80 else buffer[value_at:value_end]
+                location = value_at << _LENGTH_BITS | value_size if len(key) >= 0x80 else buffer[value_at:value_end]
             if not key or (matches is not None and not matches(key)):
                 continue  # a record without a key is the mark that a restore with a revision bump leaves
             if self._has_limits:
@@ -122,11 +122,11 @@ class _Walk:
                 if revision < self._first:
                     continue  # no release adds a record of revision 0 to its index
             if key_size == _PUT_SIZE and buffer[key_at + 8] == mvcc.SEPARATOR:
-                alive[key] = place
+                alive[key] = location
             elif mvcc.decode_revision(buffer[key_at:value_at]).tombstone:
                 alive.pop(key, None)
             else:
-                alive[key] = place
+                alive[key] = location
         if self._is_whole:  # only the first page can have records of revision 0
             self._has_limits = False
         return False
@@ -168,24 +168,24 @@ def entries(store: OpenedStore, alive: Places) -> Iterator[Entry]:
         yield from _plain_entries(store, alive)
         return
     make, whole = tuple.__new__, len(Entry._fields)
-    for each in alive.entries():
-        yield make(Entry, each) if len(each) == whole else entry_of(each[0], _bytes(store, each[1]))
+    for entry in alive.entries():
+        yield make(Entry, entry) if len(entry) == whole else entry_of(entry[0], _bytes(store, entry[1]))
 
 
 def entry_fields(store: OpenedStore, alive: Places) -> Iterator[EntryFields]:
     """Like `entries`, but as plain tuples, which take a third less time."""
     if not isinstance(alive, NativePlaces):
         return _plain_entries(store, alive)
-    return (entry_of(each[0], _bytes(store, each[1])) if len(each) == 2 else each for each in alive.entries())
+    return (entry_of(entry[0], _bytes(store, entry[1])) if len(entry) == 2 else entry for entry in alive.entries())
 
 
 def _plain_entries(store: OpenedStore, alive: Places) -> Iterator[Entry]:
     buffer = store.database.buffer
     match, make = _NUMBERS.match, tuple.__new__
-    for key, place in alive.in_order():
-        if isinstance(place, int) and len(key) < 0x80:  # the key comes first, after two bytes
-            at = (place >> _LENGTH_BITS) + 2 + len(key)
-            length = (place & _LENGTH_MASK) - 2 - len(key)
+    for key, location in alive.in_order():
+        if isinstance(location, int) and len(key) < 0x80:  # the key comes first, after two bytes
+            at = (location >> _LENGTH_BITS) + 2 + len(key)
+            length = (location & _LENGTH_MASK) - 2 - len(key)
             found = match(buffer[at : at + min(_HEAD_BYTES, length)])
             if found is not None:
                 create, mod, version, content = found.groups()
@@ -196,13 +196,13 @@ def _plain_entries(store: OpenedStore, alive: Places) -> Iterator[Entry]:
                     writes = version[0] if len(version) == 1 else _number(version)
                     yield make(Entry, (key, created, created if mod == create else _number(mod), writes, 0, size))
                     continue
-        yield entry_of(key, _bytes(store, place))
+        yield entry_of(key, _bytes(store, location))
 
 
 def items(store: OpenedStore, alive: Places) -> Iterator[KeyValue]:
     """The records themselves, in the order of keys."""
-    for _, place in alive.in_order():
-        yield mvcc.decode_key_value(_bytes(store, place))
+    for _, location in alive.in_order():
+        yield mvcc.decode_key_value(_bytes(store, location))
 
 
 def sifted_items(store: OpenedStore, alive: Places, sieve: Sieve) -> Iterator[KeyValue]:
@@ -210,8 +210,8 @@ def sifted_items(store: OpenedStore, alive: Places, sieve: Sieve) -> Iterator[Ke
     found = alive.in_order()
     if isinstance(alive, NativePlaces) and (hits := _hits(store, sieve.needles)) is not None:
         found = alive.sifted(hits, sieve.lets_through)
-    for _, place in found:
-        item = mvcc.decode_key_value(_bytes(store, place))
+    for _, location in found:
+        item = mvcc.decode_key_value(_bytes(store, location))
         if sieve.may_hold(item.value):
             yield item
 
@@ -237,21 +237,21 @@ def differing(
             yield key, item(before, mine), item(after, other)
 
 
-def item(store: OpenedStore, place: Place | None) -> KeyValue | None:
+def item(store: OpenedStore, location: Place | None) -> KeyValue | None:
     """The record at a place; None if there is no place."""
-    return mvcc.decode_key_value(_bytes(store, place)) if place is not None else None
+    return mvcc.decode_key_value(_bytes(store, location)) if location is not None else None
 
 
-def _bytes(store: OpenedStore, place: Place) -> bytes:
-    if isinstance(place, bytes):
-        return place
-    at = place >> _LENGTH_BITS
-    return store.database.buffer[at : at + (place & _LENGTH_MASK)]
+def _bytes(store: OpenedStore, location: Place) -> bytes:
+    if isinstance(location, bytes):
+        return location
+    at = location >> _LENGTH_BITS
+    return store.database.buffer[at : at + (location & _LENGTH_MASK)]
 
 
-def stored_bytes(place: Place) -> int:
+def stored_bytes(location: Place) -> int:
     """The size of a record as it is stored, in bytes."""
-    return place & _LENGTH_MASK if isinstance(place, int) else len(place)
+    return location & _LENGTH_MASK if isinstance(location, int) else len(location)
 
 
 def _number(varint: bytes) -> int:

@@ -21,4 +21,4 @@ class Sieve(NamedTuple):
 
     def may_hold(self, value: bytes) -> bool:
         """Whether the sieve accepts `value`."""
-        return any(each in value for each in self.needles) or self.lets_through(value[:HEAD_BYTES])
+        return any(needle in value for needle in self.needles) or self.lets_through(value[:HEAD_BYTES])

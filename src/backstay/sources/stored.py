@@ -124,13 +124,13 @@ class StoredSource(Closing):
     def live_sizes(self, revision: Revision = NEWEST) -> Iterator[tuple[Entry, int]]:
         """Every key with the size of its record in bytes."""
         alive = self._alive(_ALL, revision)
-        sizes = (places.stored_bytes(place) for _, place in alive.in_order())
+        sizes = (places.stored_bytes(location) for _, location in alive.in_order())
         return zip(places.entries(self._store, alive), sizes, strict=True)
 
     def superseded_sizes(self, revision: Revision = NEWEST) -> Iterator[tuple[bytes, int]]:
         """The key and size of every record that is superseded or deleted at a revision, tombstones included. No value is read."""
         at, alive = self._checked(revision), self._alive(_ALL, revision)
-        living = array("Q", sorted(place >> 32 for _, place in alive.in_order() if isinstance(place, int)))
+        living = array("Q", sorted(position >> 32 for _, position in alive.in_order() if isinstance(position, int)))
         is_whole = len(living) == len(alive)
         database = self._store.database
         bucket, buffer = database.bucket(schema.KEY), database.buffer
@@ -138,8 +138,8 @@ class StoredSource(Closing):
             for _, key_at, value_at, end in leaf.spans():
                 if int.from_bytes(buffer[key_at : key_at + 8], "big") > at:
                     return
-                place = bisect_left(living, value_at)
-                if place < len(living) and living[place] == value_at:
+                index = bisect_left(living, value_at)
+                if index < len(living) and living[index] == value_at:
                     continue
                 key = hashkv.user_key(buffer, value_at, end)
                 if key and (is_whole or alive.get(key) != buffer[value_at:end]):

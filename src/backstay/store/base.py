@@ -66,8 +66,8 @@ class Base:
         """The same as `record`, for many packed revisions."""
         items = self._lookup.items(packed) if self._lookup is not None else [None] * len(packed)
         return [
-            item if item is not None else self._missing(each >> MAIN_SHIFT)
-            for each, item in zip(packed, items, strict=True)
+            item if item is not None else self._missing(packed_revision >> MAIN_SHIFT)
+            for packed_revision, item in zip(packed, items, strict=True)
         ]
 
     def encode(

@@ -20,8 +20,8 @@ class Interest:
     def __init__(self, bodies: Iterable[Message]) -> None:
         self.leases: set[int] = set()
         ranges: set[KeyRange] = set()
-        for each in bodies:  # one at a time: together they are as large as the log
-            pending = [each]
+        for message in bodies:  # one at a time: together they are as large as the log
+            pending = [message]
             while pending:
                 body = pending.pop()
                 if isinstance(body, requests.Put):

@@ -128,7 +128,7 @@ class KeyIndex:
         if native.absent is None:
             return native.extension.newest_of(list(keys), self._histories)
         histories = map(self._histories.get, keys)
-        return [each if isinstance(each, int) else each[-1] for each in histories if each is not None]
+        return [history if isinstance(history, int) else history[-1] for history in histories if history is not None]
 
     def prefetch(self, keys: list[bytes], records: dict[int, KeyValue]) -> None:
         """Load the histories of `keys` and their newest `records` into the processor's caches, if there is the extension."""
@@ -199,7 +199,7 @@ class KeyIndex:
                 start, end = bisect_left(history, low), bisect_left(history, high)
                 if len(found) + end - start > most:
                     return None
-                found += [(each, key) for each in history[start:end]]
+                found += [(packed_revision, key) for packed_revision in history[start:end]]
         found.sort()
         return found
 

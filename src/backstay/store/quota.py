@@ -42,4 +42,4 @@ def cost(body: Message) -> int:
 
 
 def _branch_cost(operations: Iterable[Operation]) -> int:
-    return sum(cost(part) for each in operations for part in (each.put, each.txn) if part is not None)
+    return sum(cost(part) for operation in operations for part in (operation.put, operation.txn) if part is not None)

@@ -42,14 +42,16 @@ class RangeSet:
 
     def __init__(self, ranges: Iterable[KeyRange]) -> None:
         merged: list[KeyRange] = []
-        for each in sorted((each for each in ranges if not each.is_empty), key=lambda each: each.start):
+        for part in sorted(
+            (interval for interval in ranges if not interval.is_empty), key=lambda interval: interval.start
+        ):
             last = merged[-1] if merged else None
-            if last is None or (last.end is not None and last.end < each.start):
-                merged.append(each)
-            elif last.end is not None and (each.end is None or each.end > last.end):
-                merged[-1] = KeyRange(last.start, each.end)
+            if last is None or (last.end is not None and last.end < part.start):
+                merged.append(part)
+            elif last.end is not None and (part.end is None or part.end > last.end):
+                merged[-1] = KeyRange(last.start, part.end)
         self._ranges = merged
-        self._starts = [each.start for each in merged]
+        self._starts = [interval.start for interval in merged]
 
     def __iter__(self) -> Iterator[KeyRange]:
         return iter(self._ranges)

@@ -29,7 +29,7 @@ def write_records(writer: PageWriter, rows: Sequence[Row]) -> list[PagePlace]:
     """Write leaf pages with `rows`, which must be in the order of revisions."""
     if native.absent is not None:
         return writer.write_leaves((mvcc.encode_record(Record(unpack(packed), item)) for packed, item in rows), 0)
-    places: list[PagePlace] = []
+    positions: list[PagePlace] = []
     done = 0
     while done < len(rows):
         begun = time.perf_counter()
@@ -37,6 +37,6 @@ def write_records(writer: PageWriter, rows: Sequence[Row]) -> list[PagePlace]:
             rows, done, writer.next_page, writer.page_size, _PIECE_BYTES
         )
         writer.write_pages(pages)
-        places += found
+        positions += found
         time.sleep(time.perf_counter() - begun)
-    return places
+    return positions

@@ -68,11 +68,14 @@ class RecordLookup:
     def items(self, packed: Sequence[int]) -> list[KeyValue | None]:
         """The same as `item` for many packed revisions."""
         if self._find is None:
-            return [self.item(each >> MAIN_SHIFT, each >> SUB_SHIFT & MOST_SUB) for each in packed]
+            return [
+                self.item(packed_revision >> MAIN_SHIFT, packed_revision >> SUB_SHIFT & MOST_SUB)
+                for packed_revision in packed
+            ]
         rows = native.extension.find_records(self._buffer, self._page_size, self._starts, self.pages, packed)
         return [
-            tuple.__new__(KeyValue, row) if row is not None else self.item(*unpack(each)[:2])
-            for each, row in zip(packed, rows, strict=True)
+            tuple.__new__(KeyValue, row) if row is not None else self.item(*unpack(packed_revision)[:2])
+            for packed_revision, row in zip(packed, rows, strict=True)
         ]
 
     def encode(

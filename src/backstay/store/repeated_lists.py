@@ -53,14 +53,14 @@ class _List:
         keys, sizes = list[bytes](), list[int]()
         done = offset = 0
         for key in sorted(changes):
-            place = bisect_left(self.keys, key, done)
-            end = offset + sum(self.sizes[done:place])
+            index = bisect_left(self.keys, key, done)
+            end = offset + sum(self.sizes[done:index])
             parts.append(old[offset:end])
-            keys += self.keys[done:place]
-            sizes += self.sizes[done:place]
-            done, offset = place, end
-            if place < len(self.keys) and self.keys[place] == key:
-                done, offset = place + 1, end + self.sizes[place]
+            keys += self.keys[done:index]
+            sizes += self.sizes[done:index]
+            done, offset = index, end
+            if index < len(self.keys) and self.keys[index] == key:
+                done, offset = index + 1, end + self.sizes[index]
             item = changes[key]
             if item is not None:
                 row = mvcc.encode_rows((item,))

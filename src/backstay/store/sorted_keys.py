@@ -41,15 +41,15 @@ class SortedKeys:
         """Remove a key of the set."""
         if self._unsorted:
             self._settle()
-        place = bisect_right(self._firsts, key) - 1
-        chunk = self._chunks[place]
+        index = bisect_right(self._firsts, key) - 1
+        chunk = self._chunks[index]
         del chunk[bisect_left(chunk, key)]
         if chunk:
-            self._firsts[place] = chunk[0]
-            if len(chunk) >= _CHUNK // 4 or not place or len(self._chunks[place - 1]) > _CHUNK:
+            self._firsts[index] = chunk[0]
+            if len(chunk) >= _CHUNK // 4 or not index or len(self._chunks[index - 1]) > _CHUNK:
                 return
-            self._chunks[place - 1] += chunk
-        del self._chunks[place], self._firsts[place]
+            self._chunks[index - 1] += chunk
+        del self._chunks[index], self._firsts[index]
 
     def count(self, start: bytes, end: bytes | None) -> int:
         """How many keys are in [start, end); `end` None means all from `start` on."""
@@ -83,8 +83,8 @@ class SortedKeys:
         return self._place(start), self._place(end)
 
     def _place(self, key: bytes) -> tuple[int, int]:
-        place = max(bisect_right(self._firsts, key) - 1, 0)
-        return place, bisect_left(self._chunks[place], key)
+        index = max(bisect_right(self._firsts, key) - 1, 0)
+        return index, bisect_left(self._chunks[index], key)
 
     def _settle(self) -> None:
         """Move the keys that were added since the last call into the sorted lists."""
@@ -99,11 +99,11 @@ class SortedKeys:
             self._insert(key)
 
     def _insert(self, key: bytes) -> None:
-        place = max(bisect_right(self._firsts, key) - 1, 0)
-        chunk = self._chunks[place]
+        index = max(bisect_right(self._firsts, key) - 1, 0)
+        chunk = self._chunks[index]
         insort(chunk, key)
-        self._firsts[place] = chunk[0]
+        self._firsts[index] = chunk[0]
         if len(chunk) > 2 * _CHUNK:
-            self._chunks.insert(place + 1, chunk[_CHUNK:])
-            self._firsts.insert(place + 1, chunk[_CHUNK])
+            self._chunks.insert(index + 1, chunk[_CHUNK:])
+            self._firsts.insert(index + 1, chunk[_CHUNK])
             del chunk[_CHUNK:]

@@ -328,7 +328,7 @@ class StoreState:
         if bucket == schema.MEMBERS:
             return dict(map(membership.encode_member, self.cluster.members.values()))
         if bucket == schema.MEMBERS_REMOVED:
-            return {membership.encode_member_key(each): schema.REMOVED for each in self.cluster.removed}
+            return {membership.encode_member_key(member_id): schema.REMOVED for member_id in self.cluster.removed}
         return None
 
     def _changed_items(self, bucket: bytes) -> dict[bytes, bytes]:

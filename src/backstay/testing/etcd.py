@@ -118,11 +118,11 @@ class Etcd:
         """
         if self.running:
             return self
-        place = self._temporary()
+        directory = self._temporary()
         if not self._port:
             self._port = self._take_port()
         if self._wanted and self.certificates is None:
-            self.certificates = Certificates.make(place / "certificates")
+            self.certificates = Certificates.make(directory / "certificates")
         flags = {
             "name": "test",
             "data-dir": str(self.data_dir),
@@ -131,7 +131,7 @@ class Etcd:
             **({} if self._waits_for_disk else {"unsafe-no-fsync": "true"}),
             **self._flags,
         }
-        self._serving = ThreadServing(flags) if self._in_process else ChildServing(flags, place / "etcd.log")
+        self._serving = ThreadServing(flags) if self._in_process else ChildServing(flags, directory / "etcd.log")
         self._port = int(self._serving.start().rpartition(":")[2])
         return self
 

@@ -56,7 +56,7 @@ def decode_text(content: bytes) -> str:
 
 def odd_character(line: str) -> tuple[str, str]:
     """An invisible or unsuitable character in a line, and what to do about it; both empty if there is none."""
-    return next(((what, next_step) for each, what, next_step in _ODD if each in line), ("", ""))
+    return next(((what, next_step) for marker, what, next_step in _ODD if marker in line), ("", ""))
 
 
 def odd_line(text: str, line: int) -> tuple[int, str, str]:

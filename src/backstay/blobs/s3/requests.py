@@ -37,14 +37,14 @@ def service_address(endpoint: str, region: str) -> str:
 
 def virtual_host(bucket: str, endpoint: str, region: str) -> str:
     """The service's address with the bucket in its host. Raises `LOCATION_INVALID` where the host is an IP address."""
-    place = urlsplit(service_address(endpoint, region))
-    host = place.hostname or ""
+    url = urlsplit(service_address(endpoint, region))
+    host = url.hostname or ""
     if host.startswith(f"{bucket.lower()}."):  # the user has already added the bucket
-        return f"{place.scheme}://{place.netloc}{place.path}"
+        return f"{url.scheme}://{url.netloc}{url.path}"
     try:
         ipaddress.ip_address(host)
     except ValueError:
-        return f"{place.scheme}://{bucket}.{place.netloc}{place.path}"
+        return f"{url.scheme}://{bucket}.{url.netloc}{url.path}"
     raise invalid(f"`path-style=no` needs a host name, but {host} is an IP address: remove `path-style=no`")
 
 
@@ -75,10 +75,10 @@ class BucketRequests:
 
     def ask(self, method: str, path: str, query: str, body: bytes = b"") -> HttpResponse:
         """The answer; `query` is in canonical form. Raises `STORAGE_UNREACHABLE`, and `STORAGE_DENIED` without credentials."""
-        place = self._place
+        address = self._place
         # Escape every byte that is reserved in S3, in the request and in the signed text.
-        target = quote(f"{place.path.rstrip('/')}/{path}", safe="/-_.~")
-        headers = {"Host": place.netloc, "X-Amz-Content-Sha256": hashlib.sha256(body).hexdigest()}
+        target = quote(f"{address.path.rstrip('/')}/{path}", safe="/-_.~")
+        headers = {"Host": address.netloc, "X-Amz-Content-Sha256": hashlib.sha256(body).hexdigest()}
         if body:
             headers["Content-MD5"] = b64encode(hashlib.md5(body, usedforsecurity=False).digest()).decode()
         try:
@@ -86,7 +86,7 @@ class BucketRequests:
                 self._credentials.current().credentials, self._scope, headers, body, self._clock.now(),
                 method=method, path=target, query=query,
             )  # fmt: skip
-            url = f"{place.scheme}://{place.netloc}{target}?{query}"
+            url = f"{address.scheme}://{address.netloc}{target}?{query}"
             return exchange(method, url, body, signed, authority_pem=self._authority)
         except NoCredentials as problem:
             raise errors.STORAGE_DENIED.error(

@@ -35,5 +35,5 @@ def ahead(calls: Iterable[Callable[[], T]], at_once: int) -> Iterator[Callable[[
             while waiting:
                 yield waiting.popleft().result
         finally:
-            for each in waiting:
-                each.cancel()
+            for future in waiting:
+                future.cancel()

@@ -66,8 +66,8 @@ class RetriesExhausted(errors.BackstayError):
 class _Trial:
     """The attempts of one call."""
 
-    def __init__(self, patience: Patience, clock: Clock, source: random.Random) -> None:
-        self._patience, self._clock, self._random = patience, clock, source
+    def __init__(self, retry_policy: Patience, clock: Clock, source: random.Random) -> None:
+        self._patience, self._clock, self._random = retry_policy, clock, source
         self._begun = clock.monotonic()
         self._attempts: list[Attempt] = []
 
@@ -97,12 +97,12 @@ class RetryingStore(ForwardingStore):
         inner: BlobStore,
         clock: Clock,
         random_source: random.Random,
-        patience: Patience | None = None,
+        retry_policy: Patience | None = None,
     ) -> None:
         super().__init__(inner)
         self._clock = clock
         self._random = random_source
-        self._patience = patience or Patience()
+        self._patience = retry_policy or Patience()
 
     def put(self, name: str, content: Content, *, create_only: bool = True) -> int:
         trial = self._trial()

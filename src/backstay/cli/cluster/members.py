@@ -82,21 +82,21 @@ def status_text(status: ClusterStatus) -> str:
         ("MEMBER", "ROLE", "HEALTHY", "REVISION", "INDEX", "LAG", "SIZE", "VERSION", "PID", "ENDPOINT"),
         [
             (
-                each.name,
-                each.role,
-                "yes" if each.healthy else "NO",
-                _number(each.revision),
-                _number(each.raft_index),
-                _number(each.lag),
-                size_text(each.database_size) if each.database_size is not None else "-",
-                each.version or "-",
-                _number(each.pid),
-                each.endpoint,
+                member.name,
+                member.role,
+                "yes" if member.healthy else "NO",
+                _number(member.revision),
+                _number(member.raft_index),
+                _number(member.lag),
+                size_text(member.database_size) if member.database_size is not None else "-",
+                member.version or "-",
+                _number(member.pid),
+                member.endpoint,
             )
-            for each in status.members
+            for member in status.members
         ],
     )
-    notes = [f"{each.name}: {each.problem}" for each in status.members if each.problem]
+    notes = [f"{member.name}: {member.problem}" for member in status.members if member.problem]
     notes += [f"alarm: {alarm}" for alarm in status.alarms]
     if status.wants_user:
         notes.append("the store has users: give --user root[:PASSWORD] to see more")
@@ -208,8 +208,8 @@ def down(call: Call, *, directory: Path | None, name: str | None, purge: bool) -
 def _ended_text(report: DownReport, ended: str, removed: str) -> str:
     """The stopped members, and the removed and remaining files, as a plan or as a report."""
     lines = [
-        f"{ended} {each.name}, process {each.pid}{' (killed: it did not end by itself)' if each.was_killed else ''}"
-        for each in report.stopped
+        f"{ended} {member.name}, process {member.pid}{' (killed: it did not end by itself)' if member.was_killed else ''}"
+        for member in report.stopped
     ]
     lines += [f"{removed} {path}" for path in report.removed]
     lines += [f"stays: {path}" for path in report.kept]

@@ -74,14 +74,14 @@ def command(
     cluster, or to continue after an interruption. Of the connection options, only --user and --password are used.
     """
     environment = call.environment
-    place = place_of(directory, name)
+    cluster_dir = place_of(directory, name)
     settings = ask_password(connection)
     user, password = settings.user or "", (settings.password or "") if settings.user else ""
-    program = _program(etcd, environment) if etcd is not None or not (place / "cluster.json").exists() else None
-    wish = UpWish(place, program, name, members, source, True if tls else None, user, password, unpacking)
+    program = _program(etcd, environment) if etcd is not None or not (cluster_dir / "cluster.json").exists() else None
+    options = UpWish(cluster_dir, program, name, members, source, True if tls else None, user, password, unpacking)
     progress = call.reporting.watch()
     try:
-        plan = plan_up(wish, random.SystemRandom(), progress)
+        plan = plan_up(options, random.SystemRandom(), progress)
         if call.dry_run:
             progress.finish()
             call.show(plan, lambda: f"Plan (nothing was changed)\n\n{plan_text(plan)}")
@@ -94,7 +94,7 @@ def command(
         report = bring_up(plan, tools, user=user, password=password)
     except KeyboardInterrupt:
         progress.finish()
-        stop = suggest("backstay cluster down --directory {}", place)
+        stop = suggest("backstay cluster down --directory {}", cluster_dir)
         call.reporting.warn(f"interrupted: run the same command again to continue, or `{stop}` to stop all members")
         raise
     finally:
@@ -122,7 +122,7 @@ def plan_text(plan: UpPlan) -> str:
     )
     members = columns(
         ("MEMBER", "ENDPOINT", "PEER", "DIRECTORY"),
-        [(each.name, each.client_url, each.peer_url, each.data_directory) for each in cluster.members],
+        [(member.name, member.client_url, member.peer_url, member.data_directory) for member in cluster.members],
     )
     steps = "\n".join(f"  {number}. {printable(step)}" for number, step in enumerate(plan.steps, start=1))
     parts = [head, members, f"Steps:\n{steps}"]
@@ -149,7 +149,7 @@ def report_text(report: UpReport) -> str:
     )
     members = columns(
         ("MEMBER", "ENDPOINT", "DIRECTORY"),
-        [(each.name, each.client_url, each.data_directory) for each in cluster.members],
+        [(member.name, member.client_url, member.data_directory) for member in cluster.members],
     )
     exports = "\n".join(suggest("export {}={}", name, value) for name, value in report.environment.items())
     status = suggest("backstay cluster status --directory {}", cluster.directory)

@@ -71,13 +71,13 @@ def _reading_plain(path: Path, reading: Reading) -> dict[str, Plain]:
         "tiers": [] if found is None else list(found.tiers),
         "mistakes": [
             {
-                "line": each.line,
-                "key": each.key,
-                "problem": each.problem,
-                "expected": each.expected,
-                "suggestion": each.suggestion,
+                "line": mistake.line,
+                "key": mistake.key,
+                "problem": mistake.problem,
+                "expected": mistake.expected,
+                "suggestion": mistake.suggestion,
             }
-            for each in reading.mistakes
+            for mistake in reading.mistakes
         ],
     }
 
@@ -86,7 +86,7 @@ def _reading_text(path: Path, reading: Reading) -> str:
     """The result for people."""
     found = reading.configuration
     if found is None:
-        return "\n".join(printable(each.text(str(path))) for each in reading.mistakes)
+        return "\n".join(printable(mistake.text(str(path))) for mistake in reading.mistakes)
     counts = (
         (len(found.clusters), "cluster", "clusters"),
         (len(found.repositories), "repository", "repositories"),
@@ -115,10 +115,13 @@ def explain(call: Call, *, cluster: str, config: str) -> None:
     path = chosen_file(config)
     configuration = load(path)
     chosen = [named_cluster(configuration, cluster, path)] if cluster else list(configuration.clusters.values())
-    promises = [(each, promise_of(each)) for each in chosen]
+    promises = [(configured, promise_of(configured)) for configured in chosen]
     call.show(
-        [_promise_plain(each, promise) for each, promise in promises],
-        lambda: "\n\n".join(_promise_text(each, promise) for each, promise in promises) or f"{path} has no cluster",
+        [_promise_plain(configured, promise) for configured, promise in promises],
+        lambda: (
+            "\n\n".join(_promise_text(configured, promise) for configured, promise in promises)
+            or f"{path} has no cluster"
+        ),
     )
 
 
@@ -138,18 +141,18 @@ def _promise_plain(cluster: Cluster, promise: Promise) -> dict[str, Plain]:
         "interval_seconds": promise.interval.total_seconds(),
         "copies": [
             {
-                "name": each.name,
-                "form": each.form.value,
-                "location": each.location,
-                "site": each.site,
-                "system": each.system,
-                "object_store": each.object_store,
-                "every": str(each.every or tier.every),
-                "keep": str(each.keep or tier.keep),
-                "lock": each.lock,
-                "requires_copy": each.requires_copy,
+                "name": copy.name,
+                "form": copy.form.value,
+                "location": copy.location,
+                "site": copy.site,
+                "system": copy.system,
+                "object_store": copy.object_store,
+                "every": str(copy.every or tier.every),
+                "keep": str(copy.keep or tier.keep),
+                "lock": copy.lock,
+                "requires_copy": copy.requires_copy,
             }
-            for each in promise.copies
+            for copy in promise.copies
         ],
         "missing": list(promise.missing),
     }
@@ -167,11 +170,11 @@ def _promise_text(cluster: Cluster, promise: Promise) -> str:
         ("Runs start", _starts(promise)),
         ("Kept", tier.keep),
         *((("Any second", f"of the last {tier.archive}"),) if tier.archive is not None else ()),
-        *((each.name, rules) for each in promise.copies if (rules := _rules(each, promise))),
+        *((copy.name, rules) for copy in promise.copies if (rules := _rules(copy, promise))),
         ("Missing", "; ".join(promise.missing) or "nothing; the 3-2-1 rule is met"),
     ]
     copies: Sequence[Sequence[object]] = [
-        (each.name, each.form.value, each.site or "-", each.system, each.location) for each in promise.copies
+        (copy.name, copy.form.value, copy.site or "-", copy.system, copy.location) for copy in promise.copies
     ]
     return f"{pairs(rows)}\n\n{columns(('COPY', 'FORM', 'SITE', 'SYSTEM', 'LOCATION'), copies)}"
 

@@ -115,9 +115,9 @@ def command(
     repositories = _named(places)
     directory = (keys or file.parent).absolute()
     kept = Keys(directory / "operator.key", {name: directory / f"recovery-{name}.txt" for name in repositories})
-    wish = _wish(reached, cluster or _CLUSTER, tier or _TIER, repositories, kept.operator)
+    settings = _wish(reached, cluster or _CLUSTER, tier or _TIER, repositories, kept.operator)
     access = Access.from_arguments((), environment)
-    text = text_of(replace(wish, alert=alert.strip(), state_directory=access.personal_state))
+    text = text_of(replace(settings, alert=alert.strip(), state_directory=access.personal_state))
     read(text.encode()).require(str(file))
     for path in (kept.operator, *kept.recovery.values()):
         if path.exists():
@@ -146,27 +146,29 @@ def _asked(cluster: str, tier: str, alert: str) -> tuple[tuple[str, ...], str, s
             why="--to names the storage for the backups, and no terminal is available to ask for it",
             next_step="add `--to /mnt/backups`, or another storage such as `--to s3://bucket/etcd`",
         )
-    place = click.prompt("Where do backups go (a directory, s3://bucket/prefix, sftp://user@host/directory)", err=True)
+    location = click.prompt(
+        "Where do backups go (a directory, s3://bucket/prefix, sftp://user@host/directory)", err=True
+    )
     cluster = cluster or click.prompt("What is the name of the cluster", default=_CLUSTER, err=True)
     if not tier:
-        for each in BUILT_IN.values():
-            click.echo(f"  {each.name}: a backup every {each.every}, kept {each.keep}", err=True)
+        for built_in in BUILT_IN.values():
+            click.echo(f"  {built_in.name}: a backup every {built_in.every}, kept {built_in.keep}", err=True)
         tier = click.prompt("Which tier", type=click.Choice(list(BUILT_IN)), default=_TIER, err=True)
     if not alert:
         question = (
             "Who is told when backups fail (a mail address, https://HOOK, the path of a program; Enter for nobody)"
         )
         alert = click.prompt(question, default="", show_default=False, err=True)
-    return (place,), cluster, tier, alert
+    return (location,), cluster, tier, alert
 
 
-def _named(places: Sequence[str]) -> dict[str, str]:
+def _named(locations: Sequence[str]) -> dict[str, str]:
     """Locations by name, directories as absolute paths."""
     found: dict[str, str] = {}
-    for number, place in enumerate(places):
-        name, separator, location = place.partition("=")
+    for number, written in enumerate(locations):
+        name, separator, location = written.partition("=")
         if not separator or "/" in name:
-            name, location = PLACES[number] if number < len(PLACES) else f"place-{number + 1}", place
+            name, location = PLACES[number] if number < len(PLACES) else f"place-{number + 1}", written
         if name in found:
             raise errors.USAGE.error(
                 f"two repositories have the name {name!r}",
@@ -203,9 +205,13 @@ def _absolute(path: str) -> str:
 
 def _tell_shared_disk(repositories: dict[str, str], root: Path, reporting: Reporting) -> None:
     """Name the directories that are on the disk of the system. Often another disk should be mounted there."""
-    places = [Path(place.path) for place in map(parse_location, repositories.values()) if place.scheme == "file"]
+    directories = [
+        Path(parsed.path) for parsed in map(parse_location, repositories.values()) if parsed.scheme == "file"
+    ]
     shared = [
-        str(each) for each in places if root.exists() and each.exists() and each.stat().st_dev == root.stat().st_dev
+        str(path)
+        for path in directories
+        if root.exists() and path.exists() and path.stat().st_dev == root.stat().st_dev
     ]
     if shared:
         reporting.note(
@@ -230,14 +236,14 @@ def as_text(
 ) -> str:
     """The result for people: the files, the keys to move away, and the next commands."""
     if dry_run:
-        places = pairs([(f"Would make {name}", location) for name, location in repositories.items()])
-        return f"{text}\n{places}\nNothing was written."
+        preview = pairs([(f"Would make {name}", location) for name, location in repositories.items()])
+        return f"{text}\n{preview}\nNothing was written."
     rows = [("Wrote", str(file)), *((f"Made {name}", location) for name, location in repositories.items())]
     away = [
         f"{keys.operator} opens every backup: move it to where you restore, and keep a copy",
         *(f"{path} is for emergencies: print it and lock it away" for path in keys.recovery.values()),
     ]
-    commands = "\n".join(f"  {each}" for each in following)
+    commands = "\n".join(f"  {next_command}" for next_command in following)
     return f"{pairs(rows)}\n\nThese keys must leave this host:\n{bullets(away)}\n\nNext:\n{commands}"
 
 

@@ -143,8 +143,8 @@ def _of_each(
     return answers, failed
 
 
-def _health(each: tuple[str, Client]) -> Health:
-    text, client = each
+def _health(endpoint_client: tuple[str, Client]) -> Health:
+    text, client = endpoint_client
     begun = time.monotonic()
     try:
         client.log_in()

@@ -81,7 +81,7 @@ def shared_ctl_parameters() -> list[click.Parameter]:
     names = {name for parameter in shared_parameters() for name in parameter.opts}
     return [
         *shared_parameters(),
-        *(each for each in ctl_parameters(hidden=True) if not names.intersection(each.opts)),
+        *(parameter for parameter in ctl_parameters(hidden=True) if not names.intersection(parameter.opts)),
     ]
 
 
@@ -101,8 +101,8 @@ GROUPS = {
 }
 
 
-def _entry(path: str, section: Section, summary: str, place: str) -> CommandRow:
-    return CommandRow(f"{PATH} {path}", section, summary, f"backstay.cli.{place}")
+def _entry(path: str, section: Section, summary: str, target: str) -> CommandRow:
+    return CommandRow(f"{PATH} {path}", section, summary, f"backstay.cli.{target}")
 
 
 TABLE: tuple[CommandRow, ...] = (

@@ -91,9 +91,9 @@ class WatchCommand(CtlCommand):
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         if "--" in args:
-            place = args.index("--")
-            ctx.meta[_PROGRAM] = tuple(args[place + 1 :])
-            args = args[:place]
+            separator = args.index("--")
+            ctx.meta[_PROGRAM] = tuple(args[separator + 1 :])
+            args = args[:separator]
         return super().parse_args(ctx, args)
 
 

@@ -48,29 +48,29 @@ class Question:
         """Whether one object was requested by its name or key. This object is then printed without a list around it."""
         return len(self.wishes) == 1 and bool(self.wishes[0].name or self.wishes[0].key)
 
-    def found(self, wish: Wish, objects: Objects) -> Iterator[KubernetesObject]:
+    def found(self, request: Wish, objects: Objects) -> Iterator[KubernetesObject]:
         """The objects of one wish, in the order of their keys. Raises `OBJECT_NOT_FOUND` for a missing name or key."""
         from backstay.kube.objects import Choice
 
-        if wish.key:
-            yield objects.look_up(wish.key)
+        if request.key:
+            yield objects.look_up(request.key)
             return
-        resource = wish.resource
+        resource = request.resource
         if resource is None:
             return
         namespace = self.namespace if resource.namespaced else None
-        if wish.name and (namespace is not None or not resource.namespaced):
-            one = objects.get(resource, wish.name, namespace or "")
+        if request.name and (namespace is not None or not resource.namespaced):
+            one = objects.get(resource, request.name, namespace or "")
             if one is None:
-                raise not_found(resource, wish.name, namespace, objects)
+                raise not_found(resource, request.name, namespace, objects)
             yield one
             return
         is_empty = True
-        for each in objects.objects(Choice(resource, namespace, wish.name or None)):
+        for obj in objects.objects(Choice(resource, namespace, request.name or None)):
             is_empty = False
-            yield each
-        if wish.name and is_empty:
-            raise not_found(resource, wish.name, None, objects)
+            yield obj
+        if request.name and is_empty:
+            raise not_found(resource, request.name, None, objects)
 
 
 def ask(words: Sequence[str], objects: Objects, *, namespace: str | None, everywhere: bool) -> Question:
@@ -85,7 +85,9 @@ def ask(words: Sequence[str], objects: Objects, *, namespace: str | None, everyw
         return Question(tuple(Wish(key=word) for word in words), where)
     if any("/" in word for word in words):
         return Question(tuple(_slashed(word, objects) for word in words), where)
-    resources = tuple(dict.fromkeys(each for word in words[0].split(",") if word for each in _meant(word, objects)))
+    resources = tuple(
+        dict.fromkeys(resource for word in words[0].split(",") if word for resource in _meant(word, objects))
+    )
     if not resources:
         raise errors.USAGE.error(
             "the command needs a resource type or an etcd key",
@@ -93,8 +95,8 @@ def ask(words: Sequence[str], objects: Objects, *, namespace: str | None, everyw
         )
     names = tuple(dict.fromkeys(words[1:]))
     if not names:
-        return Question(tuple(Wish(each) for each in resources), where)
-    return Question(tuple(Wish(each, name) for each in resources for name in names), where)
+        return Question(tuple(Wish(resource) for resource in resources), where)
+    return Question(tuple(Wish(resource, name) for resource in resources for name in names), where)
 
 
 def _slashed(word: str, objects: Objects) -> Wish:
@@ -143,7 +145,7 @@ def _hint(resource: Resource, name: str, namespace: str | None, objects: Objects
                 else ", and its last state is compacted: look in an older backup"
             )
             return f"it was deleted at revision {deleted[-1]}{way}"
-    begins = [each for each in others if each.startswith(name)]
+    begins = [candidate for candidate in others if candidate.startswith(name)]
     near = begins or difflib.get_close_matches(name, others[:_COMPARED], 1)
     return f"did you mean {near[0]}?" if near else ""
 
@@ -160,26 +162,26 @@ def chosen(words: Sequence[str], objects: Objects, namespace: str | None) -> Wan
 
     Raises `RESOURCE_UNKNOWN`, `OBJECT_NOT_FOUND`, and `USAGE` if several namespaces have an object with that name.
     """
-    words = [part for each in words for part in _parts(each)]
-    slashed = ["/" in each for each in words]
+    words = [part for word in words for part in _parts(word)]
+    slashed = ["/" in word for word in words]
     if any(slashed):
         if not all(slashed):
             raise errors.USAGE.error(
                 "one command cannot have both types (pods) and single objects (pods/web)",
                 next_step="run the command twice: once with the types, once with the objects",
             )
-        named = [_one(each, objects, namespace) for each in words]
-    elif len(words) > 1 and not all(_is_type(each, objects) for each in words[1:]):
-        named = [_one(f"{words[0]}/{each}", objects, namespace) for each in words[1:]]
+        named = [_one(word, objects, namespace) for word in words]
+    elif len(words) > 1 and not all(_is_type(word, objects) for word in words[1:]):
+        named = [_one(f"{words[0]}/{word}", objects, namespace) for word in words[1:]]
     else:
-        return Wanted(tuple(dict.fromkeys(resource for each in words for resource in _meant(each, objects))))
+        return Wanted(tuple(dict.fromkeys(resource for word in words for resource in _meant(word, objects))))
     return Wanted(tuple(dict.fromkeys(resource for resource, _ in named)), frozenset(key for _, key in named))
 
 
 def _parts(word: str) -> list[str]:
     """The parts of `deploy,svc` and `cm/app,cm/web`; a key of etcd may contain commas."""
-    parts = [each for each in word.split(",") if each]
-    is_list = "/" not in word or all(each.count("/") == 1 for each in parts)
+    parts = [part for part in word.split(",") if part]
+    is_list = "/" not in word or all(part.count("/") == 1 for part in parts)
     return parts if is_list and not word.startswith("/") else [word]
 
 
@@ -193,12 +195,12 @@ def replaced(
     from backstay.kube.objects import Choice
 
     single, whole = set[bytes](), set[bytes]()
-    for word in (part for each in words for part in _parts(each)):
+    for word in (part for argument in words for part in _parts(argument)):
         found = chosen((word,), objects, namespace)
         single |= found.keys
-        for each in found.resources:
-            place = namespace if each.namespaced else None
-            whole |= {head.key for head in objects.heads(Choice(each, place))}
+        for resource in found.resources:
+            scope = namespace if resource.namespaced else None
+            whole |= {head.key for head in objects.heads(Choice(resource, scope))}
     return frozenset(single), frozenset(whole)
 
 
@@ -234,10 +236,10 @@ def _one(word: str, objects: Objects, namespace: str | None) -> tuple[Resource, 
     if not heads:
         raise not_found(resource, name, namespace if resource.namespaced else None, objects)
     if len(heads) > 1:
-        places = _some([each.identity.namespace for each in heads])
+        namespaces = _some([head.identity.namespace for head in heads])
         raise errors.USAGE.error(
             f"{len(heads)} {resource.resource} have the name {name}",
-            why=f"in {places}",
+            why=f"in {namespaces}",
             next_step="choose one namespace with -n NAMESPACE",
         )
     return resource, heads[0].key
@@ -264,20 +266,20 @@ def warn_if_absent(
     from backstay.kube.objects.inventory import inventory
     from backstay.sources import Selection
 
-    names = [each.group_resource for each in resources]
-    wanted = namespace if any(each.namespaced for each in resources) or not resources else None
+    names = [resource.group_resource for resource in resources]
+    wanted = namespace if any(resource.namespaced for resource in resources) or not resources else None
     found = []
-    for each in sources:
-        _ = each.resources  # loads the names of custom resources
-        found.append(inventory(each.source.keys(Selection(), each.settings.at), each.layout))
-    if any(each.has(names, wanted) for each in found):
+    for source in sources:
+        _ = source.resources  # loads the names of custom resources
+        found.append(inventory(source.source.keys(Selection(), source.settings.at), source.layout))
+    if any(counted.has(names, wanted) for counted in found):
         return False
-    what = next((text for each in found if (text := each.text(names, wanted))), "")
+    what = next((text for counted in found if (text := counted.text(names, wanted))), "")
     if not what:
         return False
     meant = " and ".join(names) or "objects"
-    place = f" in namespace {wanted}" if wanted is not None else ""
-    reporting.warn(printable(f"there are no {meant}{place}; {what}"), code="nothing-chosen")
+    where = f" in namespace {wanted}" if wanted is not None else ""
+    reporting.warn(printable(f"there are no {meant}{where}; {what}"), code="nothing-chosen")
     return True
 
 
@@ -287,19 +289,19 @@ def say_none_found(
     """Report that nothing was found, and where such objects exist. `is_chosen` is true if the user gave labels or fields."""
     from backstay.kube.objects import Choice
 
-    asked = [wish.resource for wish in question.wishes if wish.resource is not None]
+    asked = [request.resource for request in question.wishes if request.resource is not None]
     if is_chosen:
-        choices = (Choice(each, question.namespace if each.namespaced else None) for each in asked)
+        choices = (Choice(resource, question.namespace if resource.namespaced else None) for resource in asked)
         if rest := sum(1 for choice in choices for _ in objects.heads(choice)):
             reporting.note(
                 f"No resources found with these labels or fields; found without --selector and --field-selector: {rest}"
             )
             return
     others: list[str] = []
-    if question.namespace is None or not any(each.namespaced for each in resources):
+    if question.namespace is None or not any(resource.namespaced for resource in resources):
         reporting.note("No resources found")
     else:
-        heads = (head for each in asked if each.namespaced for head in objects.heads(Choice(each)))
+        heads = (head for resource in asked if resource.namespaced for head in objects.heads(Choice(resource)))
         others = sorted({head.identity.namespace for head in heads})
         hint = (
             printable(f"; other namespaces have some: {_some(others)} (add -n NAMESPACE, or -A for all)")

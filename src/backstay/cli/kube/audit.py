@@ -75,7 +75,9 @@ def command(
     now = call.now()
     with kube.open(source, call.reporting) as objects:
         if remedy is not None:
-            names = [objects.find(each).group_resource if "*" not in each else each for each in resources]
+            names = [
+                objects.find(resource).group_resource if "*" not in resource else resource for resource in resources
+            ]
             return _remedy(call, objects, remedy, names, provider, now, kube)
         target = Release.parse(target_version) if target_version else objects.release
         terms = Terms(now, target, kube.decryption())

@@ -32,22 +32,22 @@ class Choice:
         """Whether objects are chosen by a label or a field."""
         return bool(self.labels.requirements or self.fields.terms)
 
-    def shown(self, each: KubernetesObject) -> KubernetesObject | None:
+    def shown(self, obj: KubernetesObject) -> KubernetesObject | None:
         """The object as it may be shown; None if the selectors leave it out."""
         from backstay.kube.redaction import redact
 
         # Remove the values of Secrets first. Otherwise, somebody could guess them with selectors.
-        shown = each if self.show_secrets else redact(each)
+        shown = obj if self.show_secrets else redact(obj)
         return shown if self._fits(shown) else None
 
-    def _fits(self, each: KubernetesObject) -> bool:
+    def _fits(self, obj: KubernetesObject) -> bool:
         if not self.has_selector:
             return True
-        if each.json is None:
+        if obj.json is None:
             return False
-        metadata = each.json.get("metadata")
+        metadata = obj.json.get("metadata")
         labels = metadata.get("labels") if isinstance(metadata, dict) else None
-        return self.labels.fits(labels) and self.fields.fits(each.json)
+        return self.labels.fits(labels) and self.fields.fits(obj.json)
 
 
 def choice_options(function: CommandBody) -> CommandBody:

@@ -59,8 +59,8 @@ def tree(call: Call, *, source: str, selection: str, depth: int, names: bool, ku
             say_no_keys(objects.source, selection, objects.settings.at, call.reporting)
     branches = list(root.children.values())
     call.show(
-        [_twig_plain(each, "") for each in branches],
-        lambda: tree_text(("KEY", "KEYS", "BYTES"), [_twig(each) for each in branches]),
+        [_twig_plain(branch, "") for branch in branches],
+        lambda: tree_text(("KEY", "KEYS", "BYTES"), [_twig(branch) for branch in branches]),
     )
 
 
@@ -69,14 +69,14 @@ def _twig(branch: Branch) -> Twig:
     from backstay.values import size_text
 
     cells = (branch.keys, size_text(branch.value_bytes))
-    return Twig(branch.name, cells, tuple(_twig(each) for each in branch.children.values()))
+    return Twig(branch.name, cells, tuple(_twig(child) for child in branch.children.values()))
 
 
 def _twig_plain(branch: Branch, above: str) -> dict[str, Any]:
     path = f"{above}/{branch.name}" if above else branch.name
     facts: dict[str, Any] = {"path": path, "keys": branch.keys, "value_bytes": branch.value_bytes}
     if branch.children:
-        facts["below"] = [_twig_plain(each, path) for each in branch.children.values()]
+        facts["below"] = [_twig_plain(child, path) for child in branch.children.values()]
     return facts
 
 
@@ -117,19 +117,25 @@ def counts(call: Call, *, source: str, namespace: str | None, kube: KubeSettings
         if not counts:
             warn_if_absent([objects], [], namespace, call.reporting)
     totals = [
-        (category, [each for each in counts if each.category is category])
+        (category, [row for row in counts if row.category is category])
         for category in Category
-        if any(each.category is category for each in counts)
+        if any(row.category is category for row in counts)
     ]
 
     def table() -> str:
         rows: list[tuple[Any, ...]] = []
         for category, members in totals:
-            for index, each in enumerate(members):
+            for index, row in enumerate(members):
                 title = category.value if index == 0 else ""
-                rows.append((title, each.resource, each.objects, each.namespaces or "", size_text(each.value_bytes)))
+                rows.append((title, row.resource, row.objects, row.namespaces or "", size_text(row.value_bytes)))
         rows.append(
-            ("total", "", sum(each.objects for each in counts), "", size_text(sum(each.value_bytes for each in counts)))
+            (
+                "total",
+                "",
+                sum(entry.objects for entry in counts),
+                "",
+                size_text(sum(entry.value_bytes for entry in counts)),
+            )
         )
         return columns(("CATEGORY", "RESOURCE", "OBJECTS", "NAMESPACES", "BYTES"), rows)
 
@@ -143,40 +149,40 @@ def count(objects: Objects, namespace: str | None) -> list[Count]:
     from backstay.kube.values import Identity
     from backstay.sources import Selection
 
-    custom = {each.group_resource for each in objects.resources.custom}
+    custom = {resource.group_resource for resource in objects.resources.custom}
     found: dict[tuple[Category, str], list[Any]] = {}
-    for each in directories(objects.source.keys(Selection(), objects.settings.at)):
-        identity = objects.layout.identify(each.example)
+    for directory in directories(objects.source.keys(Selection(), objects.settings.at)):
+        identity = objects.layout.identify(directory.example)
         if namespace is not None and (identity is None or identity.namespace != namespace):
             continue
         identity = identity or Identity("", "", "", "", "", "")
         category = category_of(identity, is_custom=identity.group_resource in custom)
         sums = found.setdefault((category, identity.group_resource), [0, set(), 0])
-        sums[0] += each.keys
+        sums[0] += directory.keys
         sums[1].add(identity.namespace)
-        sums[2] += each.value_bytes
+        sums[2] += directory.value_bytes
     return sorted(
         (
             Count(category, resource, keys, len(namespaces - {""}), size)
             for (category, resource), (keys, namespaces, size) in found.items()
         ),
-        key=lambda each: each.resource,
+        key=lambda row: row.resource,
     )
 
 
 def _count_plain(category: Category, members: Sequence[Count]) -> dict[str, Any]:
     return {
         "category": category.value,
-        "objects": sum(each.objects for each in members),
-        "value_bytes": sum(each.value_bytes for each in members),
+        "objects": sum(row.objects for row in members),
+        "value_bytes": sum(row.value_bytes for row in members),
         "resources": [
             {
-                "resource": each.resource,
-                "objects": each.objects,
-                "namespaces": each.namespaces,
-                "value_bytes": each.value_bytes,
+                "resource": row.resource,
+                "objects": row.objects,
+                "namespaces": row.namespaces,
+                "value_bytes": row.value_bytes,
             }
-            for each in members
+            for row in members
         ],
     }
 
@@ -225,13 +231,13 @@ def _top_text(usage: Usage) -> str:
             [
                 (
                     name or "(none)",
-                    each.live,
-                    size_text(each.live_bytes),
-                    each.history,
-                    size_text(each.history_bytes),
-                    f"{(each.live_bytes + each.history_bytes) / max(1, usage.total_bytes):.1%}",
+                    row.live,
+                    size_text(row.live_bytes),
+                    row.history,
+                    size_text(row.history_bytes),
+                    f"{(row.live_bytes + row.history_bytes) / max(1, usage.total_bytes):.1%}",
                 )
-                for name, each in rows
+                for name, row in rows
             ],
         )
 
@@ -255,7 +261,7 @@ def _top_text(usage: Usage) -> str:
 
 def _top_plain(usage: Usage) -> dict[str, Any]:
     def shares(rows: Any) -> list[dict[str, Any]]:
-        return [{"name": name, **each._asdict()} for name, each in rows]
+        return [{"name": name, **row._asdict()} for name, row in rows]
 
     return {
         "revision": usage.revision,

@@ -81,7 +81,7 @@ class DiffFormat(Enum):
 @click.option("--show-secrets", is_flag=True, help="Print the values of Secrets too.")
 @click.option("--exit-code", is_flag=True, help="Exit with status 1 if there are differences.")
 @click.option(
-    "--output", "-o", "output", type=click.Choice([each.value for each in DiffFormat]), default=DiffFormat.TABLE.value,
+    "--output", "-o", "output", type=click.Choice([diff_format.value for diff_format in DiffFormat]), default=DiffFormat.TABLE.value,
     show_default=True, help="`patch` is a unified diff of YAML.",
 )  # fmt: skip
 @click.argument("words", metavar="A [B] [TYPE | TYPE/NAME]...", nargs=-1, required=True)
@@ -118,12 +118,12 @@ def diff(
         )
     types = words[1 if is_one else 2 :]
     with _both(words, kube, call.reporting, at_a, at_b, first, last) as (before, after):
-        resources = [find_in_either(each.partition("/")[0], before, after) for each in types]
+        resources = [find_in_either(type_name.partition("/")[0], before, after) for type_name in types]
         found = changes(
             before, after, resources=resources, namespace=namespace, noise=STANDARD if ignore_noise else None
         )
-        if any("/" in each for each in types):
-            found = _named(found, resources, [each.partition("/")[2] for each in types])
+        if any("/" in type_name for type_name in types):
+            found = _named(found, resources, [type_name.partition("/")[2] for type_name in types])
         found = awaited(found, call.reporting, "comparing")
         counts = _print(found if show_secrets else map(shown, found), DiffFormat(output))
         if not counts and warn_if_absent((before, after), resources, namespace, call.reporting):
@@ -135,7 +135,7 @@ def _named(
     found: Iterator[ObjectChange], resources: Sequence[Resource], names: Sequence[str]
 ) -> Iterator[ObjectChange]:
     """The changes of the named objects. Each name belongs to the resource at the same position; an empty name means all objects."""
-    wanted = {(each.group_resource, name) for each, name in zip(resources, names, strict=True)}
+    wanted = {(resource.group_resource, name) for resource, name in zip(resources, names, strict=True)}
     for change in found:
         kind = change.identity.group_resource
         if (kind, change.identity.name) in wanted or (kind, "") in wanted:
@@ -220,7 +220,7 @@ def lost(
     deleted: set[bytes] = set()
     found: list[tuple[bytes, list[str], dict[str, Plain]]] = []
     with kube.both(first, last, call.reporting) as (before, after):
-        resources = [find_in_either(each, before, after) for each in types]
+        resources = [find_in_either(type_name, before, after) for type_name in types]
         answer = lost(before, after, resources=resources, namespace=namespace)
         for change in awaited(answer.changes, call.reporting, "comparing"):
             counts[change.change] += 1
@@ -246,16 +246,16 @@ def lost(
                 "changes": [
                     {**plain, **({"deleted": times[key]._asdict()} if key in times else {})} for key, _, plain in found
                 ],
-                "counts": {each.value: counts[each] for each in Change},
+                "counts": {kind.value: counts[kind] for kind in Change},
                 "restored": answer.restored,
                 "by_itself": answer.by_itself,
-                "volumes": [{**each._asdict(), "fate": each.fate.name.lower()} for each in answer.volumes],
+                "volumes": [{**volume._asdict(), "fate": volume.fate.name.lower()} for volume in answer.volumes],
             },
             lambda: "",
         )
     if is_absent:
         return ExitStatus.USAGE
-    is_lost = any(counts[each] for each in Change if each is not Change.CREATED)
+    is_lost = any(counts[kind] for kind in Change if kind is not Change.CREATED)
     return ExitStatus.WARNINGS if is_lost else None
 
 
@@ -273,7 +273,7 @@ def _ending(answer: Lost, counts: Counter[Change]) -> str:
 
     lines = []
     if answer.volumes:
-        rows = [(each.name, each.claim, each.policy, each.where, str(each.fate)) for each in answer.volumes]
+        rows = [(volume.name, volume.claim, volume.policy, volume.where, str(volume.fate)) for volume in answer.volumes]
         lines += ["", columns(("VOLUME", "CLAIM", "POLICY", "WHERE", "DATA"), rows), ""]
     lines.append(render.summary(counts))
     if answer.restored:

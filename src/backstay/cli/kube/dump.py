@@ -60,15 +60,15 @@ def command(
         choice = Choice(objects.find(resource) if resource else None, namespace)
         at_the_end.callback(progress.finish)
         progress.begin("reading objects", None)
-        each: KubernetesObject
-        for each in objects.objects(choice):
+        obj: KubernetesObject
+        for obj in objects.objects(choice):
             count += 1
-            problems += each.problem is not None
-            lines.append(escape(encode(_line(each if show_secrets else redact(each)))))
+            problems += obj.problem is not None
+            lines.append(escape(encode(_line(obj if show_secrets else redact(obj)))))
             if len(lines) == _LINES_AT_ONCE:
                 click.echo("\n".join(lines))
                 lines.clear()
-            read_bytes += each.size
+            read_bytes += obj.size
             if read_bytes >= _PROGRESS_BYTES:
                 progress.advance(read_bytes)
                 read_bytes = 0
@@ -83,26 +83,26 @@ def command(
         )
 
 
-def _line(each: Any) -> dict[str, Any]:
+def _line(value: Any) -> dict[str, Any]:
     from backstay.sources import key_text
 
     line: dict[str, Any] = {
-        "key": key_text(each.key),
-        "modRevision": each.mod_revision,
-        "createRevision": each.create_revision,
-        "version": each.version,
-        "apiVersion": each.stored_api_version,
-        "kind": each.identity.kind,
-        "encoding": each.encoding.value,
-        "encrypted": each.encrypted,
-        "size": each.size,
+        "key": key_text(value.key),
+        "modRevision": value.mod_revision,
+        "createRevision": value.create_revision,
+        "version": value.version,
+        "apiVersion": value.stored_api_version,
+        "kind": value.identity.kind,
+        "encoding": value.encoding.value,
+        "encrypted": value.encrypted,
+        "size": value.size,
     }
-    if each.lease:
-        line["lease"] = each.lease
-    if each.problem is not None:
-        line["problem"] = {"code": each.problem.code, "text": each.problem.text}
-    if each.notes:
-        line["notes"] = list(each.notes)
-    if each.text:
-        line["text"] = each.text
-    return {**line, "json": each.json}
+    if value.lease:
+        line["lease"] = value.lease
+    if value.problem is not None:
+        line["problem"] = {"code": value.problem.code, "text": value.problem.text}
+    if value.notes:
+        line["notes"] = list(value.notes)
+    if value.text:
+        line["text"] = value.text
+    return {**line, "json": value.json}

@@ -119,7 +119,7 @@ def command(
             advice.warn_of_plain_apply(call.reporting)
         else:
             count = _write(
-                advice.watched(export), Path(output), [each for each in (objects, target) if each is not None]
+                advice.watched(export), Path(output), [side for side in (objects, target) if side is not None]
             )
             how = "kubectl apply -R -f {}"
             if advice.needs_stages:
@@ -158,7 +158,7 @@ def _say_left_out(export: Export, reporting: Reporting) -> None:
             count=len(subjects), reason=remark.name.lower(),
         )  # fmt: skip
     if export.lacking:
-        needed = [f"{each} (for {needed_by})" for each, needed_by in export.lacking.items()]
+        needed = [f"{reference} (for {needed_by})" for reference, needed_by in export.lacking.items()]
         more = f" and {len(needed) - _NAMED} more" if len(needed) > _NAMED else ""
         reporting.warn(
             printable(
@@ -251,8 +251,8 @@ def _write(export: Iterator[Ready], directory: Path, read: Sequence[Objects]) ->
             count += 1
         for parent, _, _ in os.walk(temporary):
             disk.sync_directory(Path(parent))
-        for each in read:
-            each.source.require_unchanged()
+        for objects in read:
+            objects.source.require_unchanged()
     return count
 
 

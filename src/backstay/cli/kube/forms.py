@@ -65,7 +65,7 @@ def read_form(text: str) -> Form:
             )
         return Form(name, argument)
     if name not in (*TABLES, *PLAIN) or equals:
-        known = ", ".join((*TABLES, *PLAIN, *(f"{each}=..." for each in WITH_ARGUMENT)))
+        known = ", ".join((*TABLES, *PLAIN, *(f"{form}=..." for form in WITH_ARGUMENT)))
         raise errors.USAGE.error(f"unknown output format {text!r}", next_step=f"choose {known}")
     return Form(name)
 
@@ -103,9 +103,9 @@ def text_of(
     from backstay.kube.printing.tabs import one_line
 
     if form.name == "name":
-        return listing.texts((each.json, one_line(f"{_kind(each)}/{each.identity.name}") + "\n") for each in every)
+        return listing.texts((obj.json, one_line(f"{_kind(obj)}/{obj.identity.name}") + "\n") for obj in every)
     # Leave out objects that could not be decoded, because `kubectl apply` would create empty objects.
-    items: Iterable[JsonObject] = (each.json for each in every if each.json is not None)
+    items: Iterable[JsonObject] = (obj.json for obj in every if obj.json is not None)
     if form.name in ("json", "yaml") and not managed:
         items = map(without_managed_fields, items)
     if form.name != "custom-columns":
@@ -113,8 +113,8 @@ def text_of(
     return _printed(form, items, listing, is_single=is_single, headers=headers)
 
 
-def _kind(each: KubernetesObject) -> str:
-    identity = each.identity
+def _kind(obj: KubernetesObject) -> str:
+    identity = obj.identity
     kind = (identity.kind or identity.resource).lower()
     return f"{kind}.{identity.group}" if identity.group else kind
 

@@ -121,50 +121,50 @@ class _Reading:
 
     def groups(self) -> Iterator[tuple[Resource | None, Iterable[KubernetesObject]]]:
         """The objects of each resource, read when they are iterated; a resource that is named twice in a row is one group."""
-        for resource, wishes in itertools.groupby(self._question.wishes, lambda wish: wish.resource):
+        for resource, requests in itertools.groupby(self._question.wishes, lambda wish: wish.resource):
             if resource is not None:
-                yield resource, itertools.chain.from_iterable(map(self._found, tuple(wishes)))
+                yield resource, itertools.chain.from_iterable(map(self._found, tuple(requests)))
                 continue
-            for wish in wishes:
-                found = list(self._found(wish))
+            for request in requests:
+                found = list(self._found(request))
                 yield _resource(found, self._objects), found
 
-    def _found(self, wish: Wish) -> Iterator[KubernetesObject]:
+    def _found(self, request: Wish) -> Iterator[KubernetesObject]:
         from backstay.kube.values import PROBLEMS
 
         if self.count == self._limit:
             return
-        for each in watched(self._there(wish), self._reporting, "read"):
-            if each.json is None:
+        for obj in watched(self._there(request), self._reporting, "read"):
+            if obj.json is None:
                 self.unreadable += 1
-                if not self.why_unreadable and each.problem is not None:
-                    self.why_unreadable = f"{PROBLEMS[each.problem.code]} ({each.problem.text})"
-                _refuse_single(self._question, each)
-            if (shown := self._choice.shown(each)) is not None:
+                if not self.why_unreadable and obj.problem is not None:
+                    self.why_unreadable = f"{PROBLEMS[obj.problem.code]} ({obj.problem.text})"
+                _refuse_single(self._question, obj)
+            if (shown := self._choice.shown(obj)) is not None:
                 self.count += 1
-                if each.problem is not None and each.problem.code == "not-converted":
+                if obj.problem is not None and obj.problem.code == "not-converted":
                     self.as_stored += 1
-                    self.why_as_stored = self.why_as_stored or f"{each.identity}: {each.problem.text}"
+                    self.why_as_stored = self.why_as_stored or f"{obj.identity}: {obj.problem.text}"
                 yield shown
             if self.count == self._limit:
                 return
 
-    def _there(self, wish: Wish) -> Iterator[KubernetesObject]:
+    def _there(self, request: Wish) -> Iterator[KubernetesObject]:
         """The objects of a wish. If the user asked for several objects and one is missing, the others are still shown."""
         try:
-            yield from self._question.found(wish, self._objects)
+            yield from self._question.found(request, self._objects)
         except errors.ObjectNotFound as problem:
             if self._question.is_single:
                 raise
             self.missing.append(problem)
 
 
-def _refuse_single(question: Question, each: KubernetesObject) -> None:
+def _refuse_single(question: Question, obj: KubernetesObject) -> None:
     if question.is_single:
-        why = str(each.problem) if each.problem is not None else each.text
-        is_closed = bool(each.encrypted)
+        why = str(obj.problem) if obj.problem is not None else obj.text
+        is_closed = bool(obj.encrypted)
         raise errors.OBJECT_UNREADABLE.error(
-            f"{each.identity} cannot be decoded",
+            f"{obj.identity} cannot be decoded",
             why=why,
             next_step=""
             if is_closed

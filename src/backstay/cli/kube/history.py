@@ -66,15 +66,15 @@ def history(
 
     with kube.open(source, call.reporting) as objects, call.reporting.waiting("reading"):
         key = _key(words, objects, namespace)
-        past = ((each.revision, each.object) for each in objects.versions(key))
+        past = ((version.revision, version.object) for version in objects.versions(key))
         found = list(chapters(past, show_secrets=show_secrets))
         if not found:
             what, where = f"{' '.join(words)} has no stored revision", f"revision {objects.revision}"
             raise errors.OBJECT_NOT_FOUND.error(what, where=where)
         found = found[-limit:] if limit else found
-        deleted = moments_around(objects, (each.revision for each in found if each.object is None))
+        deleted = moments_around(objects, (chapter.revision for chapter in found if chapter.object is None))
     call.show(
-        [_plain(each, deleted.get(each.revision)) for each in found],
+        [_plain(chapter, deleted.get(chapter.revision)) for chapter in found],
         lambda: _text(found, deleted, most=None if all_fields else _SHOWN_FIELDS),
     )
 
@@ -87,12 +87,15 @@ def _key(words: tuple[str, ...], objects: Objects, namespace: str | None) -> byt
             "the command shows the history of only one object",
             next_step="name one object: TYPE NAME, TYPE/NAME or its key",
         )
-    wish = question.wishes[0]
-    if wish.resource is not None:
+    request = question.wishes[0]
+    if request.resource is not None:
         where = question.namespace or ""
-        keys = [objects.layout.key(wish.resource, wish.name, where, prefix=each) for each in objects.layout.prefixes]
+        keys = [
+            objects.layout.key(request.resource, request.name, where, prefix=prefix)
+            for prefix in objects.layout.prefixes
+        ]
     else:
-        keys = list(objects.layout.candidates(wish.key))
+        keys = list(objects.layout.candidates(request.key))
     return next((key for key in keys if next(objects.versions(key), None) is not None), keys[0])
 
 
@@ -103,14 +106,14 @@ def _text(found: list[Chapter], deleted: Mapping[Revision, Moments], *, most: in
     colours = wants_colours()
     lines = []
     for chapter in found:
-        who = ", ".join(str(each) for each in chapter.authors)
+        who = ", ".join(str(author) for author in chapter.authors)
         facts = [
             f"revision {chapter.revision}",
             chapter.event.value,
             chapter.time or str(deleted.get(chapter.revision, "")),
             f"by {who}" if who else "",
         ]
-        sentence = printable("  ".join(each for each in facts if each))
+        sentence = printable("  ".join(fact for fact in facts if fact))
         lines.append(painted(sentence, _COLOURS.get(chapter.event.value, ""), colours))
         for field in chapter.fields[:most]:
             before, after = value_text(field.before), value_text(field.after)
@@ -129,14 +132,14 @@ def _plain(chapter: Chapter, moments: Moments | None) -> dict[str, Any]:
         "event": chapter.event.value,
         "time": chapter.time or None,
         **({} if moments is None else {"after": moments.after or None, "before": moments.before or None}),
-        "authors": [each._asdict() for each in chapter.authors],
+        "authors": [author._asdict() for author in chapter.authors],
         "fields": [
             {
-                "path": each.path,
-                **({} if each.before is MISSING else {"before": each.before}),
-                **({} if each.after is MISSING else {"after": each.after}),
+                "path": field.path,
+                **({} if field.before is MISSING else {"before": field.before}),
+                **({} if field.after is MISSING else {"after": field.after}),
             }
-            for each in chapter.fields
+            for field in chapter.fields
         ],
     }
 
@@ -191,8 +194,8 @@ def trace(
     is_reached = False
     with kube.open(source, call.reporting) as objects:
         resource = objects.find(kind)
-        place = namespace if resource.namespaced else ""
-        wanted = Identity(resource.group, "", resource.resource, resource.kind, place, name)
+        scope = namespace if resource.namespaced else ""
+        wanted = Identity(resource.group, "", resource.resource, resource.kind, scope, name)
         story = Story(wanted)
         if isinstance(objects.source, LiveSource):
             seconds = duration_seconds(duration) if duration else None
@@ -223,7 +226,7 @@ def _line(step: Step) -> str:
     from backstay.cli.render.tables import printable
 
     name = f"{step.identity.kind or step.identity.resource} {step.identity.name}"
-    by = ", ".join(dict.fromkeys(str(each) for each in step.authors))
+    by = ", ".join(dict.fromkeys(str(author) for author in step.authors))
     what = painted(step.event, _TRACE_COLOURS[step.event], wants_colours())
     details = f": {printable('; '.join(step.details))}" if step.details else ""
     return f"{step.revision:>8}  {printable(step.time or '-'):<20}  {printable(name)} {what}{details}" + (
@@ -246,5 +249,5 @@ def _event_plain(step: Step) -> dict[str, Plain]:
         "name": step.identity.name,
         "event": step.event,
         "details": list(step.details),
-        "by": [each.manager for each in step.authors],
+        "by": [author.manager for author in step.authors],
     }

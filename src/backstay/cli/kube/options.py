@@ -79,7 +79,7 @@ class KubeSettings:
         first. If neither source is a repository, these options are refused. `at_first` and `at_second` take precedence over --at.
         """
         access = self.sources.access
-        is_first, is_second = (find_repository(each, access) is not None for each in (first, second))
+        is_first, is_second = (find_repository(location, access) is not None for location in (first, second))
         plain = replace(self, sources=replace(self.sources, at="", cluster=""))
         left = plain if is_second and not is_first else self
         right = replace(plain if is_first and not is_second else self, revision=0)

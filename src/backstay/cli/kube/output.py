@@ -120,7 +120,7 @@ def _output(
         show_managed_fields,
         show_kind,
         show_labels,
-        tuple(part for each in label_columns for part in each.split(",")),
+        tuple(part for column in label_columns for part in column.split(",")),
     )
 
 

@@ -32,15 +32,15 @@ def watched(every: Iterable[KubernetesObject], reporting: Reporting, phase: str)
     with reporting.waiting(phase):  # the first object of a large file can take long
         first = list(itertools.islice(every, 1))
     try:
-        for each in itertools.chain(first, every):
-            done += each.size
+        for obj in itertools.chain(first, every):
+            done += obj.size
             if progress is None and done >= _BEGINS_AT:
                 progress = reporting.watch()
                 progress.begin(phase, None)
             if progress is not None and done >= _STEP:
                 progress.advance(done)
                 done = 0
-            yield each
+            yield obj
     finally:
         if progress is not None:
             progress.finish()
@@ -50,9 +50,9 @@ def awaited(found: Iterable[_Item], reporting: Reporting, phase: str) -> Iterato
     """`found`, with progress for `phase` while the next item takes longer than a second."""
     waiting = _Waiting(reporting, phase)
     try:
-        for each in found:
+        for item in found:
             waiting.pause()
-            yield each
+            yield item
             waiting.resume()
     finally:
         waiting.end()

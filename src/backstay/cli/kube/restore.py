@@ -119,7 +119,7 @@ def command(
                 "another backup of this cluster may have the missing objects: run the same command with that backup as SOURCE"
             )
             return ExitStatus.WARNINGS
-        if named.keys and any(each.identity.group_resource == _CLAIMS for each in plan.of(Action.KEEP)):
+        if named.keys and any(step.identity.group_resource == _CLAIMS for step in plan.of(Action.KEEP)):
             call.reporting.note(
                 "the PersistentVolumeClaim already exists; etcd has no files of volumes, so restore the files from a "
                 "backup of your storage"
@@ -127,7 +127,7 @@ def command(
         heading = f"{source}, revision {objects.revision}  ->  {access.server} ({access.context})"
         if call.dry_run:
             call.show(_plain(plan, objects, access), lambda: f"{printable(heading)}\n\n{plan_text(plan)}")
-            is_whole = not any(each.problem or each.action is Action.CONFLICT for each in plan.steps)
+            is_whole = not any(step.problem or step.action is Action.CONFLICT for step in plan.steps)
             return None if is_whole else ExitStatus.WARNINGS
         count = len(plan.writing)
         if count:

@@ -96,10 +96,10 @@ def command(
                 )
                 break
         if not hits:
-            resources = [objects.find(each) for each in types.split(",") if each]
+            resources = [objects.find(type_name) for type_name in types.split(",") if type_name]
             if not _is_there(objects, resources, namespace):
                 warn_if_absent([objects], resources, namespace, call.reporting)
-    call.show([_plain(each) for each in hits], lambda: _table(hits, history=history))
+    call.show([_plain(match) for match in hits], lambda: _table(hits, history=history))
     return None if hits else _FOUND_NOTHING
 
 
@@ -107,7 +107,7 @@ def _is_there(objects: Objects, resources: list[Resource], namespace: str | None
     """Whether any object was searched. If not, the command reports which objects exist."""
     from backstay.kube.objects import Choice
 
-    choices = [Choice(each, namespace) for each in resources] or [Choice(None, namespace)]
+    choices = [Choice(resource, namespace) for resource in resources] or [Choice(None, namespace)]
     return any(True for choice in choices for _ in objects.heads(choice))
 
 
@@ -146,7 +146,7 @@ def _objects(
     from backstay.kube.text_sieve import sieve_for
 
     sieve = sieve_for(wanted, objects.release, shows_secrets=show_secrets)
-    chosen = [Choice(objects.find(each), namespace) for each in types.split(",") if each]
+    chosen = [Choice(objects.find(type_name), namespace) for type_name in types.split(",") if type_name]
     for choice in chosen or [Choice(None, namespace)]:
         if history:
             yield from (past.object for past in objects.past(choice) if past.object is not None)
@@ -160,8 +160,8 @@ def _hits(
     from backstay.kube.printing.objects import without_managed_fields
     from backstay.kube.redaction import redact
 
-    for each in every:
-        given = each if show_secrets else redact(each)
+    for obj in every:
+        given = obj if show_secrets else redact(obj)
         if given.json is None:
             continue
         item = given.json if managed else without_managed_fields(given.json)

@@ -73,7 +73,7 @@ class Listing:
 
     def numbered(self, texts: Iterable[tuple[int, list[str]]]) -> Iterator[list[str]]:
         """The texts, sorted by their numbers. Callers pass this method as a `kube.printing.jsonpath.listed.Arrange`."""
-        return in_order((((number, 0, ""), each) for number, each in texts), self.spill, self.held_bytes)
+        return in_order((((number, 0, ""), lines) for number, lines in texts), self.spill, self.held_bytes)
 
     def _place(self, item: JsonObject | None) -> Place:
         from backstay.kube.printing.tables import UNREADABLE
@@ -85,12 +85,12 @@ def in_order(
     pieces: Iterable[tuple[Place, list[str]]], spill: Callable[[], Path], held_bytes: int = _HELD_BYTES
 ) -> Iterator[list[str]]:
     """The texts of the pieces, sorted by `Place`. Pieces with the same `Place` keep their order. Raises `TARGET_FULL`."""
-    numbered = ((place, number, piece) for number, (place, piece) in enumerate(pieces))
+    numbered = ((sort_key, number, piece) for number, (sort_key, piece) in enumerate(pieces))
     held: list[_Piece] = []
     size = 0
-    for each in numbered:
-        held.append(each)
-        size += _size(each)
+    for entry in numbered:
+        held.append(entry)
+        size += _size(entry)
         if size >= held_bytes:
             break
     else:
@@ -108,8 +108,8 @@ def _spilled(pieces: Iterable[_Piece], spill: Path, held_bytes: int) -> Iterator
 
     packing = Packing[_Piece](lambda many: json.dumps(list(many)).encode(), _decode, _size)
     with Sorter(_place, packing, spill, os.urandom, part_bytes=held_bytes) as sorter:
-        for each in pieces:
-            sorter.add(each)
+        for part in pieces:
+            sorter.add(part)
         yield from (piece for _, _, piece in sorter)
 
 

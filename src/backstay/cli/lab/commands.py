@@ -254,7 +254,7 @@ def _as_markdown(current: Current) -> str:
     attempt, words = current.attempt, current.lab.words
     spent = screen.clock(attempt.solved_after if attempt.solved_after is not None else attempt.seconds(now()))
     outcome = f"solved in {spent}" if attempt.solved_after is not None else f"not solved yet, {spent} spent"
-    rows = [f"| {screen.clock(each.seconds)} | {screen.moment(each.at)} | {each.what} |" for each in attempt.events]
+    rows = [f"| {screen.clock(event.seconds)} | {screen.moment(event.at)} | {event.what} |" for event in attempt.events]
     return "\n".join(
         [
             f"# {words.name}: {words.title}",

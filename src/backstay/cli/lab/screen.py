@@ -45,9 +45,9 @@ def practice() -> Practice:
     return Practice(labs_place(environment), environment)
 
 
-def is_inside(place: LabPlace) -> bool:
-    """Whether this process runs in the shell of the lab at `place`."""
-    return invocation.current().environment.get(marks.INSIDE) == str(place.behind)
+def is_inside(lab_dir: LabPlace) -> bool:
+    """Whether this process runs in the shell of the lab at `lab_dir`."""
+    return invocation.current().environment.get(marks.INSIDE) == str(lab_dir.behind)
 
 
 def typed(environment: Mapping[str, str]) -> str:
@@ -71,8 +71,8 @@ def story(words: Words, *, is_blind: bool = False) -> str:
     limit = width()
     if limit is not None and any(len(line) + len(_INDENT) > limit for line in lines):
         # Join the lines of each paragraph first. Otherwise, the end of each long line would get a line of its own.
-        blocks = (" ".join(each.split()) for each in words.story.strip().split("\n\n"))
-        lines = "\n\n".join("\n".join(wrapped(each, limit - len(_INDENT))) for each in blocks).splitlines()
+        blocks = (" ".join(part.split()) for part in words.story.strip().split("\n\n"))
+        lines = "\n\n".join("\n".join(wrapped(block, limit - len(_INDENT))) for block in blocks).splitlines()
     told = [f"{_INDENT}{line}" if line else "" for line in lines]
     return "\n".join(told if is_blind else [f"{words.name}: {words.title}", "", *told])
 
@@ -140,12 +140,12 @@ def solved_text(attempt: Attempt, words: Words, progress: Progress) -> str:
 
 def solved_count(progress: Progress) -> str:
     """The number of solved labs, such as `Solved: 2 of 10.`"""
-    return f"Solved: {sum(progress.is_solved(each) for each in NAMES)} of {len(NAMES)}."
+    return f"Solved: {sum(progress.is_solved(name) for name in NAMES)} of {len(NAMES)}."
 
 
 def next_step(progress: Progress, name: str) -> str:
     """The next command after this lab."""
-    following = next((each for each in NAMES if not progress.is_solved(each)), "")
+    following = next((lab_name for lab_name in NAMES if not progress.is_solved(lab_name)), "")
     return f"{name} start {following}" if following else "backstay quiz"
 
 

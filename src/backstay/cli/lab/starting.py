@@ -75,8 +75,8 @@ def start(call: Call, *, name: str | None, etcd: Path | None, length: str, no_sh
     elif (before := practice.left().get(lab.name)) is not None and before.held:
         at = f"paused at {screen.clock(before.spent)}, with {counted(before.held, 'fact')}"
         call.confirm(f"{lab.name} is {at}; `backstay lab resume` continues it. Start it again?")
-    wish = _wish(etcd, length, is_owned=not no_shell, is_blind=blind)
-    _begin(practice, lab, wish, call)
+    options = _wish(etcd, length, is_owned=not no_shell, is_blind=blind)
+    _begin(practice, lab, options, call)
 
 
 @own_command(examples="backstay lab resume\nbackstay lab resume exam --for 2h")
@@ -90,9 +90,9 @@ def resume(call: Call, *, name: str | None, length: str, no_shell: bool) -> None
     if name and before is not None and before.lab.name != name:
         before = None
     is_inside = before is not None and screen.is_inside(before.place)
-    wish = _wish(None, length, is_owned=not (no_shell or is_inside))
+    options = _wish(None, length, is_owned=not (no_shell or is_inside))
     is_there = before is not None and find_supervisor(before.place) is not None
-    current, supervisor = practice.resume(wish, name or "")
+    current, supervisor = practice.resume(options, name or "")
     change = screen.last_change(current.place.host)
     told = f"Your clock is at {screen.clock(current.attempt.seconds(now()))}. {change}".rstrip()
 
@@ -124,8 +124,8 @@ def reset(call: Call, *, name: str | None, etcd: Path | None, length: str) -> No
     engine = _engine(etcd)
     if before is not None and etcd is None and before.engine != BACKSTAY:
         engine = _engine(Path(before.programs["etcd"][0]))
-    wish = Start(engine, _until(length))
-    _begin(practice, load(chosen), wish, call)
+    options = Start(engine, _until(length))
+    _begin(practice, load(chosen), options, call)
 
 
 def _chosen(practice: Practice, is_blind: bool) -> str:
@@ -133,7 +133,7 @@ def _chosen(practice: Practice, is_blind: bool) -> str:
     if is_blind:
         return random.choice(NAMES)
     progress = practice.progress
-    return next((each for each in NAMES if not progress.is_solved(each)), NAMES[0])
+    return next((name for name in NAMES if not progress.is_solved(name)), NAMES[0])
 
 
 def _wish(etcd: Path | None, length: str, *, is_owned: bool, is_blind: bool = False) -> Start:
@@ -158,12 +158,12 @@ def _until(length: str) -> float:
     return now() + seconds
 
 
-def _begin(practice: Practice, lab: Lab, wish: Start, call: Call) -> None:
+def _begin(practice: Practice, lab: Lab, options: Start, call: Call) -> None:
     begun = time.monotonic()
-    current, supervisor = practice.begin(lab, wish, screen.Steps(call.reporting))
+    current, supervisor = practice.begin(lab, options, screen.Steps(call.reporting))
     took = time.monotonic() - begun
     call.show(_data(current), lambda: _opening(current, supervisor, took))
-    if wish.is_owned and call.output is Format.TABLE:
+    if options.is_owned and call.output is Format.TABLE:
         _shell(practice, current, supervisor, is_owner=True)
 
 

@@ -53,18 +53,18 @@ def command(call: Call, *, code: str | None) -> None:
     if code is None:
         call.show(known, lambda: overview(known))
         return
-    wanted = [each for each in known if each.code == code.strip().lower()]
+    wanted = [explanation for explanation in known if explanation.code == code.strip().lower()]
     if not wanted and (message := find_message(code)) is not None:
         of_message = Explanation(code=message.page, kind="message", meaning=message.means, next=message.fix)
         call.show([of_message], lambda: message_in_words(message))
         return
     if not wanted:
-        near = difflib.get_close_matches(code, [each.code for each in known], n=1)
+        near = difflib.get_close_matches(code, [explanation.code for explanation in known], n=1)
         raise errors.CODE_UNKNOWN.error(
             f"no error or finding has the code {code!r}",
             why=f"did you mean {near[0]!r}?" if near else "",
         )
-    call.show(wanted, lambda: "\n\n".join(in_words(each) for each in wanted))
+    call.show(wanted, lambda: "\n\n".join(in_words(explanation) for explanation in wanted))
 
 
 def explanations() -> list[Explanation]:
@@ -99,7 +99,10 @@ def message_in_words(message: Message) -> str:
 
 def overview(known: list[Explanation]) -> str:
     """All codes in columns."""
-    rows = [(each.code, each.severity or f"exit {each.exit}", each.meaning) for each in known]
+    rows = [
+        (explanation.code, explanation.severity or f"exit {explanation.exit}", explanation.meaning)
+        for explanation in known
+    ]
     return columns(("CODE", "SEVERITY OR EXIT", "MEANING"), rows)
 
 

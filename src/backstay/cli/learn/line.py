@@ -41,17 +41,19 @@ class Line:
 
 def read_line(command: click.Command, ctx: click.Context, environment: Mapping[str, str], incomplete: str) -> Line:
     """Split the line into the arguments and options of `command`."""
-    words, place = split_arg_string(environment.get("COMP_WORDS", "")), environment.get("COMP_CWORD", "")
+    words, word_index = split_arg_string(environment.get("COMP_WORDS", "")), environment.get("COMP_CWORD", "")
     # bash and zsh pass the position of the word that is completed. fish passes the word itself, which is always the last word.
-    end = int(place) if place.isdecimal() else len(words) - bool(incomplete)
+    end = int(word_index) if word_index.isdecimal() else len(words) - bool(incomplete)
     before = words[1:end]
     for part in ctx.command_path.split()[1:]:
         before = before[before.index(part) + 1 :] if part in before else before
     with_value = {
         name
-        for each in command.params
-        if isinstance(each, click.Option) and not each.is_flag and each.metavar != ""  # a switch has an empty metavar
-        for name in each.opts
+        for parameter in command.params
+        if isinstance(parameter, click.Option)
+        and not parameter.is_flag
+        and parameter.metavar != ""  # a switch has an empty metavar
+        for name in parameter.opts
     }
     arguments: list[str] = []
     options: dict[str, str] = {}

@@ -318,9 +318,11 @@ _LEAST_CELLS, _LONG_CELLS = 7, 12
 def find_message(text: str) -> Message | None:
     """The message in a pasted text, or None."""
     message = " ".join(_QUOTES.sub(lambda found: " " if found[0][1:] else "", text).lower().split())
-    whole = (each for each in MESSAGES if any(_pattern(words).search(message) for words in each.says))
+    whole = (
+        explanation for explanation in MESSAGES if any(_pattern(words).search(message) for words in explanation.says)
+    )
     return next(whole, None) or next(
-        (each for each in MESSAGES if any(_is_cut(words, message) for words in each.says)), None
+        (explanation for explanation in MESSAGES if any(_is_cut(words, message) for words in explanation.says)), None
     )
 
 
@@ -334,8 +336,8 @@ def _is_cut(words: str, message: str) -> bool:
     first, last = words.split(" ... ")[0], words.split(" ... ")[-1]
     begins = (first[:length] for length in range(_LEAST_CELLS, len(first)))
     ends = (last[-length:] for length in range(_LEAST_CELLS, len(last)))
-    return any(_is_telling(each) and message.endswith(each) for each in begins) or any(
-        _is_telling(each) and message.startswith(each) for each in ends
+    return any(_is_telling(prefix) and message.endswith(prefix) for prefix in begins) or any(
+        _is_telling(suffix) and message.startswith(suffix) for suffix in ends
     )
 
 

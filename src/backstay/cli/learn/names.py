@@ -62,7 +62,7 @@ def _completing(
         if has_paths and not found:
             return [CompletionItem(incomplete, type="file")]  # the shell completes paths itself
         paths = _paths(incomplete) if has_paths else []
-        return [CompletionItem(each) for each in dict.fromkeys([*found, *paths])]
+        return [CompletionItem(word) for word in dict.fromkeys([*found, *paths])]
 
     return complete
 
@@ -73,15 +73,15 @@ def _found(command: click.Command, offer: Offer, ctx: click.Context, incomplete:
     known = ctx.find_object(invocation.Invocation)
     line = read_line(command, ctx, {} if known is None else known.environment, incomplete)
     names = ThreadedWorkers().work({"names": lambda: list(offer(line))}, _SECONDS)["names"]
-    return [each for each in names if each.startswith(incomplete)] if isinstance(names, list) else []
+    return [name for name in names if name.startswith(incomplete)] if isinstance(names, list) else []
 
 
 def _paths(incomplete: str) -> list[str]:
     """Matching files in the current directory. bash does not complete paths itself if it gets names."""
     hidden = incomplete.startswith(".")
-    found = sorted(each for each in Path().iterdir() if each.name.startswith(incomplete))
+    found = sorted(path for path in Path().iterdir() if path.name.startswith(incomplete))
     return [
-        f"{each.name}/" if each.is_dir() else each.name for each in found if hidden or not each.name.startswith(".")
+        f"{path.name}/" if path.is_dir() else path.name for path in found if hidden or not path.name.startswith(".")
     ]
 
 
@@ -118,12 +118,12 @@ def _backups(line: Line) -> list[str]:
     from backstay.telemetry import SilentReporter
 
     known = _repositories(line)
-    place = next(word for word in line.words if word in known or (Path(word) / "backstay.json").is_file())
-    named = look_up(place, "", line.environment, Path())
-    location = place if named is None else named.entry.location
+    source = next(word for word in line.words if word in known or (Path(word) / "backstay.json").is_file())
+    named = look_up(source, "", line.environment, Path())
+    location = source if named is None else named.entry.location
     if parse_location(location).scheme != "file":
         return list(_WORDS)
     access = Access.from_arguments((), line.environment, named=named)
     with opened_repository(location, access, SilentReporter()) as repository:
         points = read_catalogue(repository).points
-    return [*_WORDS, *(each.id for each in points[-_BACKUPS_SHOWN:])]
+    return [*_WORDS, *(point.id for point in points[-_BACKUPS_SHOWN:])]

@@ -31,7 +31,7 @@ def namespaces(line: Line) -> list[str]:
     from backstay.kube.objects import Choice
 
     with _opened(line) as objects:
-        return [each.identity.name for each in objects.heads(Choice(objects.find("namespaces")))]
+        return [head.identity.name for head in objects.heads(Choice(objects.find("namespaces")))]
 
 
 def kinds_and_names(line: Line) -> list[str]:
@@ -43,7 +43,7 @@ def kinds_and_names(line: Line) -> list[str]:
     if words and "/" not in words[0]:
         return _names(line, words[0])
     before, comma, _ = line.incomplete.rpartition(",")
-    return [f"{before}{comma}{each}" for each in kinds(line)]
+    return [f"{before}{comma}{kind_name}" for kind_name in kinds(line)]
 
 
 def kinds(line: Line) -> list[str]:
@@ -57,7 +57,7 @@ def kinds(line: Line) -> list[str]:
             resources = tuple(objects.resources)
     except (BackstayError, OSError):
         pass
-    return ["all", *dict.fromkeys(each.resource for each in resources if not each.is_special)]
+    return ["all", *dict.fromkeys(resource.resource for resource in resources if not resource.is_special)]
 
 
 def _names(line: Line, kind: str) -> list[str]:
@@ -68,7 +68,7 @@ def _names(line: Line, kind: str) -> list[str]:
         resource = objects.find(kind)
         namespace = line.option("-n", "--namespace") or "default"
         choice = Choice(resource, namespace if resource.namespaced and not everywhere else None)
-        return [each.identity.name for each in itertools.islice(objects.heads(choice), _MOST)]
+        return [head.identity.name for head in itertools.islice(objects.heads(choice), _MOST)]
 
 
 @contextmanager

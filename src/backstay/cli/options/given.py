@@ -49,8 +49,8 @@ def made(function: object, arguments: Mapping[str, Any]) -> dict[str, Any]:
         return dict(arguments)
     values, taken = dict(arguments), set()
     for name, make in reversed(families):
-        wanted = [each for each in inspect.signature(make).parameters if each in values]
-        values[name] = make(**{each: values[each] for each in wanted})
+        wanted = [parameter for parameter in inspect.signature(make).parameters if parameter in values]
+        values[name] = make(**{field_name: values[field_name] for field_name in wanted})
         taken |= {name, *wanted}
     named = inspect.signature(function).parameters
     return {name: value for name, value in values.items() if name in named or name not in taken}

@@ -78,7 +78,7 @@ def repository_command(*, examples: str, changes: bool = False) -> Callable[[Com
 
     def decorate(function: CommandBody) -> Command:
         given = getattr(function, "__click_params__", [])
-        arguments = [each.name for each in given if isinstance(each, click.Argument)]
+        arguments = [parameter.name for parameter in given if isinstance(parameter, click.Argument)]
         if "repository" not in arguments:
             function = attach(function, [_repository_argument(is_optional=not changes and not arguments)])
         function = with_call(function, RepositoryCall, changes=changes, asks=False)
@@ -187,13 +187,13 @@ def _require_use_of_passphrase(location: str) -> None:
     """Check the location before the user types a passphrase. The command would check it only afterwards."""
     from backstay.blobs.location import parse_location
 
-    place, is_new = parse_location(location), click.get_current_context().info_name == "init"
-    if place.scheme != "file":
+    parsed, is_new = parse_location(location), click.get_current_context().info_name == "init"
+    if parsed.scheme != "file":
         return
-    is_there = (Path(place.path) / DESCRIPTION).is_file()
+    is_there = (Path(parsed.path) / DESCRIPTION).is_file()
     if is_new and is_there:
         raise errors.REPOSITORY_EXISTS.error(f"`{location}` already has a repository", where=location)
-    if not is_new and not Path(place.path).is_dir():
+    if not is_new and not Path(parsed.path).is_dir():
         raise errors.STORAGE_ABSENT.error(f"the directory `{location}` does not exist", where=location)
 
 

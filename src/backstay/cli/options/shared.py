@@ -116,7 +116,7 @@ def _reporting() -> Reporting:
     flags = given_flags(click.get_current_context())
     environment = invocation.current().environment
     log_format = flags.get("log_format", (environment.get("BACKSTAY_LOG_FORMAT") or LogFormat.TEXT.value,))[-1]
-    if log_format not in {each.value for each in LogFormat}:
+    if log_format not in {choice.value for choice in LogFormat}:
         raise errors.USAGE.error(
             f"unknown log format {log_format!r}",
             where="BACKSTAY_LOG_FORMAT",
@@ -176,7 +176,7 @@ def chosen_files(config: str) -> list[Path]:
         return [directory]  # `chosen_file` needs the context of click, which other threads do not have
     if not config or not directory.is_dir():
         return [chosen_file(config)]
-    found = sorted(each for each in directory.glob("*.toml") if each.is_file())
+    found = sorted(path for path in directory.glob("*.toml") if path.is_file())
     if not found:
         raise errors.CONFIGURATION_NOT_FOUND.error("the directory has no configuration file (`*.toml`)", where=config)
     return found
@@ -255,7 +255,7 @@ def connection_parameters(*, hidden: bool = False) -> list[click.Parameter]:
 def reporting_parameters(*, hidden: bool = False) -> list[click.Parameter]:
     """The options for notes, logs and progress."""
     add = functools.partial(collecting, section=OUTPUT, hidden=hidden)
-    logs, modes = [each.value for each in LogFormat], [each.value for each in ProgressMode]
+    logs, modes = [log_format.value for log_format in LogFormat], [mode.value for mode in ProgressMode]
     return [
         add(["--quiet", "-q"], "quiet", kind=SwitchOption, help="No progress and no notes: results and errors only."),
         add(["--log-format"], "log_format", type=click.Choice(logs), help="How messages on stderr are written."),
@@ -271,7 +271,7 @@ def collecting(names: list[str], name: str, *, kind: type[Option] = Option, **at
             return
         values = value if isinstance(value, tuple) else (value,)
         flags = ctx.meta.setdefault(FLAGS, {})
-        flags[name] = flags.get(name, ()) + tuple(_word(each) for each in values)
+        flags[name] = flags.get(name, ()) + tuple(_word(element) for element in values)
 
     return kind(names, expose_value=False, callback=collect, **attributes)
 

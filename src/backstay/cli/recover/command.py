@@ -107,7 +107,7 @@ _PATH = click.Path(path_type=Path, readable=False)
     "whom",
     metavar="NAME",
     help="With --stand-by: the host that recovers the cluster. With --from: show the recovery commands for hosts with this "
-    f"distribution ({', '.join(each.value for each in Distribution)}). On such a host, --for is not needed.",
+    f"distribution ({', '.join(distribution.value for distribution in Distribution)}). On such a host, --for is not needed.",
 )
 @click.option("--plan", "plan_only", is_flag=True, help="The same as --dry-run.")
 @click.option("--etcd", type=_PATH, metavar="FILE", help="The etcd program that verifies the restored data.")
@@ -211,7 +211,7 @@ def _distribution(name: str) -> Distribution:
     try:
         return Distribution(name)
     except ValueError as problem:
-        known = ", ".join(each.value for each in Distribution)
+        known = ", ".join(distribution.value for distribution in Distribution)
         raise errors.USAGE.error(
             f"`{name}` is not a supported distribution", where="--for", why=f"with --from, --for must be one of {known}"
         ) from problem

@@ -91,4 +91,4 @@ def _way_text(way: OwnWay) -> str:
 
 
 def _steps_text(steps: tuple[Step, ...]) -> str:
-    return columns(("HOST", "COMMAND", ""), [(each.where, each.command, f"# {each.what}") for each in steps])
+    return columns(("HOST", "COMMAND", ""), [(step.where, step.command, f"# {step.what}") for step in steps])

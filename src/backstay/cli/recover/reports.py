@@ -32,7 +32,7 @@ def plan_text(plan: RecoverPlan) -> str:
             ("Snapshot", plan.snapshot),
             ("Revision", f"{plan.revision_before}, raised to {plan.revision_after}"),
             ("Data", f"{plan.data_directory}, owner {plan.owner.uid}:{plan.owner.gid}, mode {plan.owner.mode:04o}"),
-            ("Old data", f"kept as {', '.join(str(each.kept) for each in plan.exchanges)}"),
+            ("Old data", f"kept as {', '.join(str(exchange.kept) for exchange in plan.exchanges)}"),
             ("Seconds", f"about {plan.seconds:.0f}"),
         ]
     )
@@ -51,7 +51,7 @@ def join_plan_text(plan: JoinPlan) -> str:
     if plan.replaced:
         rows.append(("In place of", f"{plan.replaced_name} (member {plan.replaced})"))
     rows += [
-        ("Old data", f"kept as {', '.join(str(each.kept) for each in plan.exchanges)}"),
+        ("Old data", f"kept as {', '.join(str(exchange.kept) for exchange in plan.exchanges)}"),
         ("Seconds", f"about {plan.seconds:.0f}"),
     ]
     parts = [pairs(rows), _steps(plan.steps)]
@@ -120,7 +120,7 @@ def join_text(report: JoinReport) -> str:
     rows.append(("Journal", report.journal))
     members = columns(
         ("MEMBER", "ROLE", "ID", "ENDPOINT"),
-        [(each["name"], each["role"], each["id"], each["url"]) for each in report.members],
+        [(member["name"], member["role"], member["id"], member["url"]) for member in report.members],
     )
     parts = [pairs(rows), members, *(f"Note: {printable(note)}" for note in report.notes)]
     if report.next_hosts:

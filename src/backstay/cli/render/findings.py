@@ -22,8 +22,8 @@ def findings_table(findings: Iterable[Finding]) -> str:
     ordered = sorted(findings, key=lambda finding: -finding.severity)
     if not ordered:
         return ""
-    rows = [(str(each.severity).upper(), each.code, _subject(each), each.evidence) for each in ordered]
-    remedies = dict.fromkeys((each.code, each.remedy) for each in ordered if each.remedy)
+    rows = [(str(finding.severity).upper(), finding.code, _subject(finding), finding.evidence) for finding in ordered]
+    remedies = dict.fromkeys((finding.code, finding.remedy) for finding in ordered if finding.remedy)
     lines = [columns(HEADER, rows), ""]
     lines += [paragraph(f"{code}: {printable(remedy)}") for code, remedy in remedies]
     return "\n".join(lines).rstrip("\n")
@@ -33,14 +33,14 @@ def findings_plain(findings: Iterable[Finding]) -> list[Plain]:
     """The findings for JSON and YAML, in the order in which they were found."""
     return [
         {
-            "severity": str(each.severity),
-            "code": each.code,
-            "subject": each.subject,
-            "evidence": each.evidence,
-            "remedy": each.remedy,
-            "offset": each.offset,
+            "severity": str(finding.severity),
+            "code": finding.code,
+            "subject": finding.subject,
+            "evidence": finding.evidence,
+            "remedy": finding.remedy,
+            "offset": finding.offset,
         }
-        for each in findings
+        for finding in findings
     ]
 
 

@@ -7,13 +7,13 @@ from backstay.deploy.pod import ClusterWish, KubernetesObject
 from backstay.suggest import Command, suggest
 
 
-def manifest_name(each: KubernetesObject, deployment: Deployment) -> str:
+def manifest_name(manifest: KubernetesObject, deployment: Deployment) -> str:
     """`cronjob.yaml` for the agent, and `cronjob-maint.yaml` for the maintainer."""
-    ending = each["metadata"]["name"].removeprefix(deployment.name) if each["kind"] == "CronJob" else ""
-    return f"{each['kind'].lower()}{ending}.yaml"
+    ending = manifest["metadata"]["name"].removeprefix(deployment.name) if manifest["kind"] == "CronJob" else ""
+    return f"{manifest['kind'].lower()}{ending}.yaml"
 
 
-def manifest_text(each: KubernetesObject) -> str:
+def manifest_text(manifest: KubernetesObject) -> str:
     """An object as YAML for people, with texts of several lines as blocks."""
     import yaml
 
@@ -24,39 +24,39 @@ def manifest_text(each: KubernetesObject) -> str:
         return dumper.represent_scalar("tag:yaml.org,2002:str", value, style="|" if "\n" in value else None)
 
     Dumper.add_representer(str, text)
-    return yaml.dump(each, Dumper=Dumper, sort_keys=False, allow_unicode=True, width=120)
+    return yaml.dump(manifest, Dumper=Dumper, sort_keys=False, allow_unicode=True, width=120)
 
 
-def manifests_heading(deployment: Deployment, wish: ClusterWish) -> str:
+def manifests_heading(deployment: Deployment, options: ClusterWish) -> str:
     """The steps before `kubectl apply`, as comments."""
-    where = suggest("-n {}", wish.namespace)
+    where = suggest("-n {}", options.namespace)
     lines = [
         f"Written by `backstay deploy cronjob`: {deployment.cluster}, checked "
-        + (f"at `{wish.schedule}`." if wish.schedule else f"every {_minutes(deployment.minutes)}.")
+        + (f"at `{options.schedule}`." if options.schedule else f"every {_minutes(deployment.minutes)}.")
     ]
-    if wish.secret:
+    if options.secret:
         literals = Command("".join(suggest(" --from-literal={}=...", name) for name in deployment.variables))
         lines += [
             "First create this Secret with the keys of your storage (other variables: docs/guide/storages.md):",
-            suggest("  kubectl create secret generic {} {}{}", wish.secret, where, literals),
+            suggest("  kubectl create secret generic {} {}{}", options.secret, where, literals),
         ]
-    if wish.signing_key_secret:
+    if options.signing_key_secret:
         make = "  kubectl create secret generic {} {} --from-file=signing.key"
-        lines.append(suggest(make, wish.signing_key_secret, where))
+        lines.append(suggest(make, options.signing_key_secret, where))
     else:
         lines += [
             "Each repository must trust the key of the node: run "
             f"`{suggest('backstay init REPO --state-dir {}', deployment.state)}` there, or",
             "`backstay admit`; or give one key to every node with --signing-key-secret.",
         ]
-    if wish.identity_secret:
+    if options.identity_secret:
         make = "  kubectl create secret generic {} {} --from-file=operator.key"
-        lines.append(suggest(make, wish.identity_secret, where))
+        lines.append(suggest(make, options.identity_secret, where))
     if "sftp" in deployment.credentials:
         lines.append(
             "The image of `make image` does not support SFTP: add backstay's extra `sftp` to it, or use `deploy systemd`."
         )
-    if not wish.node:
+    if not options.node:
         lines.append(
             "With several control-plane nodes use --node: on another node, the first backup is a full one again."
         )

@@ -49,9 +49,9 @@ def change_lines(change: ObjectChange, colours: bool) -> Iterator[str]:
         yield f"    ... and {len(change.fields) - _SHOWN_FIELDS} more fields (-o json has them)"
 
 
-def title(each: KubernetesObject) -> str:
+def title(obj: KubernetesObject) -> str:
     """The name of an object, or its key."""
-    return str(each.identity) if each.identity.resource else key_text(each.key)
+    return str(obj.identity) if obj.identity.resource else key_text(obj.key)
 
 
 def value_text(value: Any) -> str:
@@ -82,7 +82,7 @@ def change_plain(change: ObjectChange) -> dict[str, Plain]:
         "after": _state(change.after),
     }
     if change.before is not None and change.after is not None:
-        plain["fields"] = [_field(each) for each in change.fields]
+        plain["fields"] = [_field(field) for field in change.fields]
     return plain
 
 
@@ -94,7 +94,7 @@ def change_patch(change: ObjectChange, colours: bool) -> Iterator[str]:
     new = "/dev/null" if change.after is None else f"b/{name}"
     if len(before) + len(after) > _PATCH_LINES:
         hunk = f"@@ -1,{len(before)} +1,{len(after)} @@"
-        lines = [f"--- {old}", f"+++ {new}", hunk, *(f"-{each}" for each in before), *(f"+{each}" for each in after)]
+        lines = [f"--- {old}", f"+++ {new}", hunk, *(f"-{text}" for text in before), *(f"+{text}" for text in after)]
     else:
         lines = list(difflib.unified_diff(before, after, old, new, lineterm=""))
     if not lines:
@@ -112,16 +112,16 @@ def painted(text: str, colour: str, colours: bool) -> str:
     return click.style(text, fg=colour)
 
 
-def _state(each: KubernetesObject | None) -> Plain:
-    if each is None:
+def _state(obj: KubernetesObject | None) -> Plain:
+    if obj is None:
         return None
     state: dict[str, Plain] = {
-        "uid": uid_of(each.json),
-        "modRevision": int(each.mod_revision),
-        "createRevision": int(each.create_revision),
+        "uid": uid_of(obj.json),
+        "modRevision": int(obj.mod_revision),
+        "createRevision": int(obj.create_revision),
     }
-    if each.problem is not None:
-        state["problem"] = str(each.problem)
+    if obj.problem is not None:
+        state["problem"] = str(obj.problem)
     return state
 
 
@@ -134,10 +134,8 @@ def _field(field: FieldChange) -> Plain:
     return plain
 
 
-def _yaml_lines(each: KubernetesObject | None) -> list[str]:
-    if each is None:
+def _yaml_lines(obj: KubernetesObject | None) -> list[str]:
+    if obj is None:
         return []
-    json: JsonObject | str = (
-        each.json if each.json is not None else each.text or f"({each.problem or each.encoding.value})"
-    )
+    json: JsonObject | str = obj.json if obj.json is not None else obj.text or f"({obj.problem or obj.encoding.value})"
     return yaml_of(json).removesuffix("\n").split("\n")

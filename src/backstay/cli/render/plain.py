@@ -26,19 +26,19 @@ def plain(value: object) -> Plain:
     if is_dataclass(value) and not isinstance(value, type):
         return {field.name: plain(getattr(value, field.name)) for field in fields(value)}
     if isinstance(value, Mapping):
-        return {str(key): plain(each) for key, each in value.items()}
+        return {str(key): plain(element) for key, element in value.items()}
     if isinstance(value, datetime):
         return value.isoformat().replace("+00:00", "Z")
     if isinstance(value, PurePath):
         return str(value)
     if isinstance(value, Iterable) and not isinstance(value, bytes | bytearray | memoryview):
-        return [plain(each) for each in value]
+        return [plain(element) for element in value]
     raise TypeError(f"{type(value).__name__} cannot be printed as JSON or YAML")
 
 
 _COMPACT = (",", ":")
 # Go escapes these characters for use in HTML. backstay does the same, for scripts that compare the output byte for byte.
-_GO_ESCAPES = str.maketrans({each: f"\\u{ord(each):04x}" for each in "<>&\u2028\u2029"})
+_GO_ESCAPES = str.maketrans({char: f"\\u{ord(char):04x}" for char in "<>&\u2028\u2029"})
 
 
 def json_text(value: object, *, pretty: bool) -> str:

@@ -45,16 +45,16 @@ def plan_text(plan: Plan) -> str:
         lines += ["", "CONFLICT  stays as it is, unless you add --overwrite TYPE/NAME", *_differing(conflicts)]
     if plan.volumes:
         lines += ["", "VOLUMES", *_volumes(plan)]
-    again = [_title(each) for each in create if each.identity.group_resource == "jobs.batch"]
-    tokens = [_title(each) for each in create if text(each.stored, "type") == "kubernetes.io/service-account-token"]
+    again = [_title(step) for step in create if step.identity.group_resource == "jobs.batch"]
+    tokens = [_title(step) for step in create if text(step.stored, "type") == "kubernetes.io/service-account-token"]
     noted = [
-        f"{_title(each)}: {each.why}" for each in create if each.identity.group_resource == "services" and each.why
+        f"{_title(step)}: {step.why}" for step in create if step.identity.group_resource == "services" and step.why
     ]
-    missed = [each for each in plan.of(Action.LEAVE) if each.problem]
+    missed = [step for step in plan.of(Action.LEAVE) if step.problem]
     stale = [
-        f"{_title(each)} has the former uid of {', '.join(map(str, each.former_uids))}"
-        for each in create
-        if each.former_uids
+        f"{_title(step)} has the former uid of {', '.join(map(str, step.former_uids))}"
+        for step in create
+        if step.former_uids
     ]
     if again or tokens or noted or stale or missed:
         lines.append("")
@@ -69,7 +69,7 @@ def plan_text(plan: Plan) -> str:
     if missed:
         lines += [
             "NOT RESTORED",
-            *(f"  {_title(each)}  {printable(each.why)}" for each in missed[:_MOST_NAMED]),
+            *(f"  {_title(step)}  {printable(step.why)}" for step in missed[:_MOST_NAMED]),
             *_more(missed),
         ]
     return "\n".join(lines)
@@ -79,17 +79,17 @@ def result_text(plan: Plan, whole: int) -> str:
     """The number of restored objects, then the objects that differ from the backup or still contain another object's old uid."""
     if not plan.writing and not any(plan.of(Action.CONFLICT)):
         return "Nothing to restore."
-    done = [each for each in plan.writing if each.is_done]
+    done = [written for written in plan.writing if written.is_done]
     lines = [f"{counted(len(done), 'object')} restored, {whole} as in the backup"]
     for step in done:
         if step.fields or step.problem:
             lines += _step_lines(step)
-    uids = {each.reference: text(each.living, "metadata", "uid") for each in done}
+    uids = {written.reference: text(written.living, "metadata", "uid") for written in done}
     for step in done:
         lines += [
-            f"  {_title(step)}  has the former uid of {each}; the new one is {uids[each]}"
-            for each in step.former_uids
-            if uids.get(each)
+            f"  {_title(step)}  has the former uid of {reference}; the new one is {uids[reference]}"
+            for reference in step.former_uids
+            if uids.get(reference)
         ]
     return "\n".join(lines)
 
@@ -98,17 +98,17 @@ def plan_plain(plan: Plan) -> list[Plain]:
     """All steps as data."""
     return [
         {
-            "action": each.action.value,
-            "resource": each.identity.group_resource,
-            "namespace": each.identity.namespace,
-            "name": each.identity.name,
-            "why": each.why,
-            "fields": [_field(field) for field in shown_fields(each)],
-            "problem": each.problem,
-            "volume": _fate(plan, each),
-            "formerUids": [str(uid) for uid in each.former_uids],
+            "action": step.action.value,
+            "resource": step.identity.group_resource,
+            "namespace": step.identity.namespace,
+            "name": step.identity.name,
+            "why": step.why,
+            "fields": [_field(field) for field in shown_fields(step)],
+            "problem": step.problem,
+            "volume": _fate(plan, step),
+            "formerUids": [str(uid) for uid in step.former_uids],
         }
-        for each in plan.steps
+        for step in plan.steps
     ]
 
 
@@ -117,7 +117,7 @@ def shown_fields(step: Step) -> Sequence[FieldChange]:
     if not is_secret(step.identity, step.stored):
         return step.fields
     values = SecretValues(step.stored, step.living)
-    return [hidden_field(each, values) for each in step.fields]
+    return [hidden_field(field, values) for field in step.fields]
 
 
 def _fate(plan: Plan, step: Step) -> str:
@@ -156,7 +156,7 @@ def _differing(steps: Sequence[Step]) -> Iterator[str]:
 def _step_lines(step: Step) -> Iterator[str]:
     """An object, and the first fields that differ."""
     fields = shown_fields(step)
-    said = [f"{printable(each.path)}: {value_text(each.before)} -> {value_text(each.after)}" for each in fields[:3]]
+    said = [f"{printable(field.path)}: {value_text(field.before)} -> {value_text(field.after)}" for field in fields[:3]]
     if len(fields) > len(said):
         said.append(f"and {len(fields) - len(said)} more")
     yield f"  {_title(step)}  " + "; ".join(said or [printable(step.problem or step.why)])
@@ -164,19 +164,19 @@ def _step_lines(step: Step) -> Iterator[str]:
 
 def _volumes(plan: Plan) -> Iterator[str]:
     for fate in Fate:
-        if claims := [name for name, each in plan.volumes.items() if each is fate]:
+        if claims := [name for name, volume in plan.volumes.items() if volume is fate]:
             yield f"  {_named(claims)}: {fate}"
 
 
 def _title(step: Step) -> str:
     """The name of an object, with its namespace if it has one: `configmaps/app -n shop`, `namespaces/shop`."""
-    place = f" -n {step.identity.namespace}" if step.identity.namespace else ""
-    return printable(f"{step.identity.group_resource}/{step.identity.name}{place}")
+    namespace_flag = f" -n {step.identity.namespace}" if step.identity.namespace else ""
+    return printable(f"{step.identity.group_resource}/{step.identity.name}{namespace_flag}")
 
 
 def _named(names: Iterable[str]) -> str:
     all_names = list(names)
-    return ", ".join(map(printable, all_names[:_MOST_NAMED])) + "".join(f" {each.strip()}" for each in _more(all_names))
+    return ", ".join(map(printable, all_names[:_MOST_NAMED])) + "".join(f" {line.strip()}" for line in _more(all_names))
 
 
 def _more(items: Sequence[object]) -> Iterator[str]:

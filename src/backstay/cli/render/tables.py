@@ -39,7 +39,7 @@ def columns(header: Sequence[str], rows: Sequence[Sequence[object]], *, aligns: 
     if limit is not None and (room := limit - len(GAP) * (len(header) - 1)) < sum(widths):
         least = [max(_longest_word(line[index]) for line in lines) for index in range(len(header))]
         if sum(least) > room:
-            least = [min(each, _SHORTEST) for each in least]
+            least = [min(width, _SHORTEST) for width in least]
         widths = wrapping.column_widths(widths, least, room)
         lines = [part for line in lines for part in _broken(line, widths)]
     return "\n".join(
@@ -100,7 +100,7 @@ def _broken(line: Sequence[str], widths: Sequence[int]) -> list[list[str]]:
     cells = (
         [text]
         if cell_width(text) <= width
-        else [part for each in wrapping.wrapped(text, width) for part in wrapping.chopped(each, width)]
+        else [part for segment in wrapping.wrapped(text, width) for part in wrapping.chopped(segment, width)]
         for text, width in zip(line, widths, strict=True)
     )
     return [list(part) for part in zip_longest(*cells, fillvalue="")]

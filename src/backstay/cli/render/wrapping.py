@@ -71,7 +71,7 @@ def column_widths(natural: Sequence[int], least: Sequence[int], room: int) -> li
     """Reduce the widths to a sum of at most `room`: the widest columns first, and none below its `least`."""
     widths = list(natural)
     while sum(widths) > room:
-        able = [index for index, each in enumerate(widths) if each > least[index]]
+        able = [index for index, column_width in enumerate(widths) if column_width > least[index]]
         if not able:
             break
         widths[max(able, key=widths.__getitem__)] -= 1

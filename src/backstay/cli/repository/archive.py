@@ -127,14 +127,14 @@ def _keep_configured(
     file = chosen_file(call.access.config)
     configuration = load(file)
     chosen = [named_cluster(configuration, cluster, file)] if cluster else list(configuration.clusters.values())
-    archived = [each for each in chosen if each.tier.archive is not None]
+    archived = [configured for configured in chosen if configured.tier.archive is not None]
     if not archived:
         raise errors.USAGE.error(
-            f"the archive is not enabled for {', '.join(each.name for each in chosen) or 'any cluster'}",
+            f"the archive is not enabled for {', '.join(configured.name for configured in chosen) or 'any cluster'}",
             where=str(file),
             next_step=f'in {file}, add archive = "7d" to the section [tiers.NAME] of the tier that the cluster uses',
         )
-    names = [each.name for each in archived]
+    names = [configured.name for configured in archived]
     if call.dry_run:
         call.show({"clusters": names}, lambda: f"Would follow {', '.join(names)}")
         return
@@ -143,11 +143,11 @@ def _keep_configured(
     wiring = Wiring(access, call.reporting, usual_tools(access, call.reporting, scratch), keys)
     _stop_by_signals(stopped)
     with Archives(call.reporting, call.clock, scale=scale) as archives:
-        for each in archived:
-            copies = wiring.copies(each, promised_to(each, scale))
-            reached = partial(reached_options, each, connection, access)
-            tell = archive_alarm(configuration, each.name, access, call.reporting)
-            archives.keep(each.name, copies, reached, access.state_directory, tell)
+        for archived_cluster in archived:
+            copies = wiring.copies(archived_cluster, promised_to(archived_cluster, scale))
+            reached = partial(reached_options, archived_cluster, connection, access)
+            tell = archive_alarm(configuration, archived_cluster.name, access, call.reporting)
+            archives.keep(archived_cluster.name, copies, reached, access.state_directory, tell)
         while not stopped.wait(1):
             archives.require_trusted()
     call.show({"clusters": names}, lambda: f"Followed {', '.join(names)}")

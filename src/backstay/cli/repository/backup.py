@@ -148,37 +148,37 @@ def command(
     with (
         call.progress() as progress,
         call.opened() as opened,
-        scratch_directory(parent) as place,
+        scratch_directory(parent) as scratch_dir,
         Computing() as computing,
     ):
         state = call.state(opened)
         state.pin(opened.description.root)
         if not call.dry_run:
             backing_up.trusted_key(opened, state)  # fail now, and not after minutes of reading
-        unpacking = call.access.unpacking(progress, place, adopt_log=adopt_log)
+        unpacking = call.access.unpacking(progress, scratch_dir, adopt_log=adopt_log)
         with opened_source(
-            source, connection, place, progress, call.reporting, None if call.dry_run else computing, unpacking
+            source, connection, scratch_dir, progress, call.reporting, None if call.dry_run else computing, unpacking
         ) as (store, described, proven):  # fmt: skip
-            wish = BackupWish(cluster or USUAL_CLUSTER, described, tag, companions=companion_set)
+            options = BackupWish(cluster or USUAL_CLUSTER, described, tag, companions=companion_set)
             if call.dry_run:
-                planned = backing_up.plan(store, wish, state, clock=clock, progress=progress)
+                planned = backing_up.plan(store, options, state, clock=clock, progress=progress)
                 progress.finish()
-                files = [] if companion_set is None else [each.listed for each in companion_set.files]
-                data = {**_plan_data(planned), "companions": [companion_plain(each) for each in files]}
+                files = [] if companion_set is None else [file.listed for file in companion_set.files]
+                data = {**_plan_data(planned), "companions": [companion_plain(file) for file in files]}
                 call.show(data, lambda: _plan_text(planned, len(files)))
                 return ExitStatus.OK
             report = backing_up.run(
-                opened, store, wish, state,
-                clock=clock, entropy=os.urandom, spill=place, progress=progress, proven=proven, computing=computing,
+                opened, store, options, state,
+                clock=clock, entropy=os.urandom, spill=scratch_dir, progress=progress, proven=proven, computing=computing,
             )  # fmt: skip
             locked: tuple[Finding, ...] = ()
             if configured is not None and call.access.named is not None and call.access.named.entry.lock:
                 policy = call.access.named.entry.retention(configured.tier)
                 locked = lock(opened, report.point.manifest, report.point.new_runs, policy)
             is_held = bool(why) and _held(opened, report, why, state.signing_key(), clock, call.reporting)
-    missing = [*locked, *(each for each in report.findings if each.code in _WARNING_CODES)]
-    for each in missing:
-        call.reporting.warn(each.sentence, code=each.code)
+    missing = [*locked, *(reported for reported in report.findings if reported.code in _WARNING_CODES)]
+    for warning in missing:
+        call.reporting.warn(warning.sentence, code=warning.code)
     call.show({**as_data(report), "held": is_held}, lambda: as_text(report) + (f"\n\nHeld: {why}" if is_held else ""))
     return ExitStatus.WARNINGS if missing or left_out or is_held != bool(why) else ExitStatus.OK
 
@@ -284,7 +284,7 @@ def _plan_text(plan: BackupPlan, companions: int) -> str:
 def opened_source(
     source: str,
     connection: ConnectionSettings,
-    place: Path,
+    scratch_dir: Path,
     progress: Progress,
     reporting: Reporting,
     computing: Computing | None,
@@ -306,7 +306,7 @@ def opened_source(
         reporting.note(reason)
     with (
         saved_cluster(
-            reached.options, place,
+            reached.options, scratch_dir,
             disk=LocalDisk(), clock=SystemClock(), progress=progress, computing=computing, chosen=chosen,
         ) as (saved, described),
         open_file(saved.path) as store,

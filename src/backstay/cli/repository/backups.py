@@ -55,7 +55,7 @@ def list_backups(call: RepositoryCall, *, cluster: str, expired: bool, archive: 
     with call.opened() as opened:
         catalogue = read_catalogue(opened)
         chosen = leaving_points(opened, catalogue) if expired else catalogue.points
-        points = [each for each in chosen if cluster in ("", each.cluster)]
+        points = [manifest for manifest in chosen if cluster in ("", manifest.cluster)]
         if archive:
             found = spans_of(opened, points, call.reporting, needs_key=True)
             call.show(spans_plain(found), lambda: spans_table(found))
@@ -65,11 +65,13 @@ def list_backups(call: RepositoryCall, *, cluster: str, expired: bool, archive: 
         tags = tags_by_point(read_tags(opened))
         told = notice(opened, catalogue)
         say_shared_names(opened, points, call.reporting)
-        known = [(each, readable_facts(opened, each), verified.get(each.id), tags.get(each.id, ())) for each in points]
+        known = [
+            (point, readable_facts(opened, point), verified.get(point.id), tags.get(point.id, ())) for point in points
+        ]
     call.show(
         []
         if call.output is Format.TABLE
-        else [point_plain(*each) for each in known],  # slow for thousands of backups, and a table does not need it
+        else [point_plain(*backup) for backup in known],  # slow for thousands of backups, and a table does not need it
         lambda: (
             _backups_table(known, "Nothing is marked." if expired else "No backups yet.")
             + (f"\n\n{spans_table(spans)}" if spans else "")
@@ -95,16 +97,16 @@ def _backups_table(known: list[tuple[Manifest, PointFacts | None, Verified, tupl
         ("ID", "TIME", "CLUSTER", "REVISION", "KEYS", "NEEDS", "VERIFIED", "TAGS"),
         [
             (
-                each.id,
-                time_plain(each.time),
-                each.cluster,
+                manifest.id,
+                time_plain(manifest.time),
+                manifest.cluster,
                 facts.revision if facts is not None else SEALED,
                 facts.keys if facts is not None else SEALED,
-                size_text(each.stored_bytes),
+                size_text(manifest.stored_bytes),
                 verified_text(verified),
                 ",".join(all_tags(facts, tags)),
             )
-            for each, facts, verified, tags in known
+            for manifest, facts, verified, tags in known
         ],
     )
 
@@ -134,7 +136,7 @@ def show(call: RepositoryCall, *, at: str, cluster: str) -> None:
     text = f"{pairs(rows)}\n\n{runs}"
     if companions is not None:
         readers = list(companions.recipients)
-        data["companions"] = {"recipients": [*readers], "files": [companion_plain(each) for each in companions.files]}
+        data["companions"] = {"recipients": [*readers], "files": [companion_plain(file) for file in companions.files]}
         who = f" (contents for {', '.join(readers)})" if readers else ""
         text += f"\n\nCompanions{who}:\n\n{companions_table(companions.files)}"
     call.show(data, lambda: text)

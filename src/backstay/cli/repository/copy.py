@@ -37,16 +37,18 @@ def command(call: RepositoryCall, *, target: str) -> None:
     with (
         call.progress() as progress,
         call.opened() as opened,
-        opened_store(found.entry.location if found is not None else target, call.access) as place,
+        opened_store(found.entry.location if found is not None else target, call.access) as destination,
     ):
         if call.dry_run:
-            plan = make_plan(opened, read_catalogue(opened).require_sound(), place)
+            plan = make_plan(opened, read_catalogue(opened).require_sound(), destination)
             progress.finish()
             call.show(_plain(plan, changed=False), lambda: _text(plan, "Would copy"))
             return
         # This host records the copy before it writes the first object, so that an unfinished copy does not look like a rollback.
-        state = copy_state(call.access, opened, place.location)
-        report = copy_repository(opened, place, progress=progress, begin=lambda: state.pin(opened.description.root))
+        state = copy_state(call.access, opened, destination.location)
+        report = copy_repository(
+            opened, destination, progress=progress, begin=lambda: state.pin(opened.description.root)
+        )
         # Remember the newest backups of the copy. If they are missing later, somebody has rolled the copy back.
         for lineage in report.catalogue.lineages:
             if lineage.head is not None:

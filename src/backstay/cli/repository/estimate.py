@@ -69,14 +69,14 @@ def command(
     parent = scratch or scratch_place(environment)
     with (
         call.progress() as progress,
-        scratch_directory(parent) as place,
-        open_store(first, refuse_in_use=False, unpacking=replace(unpacking, scratch=place)) as one,
-        open_store(second, refuse_in_use=False, unpacking=replace(unpacking, scratch=place)) as two,
+        scratch_directory(parent) as scratch_dir,
+        open_store(first, refuse_in_use=False, unpacking=replace(unpacking, scratch=scratch_dir)) as one,
+        open_store(second, refuse_in_use=False, unpacking=replace(unpacking, scratch=scratch_dir)) as two,
     ):
-        measured = measure(one, two, scratch=place, clock=call.clock, entropy=os.urandom, progress=progress)
+        measured = measure(one, two, scratch=scratch_dir, clock=call.clock, entropy=os.urandom, progress=progress)
     schedules = [Schedule("asked for", apart, kept, measured, apart)]
     schedules += [
-        Schedule(each.name, each.every.length, each.keep.length, measured, apart) for each in BUILT_IN.values()
+        Schedule(tier.name, tier.every.length, tier.keep.length, measured, apart) for tier in BUILT_IN.values()
     ]
     call.show(_plain(measured, schedules, price), lambda: _text(measured, schedules, price))
 
@@ -127,18 +127,18 @@ def _plain(measured: Measured, schedules: list[Schedule], price: float) -> dict[
         "price_per_gb_month": price,
         "schedules": [
             {
-                "name": each.name,
-                "every_seconds": int(each.every.total_seconds()),
-                "keep_seconds": int(each.keep.total_seconds()),
-                "points": each.estimate.points,
-                "bases": each.estimate.bases,
-                "bytes": each.estimate.total,
-                "points_thinned": each.estimate.thinned_points,
-                "bytes_thinned": each.estimate.thinned,
-                "restore_seconds": round(each.seconds, 1),
-                "cost_per_month": round(each.estimate.monthly(price), 2),
+                "name": schedule.name,
+                "every_seconds": int(schedule.every.total_seconds()),
+                "keep_seconds": int(schedule.keep.total_seconds()),
+                "points": schedule.estimate.points,
+                "bases": schedule.estimate.bases,
+                "bytes": schedule.estimate.total,
+                "points_thinned": schedule.estimate.thinned_points,
+                "bytes_thinned": schedule.estimate.thinned,
+                "restore_seconds": round(schedule.seconds, 1),
+                "cost_per_month": round(schedule.estimate.monthly(price), 2),
             }
-            for each in schedules
+            for schedule in schedules
         ],
     }
 
@@ -160,16 +160,16 @@ def _text(measured: Measured, schedules: list[Schedule], price: float) -> str:
     )  # fmt: skip
     rows = [
         (
-            each.name,
-            _time(each.every),
-            _time(each.keep),
-            each.estimate.points,
-            size_text(each.estimate.total),
-            size_text(each.estimate.thinned),
-            f"{each.seconds / 60:.1f}",
-            f"{each.estimate.monthly(price):.2f}",
+            schedule.name,
+            _time(schedule.every),
+            _time(schedule.keep),
+            schedule.estimate.points,
+            size_text(schedule.estimate.total),
+            size_text(schedule.estimate.thinned),
+            f"{schedule.seconds / 60:.1f}",
+            f"{schedule.estimate.monthly(price):.2f}",
         )
-        for each in schedules
+        for schedule in schedules
     ]
     header = ("SCHEDULE", "EVERY", "KEPT", "POINTS", "BYTES", "THINNED", "RESTORE MIN", "USD/MONTH")
     aligns = (Align.LEFT, *(Align.RIGHT,) * (len(header) - 1))

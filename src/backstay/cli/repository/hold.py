@@ -111,15 +111,15 @@ def list_holds(call: RepositoryCall, *, ended: bool) -> None:
     """List the protected backups of REPO, oldest protection first."""
     now = call.now()
     with call.opened() as opened:
-        holds = [each for each in read_holds(opened) if ended or each.is_active(now)]
+        holds = [hold for hold in read_holds(opened) if ended or hold.is_active(now)]
 
     def table() -> str:
         if not holds:
             return "No backup is protected."
-        rows = [(each.id, ",".join(each.points), _state_text(each, now), each.by, each.reason) for each in holds]
+        rows = [(hold.id, ",".join(hold.points), _state_text(hold, now), hold.by, hold.reason) for hold in holds]
         return columns(("HOLD", "POINT", "STATE", "BY", "REASON"), rows)
 
-    call.show([_hold_plain(each, now) for each in holds], table)
+    call.show([_hold_plain(hold, now) for hold in holds], table)
 
 
 @repository_command(
@@ -144,7 +144,7 @@ def remove(call: RepositoryCall, *, hold: str, reason: str) -> None:
     if not reason.strip() or len(reason) > LONGEST_REASON:
         raise errors.USAGE.error(f"the text of --reason must have 1 to {LONGEST_REASON} characters")
     with call.opened() as opened:
-        found = [each for each in read_holds(opened) if each.id == hold]
+        found = [candidate for candidate in read_holds(opened) if candidate.id == hold]
         if not found or not found[0].is_active(now):
             raise errors.USAGE.error(
                 f"no backup is protected by a hold with the id `{hold}`",

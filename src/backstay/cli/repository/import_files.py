@@ -51,7 +51,7 @@ _MOST_NAMED = 5
 )
 @click.option(
     "--date-order",
-    type=click.Choice([each.value for each in DateOrder]),
+    type=click.Choice([order.value for order in DateOrder]),
     help="The order of day and month in file names such as 03-04-2024.",
 )
 @click.option(
@@ -79,25 +79,25 @@ def command(
     backup. Files that were imported before are skipped, so you can repeat the command.
     """
     clock, progress = call.clock, call.reporting.watch()
-    wish = ImportOptions(
+    options = ImportOptions(
         require_cluster(cluster), sources, zone_of(zone), DateOrder(date_order) if date_order else None
     )
     try:
         with (
             call.opened() as opened,
-            scratch_directory(call.access.scratch(scratch)) as place,
+            scratch_directory(call.access.scratch(scratch)) as scratch_dir,
         ):
             if call.dry_run:
-                report = importing.make_plan(opened, wish, now=clock.now())
+                report = importing.make_plan(opened, options, now=clock.now())
             else:
                 state = call.state(opened)
                 report = importing.run(
-                    opened, wish, state.signing_key(),
-                    unpacking=call.access.unpacking(progress, place), clock=clock, entropy=os.urandom, progress=progress,
+                    opened, options, state.signing_key(),
+                    unpacking=call.access.unpacking(progress, scratch_dir), clock=clock, entropy=os.urandom, progress=progress,
                 )  # fmt: skip
-                for each in report.files:
-                    if each.point is not None:
-                        state.see(each.point)
+                for file in report.files:
+                    if file.point is not None:
+                        state.see(file.point)
     finally:
         progress.finish()
     call.show(_plain(report), lambda: _text(report))
@@ -108,9 +108,11 @@ def command(
 
 def _say_what_else_is_there(report: ImportReport, reporting: Reporting) -> None:
     """List the files that are not backups, except those that usually accompany a backup."""
-    others = [each for each in report.beside if each.why or not report.files]
+    others = [candidate for candidate in report.beside if candidate.why or not report.files]
     if others:
-        named = ", ".join(f"{each.path}" + (f" ({each.why})" if each.why else "") for each in others[:_MOST_NAMED])
+        named = ", ".join(
+            f"{candidate.path}" + (f" ({candidate.why})" if candidate.why else "") for candidate in others[:_MOST_NAMED]
+        )
         more = f" and {len(others) - _MOST_NAMED} more" if len(others) > _MOST_NAMED else ""
         reporting.note(
             printable(f"these files were not imported, because they are not backups: {named}{more}"), count=len(others)
@@ -130,19 +132,19 @@ def zone_of(name: str) -> tzinfo:
 def _plain(report: ImportReport) -> list[Plain]:
     return [
         {
-            "file": str(each.path),
-            "time": time_plain(each.time),
-            "time_from": each.time_source.value,
-            "size": each.size,
-            "packed": each.packing or None,
-            "result": each.fate.value,
-            "why": each.why or None,
-            "point": each.point.id if each.point is not None else None,
-            "revision": each.revision or None,
-            "new_bytes": each.new_bytes if each.point is not None else None,
-            "base_reason": each.base_reason or None,
+            "file": str(file.path),
+            "time": time_plain(file.time),
+            "time_from": file.time_source.value,
+            "size": file.size,
+            "packed": file.packing or None,
+            "result": file.fate.value,
+            "why": file.why or None,
+            "point": file.point.id if file.point is not None else None,
+            "revision": file.revision or None,
+            "new_bytes": file.new_bytes if file.point is not None else None,
+            "base_reason": file.base_reason or None,
         }
-        for each in report.files
+        for file in report.files
     ]
 
 
@@ -151,15 +153,15 @@ def _text(report: ImportReport) -> str:
         return "No backup was found."
     rows = [
         (
-            _name(each),
-            time_plain(each.time),
-            each.time_source.value,
-            size_text(each.size),
-            each.packing or "-",
-            each.fate.value,
-            _note(each),
+            _name(file),
+            time_plain(file.time),
+            file.time_source.value,
+            size_text(file.size),
+            file.packing or "-",
+            file.fate.value,
+            _note(file),
         )
-        for each in report.files
+        for file in report.files
     ]
     counts = ", ".join(f"{report.count(fate)} {fate.value}" for fate in Fate if report.count(fate))
     return f"{columns(('FILE', 'TIME', 'TIME FROM', 'SIZE', 'PACKED', 'RESULT', 'NOTE'), rows)}\n\n{counts}"

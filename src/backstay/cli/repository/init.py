@@ -91,7 +91,7 @@ def command(
     recipients = [_labelled(text, f"recipient-{number}") for number, text in enumerate(recipient, 1)]
     if own is not None:
         recipients.append((new_identity.stem if new_identity is not None else "", own.public))
-    wish = FoundingWish(
+    options = FoundingWish(
         writer or socket.gethostname() or "this host",
         tuple(recipients),
         tuple(_labelled(text, f"offline-{number}") for number, text in enumerate(offline_recipient, 1)),
@@ -99,7 +99,7 @@ def command(
         plaintext,
         single_writer,
     )
-    planned, _ = founding.planned_recipients(wish, os.urandom)
+    planned, _ = founding.planned_recipients(options, os.urandom)
     for path in filter(None, (new_identity, recovery_kit)):
         if path.exists():
             raise errors.TARGET_EXISTS.error(f"`{path}` exists", where=str(path))
@@ -107,7 +107,10 @@ def command(
         plan: dict[str, Plain] = {
             "repository": call.location,
             "encryption": "plaintext" if plaintext else "sealed",
-            "recipients": [{"label": each.label, "offline": each.offline} for each in planned],
+            "recipients": [
+                {"label": trusted_recipient.label, "offline": trusted_recipient.offline}
+                for trusted_recipient in planned
+            ],
         }
         call.show(plan, lambda: f"Would make a repository at {call.location} for {len(planned)} recipients")
         return
@@ -123,7 +126,7 @@ def command(
             _print_made(made, call, kit)
 
     try:
-        made = make_repository(call.location, wish, call.access, call.reporting, keep)
+        made = make_repository(call.location, options, call.access, call.reporting, keep)
     except BaseException:
         for path in filter(None, (new_identity, recovery_kit)):
             if path.exists():
@@ -156,10 +159,10 @@ def as_data(made: Founded) -> dict[str, Plain]:
         "repository": repository.id,
         "encryption": repository.description.encryption.value,
         "root": list(repository.description.root),
-        "writers": [{"label": each.label, "key": each.key} for each in repository.trust.writers],
+        "writers": [{"label": writer.label, "key": writer.key} for writer in repository.trust.writers],
         "recipients": [
-            {"label": each.label, "id": each.id, "public": each.public, "offline": each.offline}
-            for each in repository.trust.recipients
+            {"label": recipient.label, "id": recipient.id, "public": recipient.public, "offline": recipient.offline}
+            for recipient in repository.trust.recipients
         ],
     }
 
@@ -179,7 +182,10 @@ def _as_text(made: Founded, location: str, state: str) -> str:
     )
     if not repository.is_sealed:
         return head
-    rows = [(each.label, "offline" if each.offline else "", each.public) for each in repository.trust.recipients]
+    rows = [
+        (recipient.label, "offline" if recipient.offline else "", recipient.public)
+        for recipient in repository.trust.recipients
+    ]
     return f"{head}\n\n{columns(('RECIPIENT', '', 'KEY'), rows)}"
 
 

@@ -87,13 +87,13 @@ def _as_data(kit: Kit, promise: Promise | None, findings: tuple[Finding, ...]) -
         "time": time_plain(kit.point.time),
         "recipients": [
             {
-                "label": each.label,
-                "type": each.type,
-                "offline": each.offline,
-                "opens_point": each.id in kit.with_slot,
-                "last_proven": proven_plain(kit.proven.get(each.id)),
+                "label": recipient.label,
+                "type": recipient.type,
+                "offline": recipient.offline,
+                "opens_point": recipient.id in kit.with_slot,
+                "last_proven": proven_plain(kit.proven.get(recipient.id)),
             }
-            for each in kit.recipients
+            for recipient in kit.recipients
         ],
         "companions": None if kit.companions is None else [*sorted(kit.kinds)],
         "companion_recipients": [] if kit.companions is None else [*kit.companions.recipients],
@@ -101,7 +101,7 @@ def _as_data(kit: Kit, promise: Promise | None, findings: tuple[Finding, ...]) -
         "etcd_release": kit.release or None,
         "copies": None
         if promise is None
-        else [{"name": each.name, "location": each.location} for each in promise.copies],
+        else [{"name": copy.name, "location": copy.location} for copy in promise.copies],
         "findings": findings_plain(findings),
     }
 
@@ -115,17 +115,17 @@ def _as_text(kit: Kit, promise: Promise | None, findings: tuple[Finding, ...]) -
         ("etcd", kit.release or "unknown release"),
     ]
     if promise is not None:
-        rows.append(("Copies", ", ".join(each.name for each in promise.copies)))
+        rows.append(("Copies", ", ".join(copy.name for copy in promise.copies)))
     readers = columns(
         ("RECIPIENT", "", "OPENS IT", "LAST PROVEN"),
         [
             (
-                each.label,
-                "offline" if each.offline else each.type,
-                "yes" if each.id in kit.with_slot else "no",
-                "never" if each.id not in kit.proven else f"{kit.proven[each.id]:%Y-%m-%d}",
+                recipient.label,
+                "offline" if recipient.offline else recipient.type,
+                "yes" if recipient.id in kit.with_slot else "no",
+                "never" if recipient.id not in kit.proven else f"{kit.proven[recipient.id]:%Y-%m-%d}",
             )
-            for each in kit.recipients
+            for recipient in kit.recipients
         ],
     )
     table = findings_table(findings)

@@ -44,7 +44,8 @@ def list_recipients(call: RepositoryCall) -> None:
         recipients = opened.trust.recipients
         proven = last_proven(read_proofs(opened))
     plain: list[Plain] = [
-        {**_recipient_plain(each), "last_proven": proven_plain(proven.get(each.id))} for each in recipients
+        {**_recipient_plain(recipient), "last_proven": proven_plain(proven.get(recipient.id))}
+        for recipient in recipients
     ]
     call.show(plain, lambda: _recipients_table(recipients, proven))
 
@@ -72,13 +73,13 @@ def _recipients_table(recipients: tuple[TrustedRecipient, ...], proven: Mapping[
         return "Nobody: this repository is not encrypted."
     rows = [
         (
-            each.label,
-            _kind(each),
-            "never" if each.id not in proven else f"{proven[each.id]:%Y-%m-%d}",
-            each.id,
-            each.public,
+            recipient.label,
+            _kind(recipient),
+            "never" if recipient.id not in proven else f"{proven[recipient.id]:%Y-%m-%d}",
+            recipient.id,
+            recipient.public,
         )
-        for each in recipients
+        for recipient in recipients
     ]
     return columns(("RECIPIENT", "", "LAST PROVEN", "ID", "KEY"), rows)
 
@@ -115,7 +116,10 @@ def add(call: RepositoryCall, *, label: str, public: str, root_key: Path, offlin
     root = read_root_key(root_key)
     progress = call.reporting.watch()
     with call.opened() as opened:
-        if any(each.public == public or each.label == label for each in opened.trust.recipients):
+        if any(
+            trusted_recipient.public == public or trusted_recipient.label == label
+            for trusted_recipient in opened.trust.recipients
+        ):
             raise errors.USAGE.error(
                 f"the repository already has a recipient with the name `{label}` or with this key",
                 where=call.location,
@@ -166,14 +170,14 @@ def remove(call: RepositoryCall, *, label: str, root_key: Path, remove_slots_too
     """
     root = read_root_key(root_key)
     with call.opened() as opened:
-        gone = [each for each in opened.trust.recipients if label in (each.label, each.id)]
+        gone = [recipient for recipient in opened.trust.recipients if label in (recipient.label, recipient.id)]
         if len(gone) != 1:
             raise errors.USAGE.error(
                 f"the repository has {f'{len(gone)} recipients' if gone else 'no recipient'} with the name or id `{label}`",
                 where=call.location,
                 next_step="give the id of one recipient from `backstay recipient list REPO`",
             )
-        rest = tuple(each for each in opened.trust.recipients if each not in gone)
+        rest = tuple(recipient for recipient in opened.trust.recipients if recipient not in gone)
         if opened.is_sealed:
             require_recipients(rest)
         require_root(opened, root)
@@ -221,7 +225,7 @@ def rewrap_older(call: RepositoryCall, *, keep_old: bool) -> int:
 def _rewrapped_plain(plan: RewrapPlan, done: Rewrapped | None) -> dict[str, Plain]:
     return {
         "epochs": plan.epochs,
-        "missing": [each.name for each in plan.missing],
+        "missing": [slot.name for slot in plan.missing],
         "stale": list(plan.stale),
         "changed": done is not None,
         "added": None if done is None else done.added,

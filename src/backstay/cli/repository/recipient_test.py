@@ -49,7 +49,9 @@ def command(call: RepositoryCall, *, root_key: Path | None) -> int:
             opened, (*call.access.identities(), *asked_identities(call.access, opened))
         ):
             tried.append((recipient, prove(opened, catalogue, recipient, identities)))
-        proof = KeyProof(call.now(), tuple(_summary(each, epochs) for each, epochs in tried if epochs))
+        proof = KeyProof(
+            call.now(), tuple(_summary(trusted_recipient, epochs) for trusted_recipient, epochs in tried if epochs)
+        )
         key = None if call.dry_run or not proof.recipients else _signing_key(opened, call.access, root_key)
         if key is not None:
             try:
@@ -63,11 +65,11 @@ def command(call: RepositoryCall, *, root_key: Path | None) -> int:
                 "the result, run the test again with --root-key FILE"
             )
     data: dict[str, Plain] = {
-        "recipients": [_plain(each, epochs) for each, epochs in tried],
+        "recipients": [_plain(trusted_recipient, epochs) for trusted_recipient, epochs in tried],
         "recorded": key is not None,
     }
     call.show(data, lambda: _table(tried))
-    return ExitStatus.OK if all(each.opened for _, found in tried for each in found) else ExitStatus.KEY_OR_PERMISSION
+    return ExitStatus.OK if all(epoch.opened for _, found in tried for epoch in found) else ExitStatus.KEY_OR_PERMISSION
 
 
 def owners(
@@ -78,10 +80,10 @@ def owners(
     Raises `KEY_UNAVAILABLE` if the repository is encrypted and no recipient owns any of `identities`.
     """
     found = [
-        (recipient, [each for each in identities if each.public == recipient.public])
+        (recipient, [identity for identity in identities if identity.public == recipient.public])
         for recipient in repository.trust.recipients
     ]
-    found = [each for each in found if each[1]]
+    found = [result for result in found if result[1]]
     if not found and repository.is_sealed:
         raise errors.KEY_UNAVAILABLE.error(
             "none of the given identities (private keys) belongs to a recipient of this repository",
@@ -100,7 +102,7 @@ def _signing_key(repository: Repository, access: Access, root_key: Path | None) 
 
 
 def _summary(recipient: TrustedRecipient, epochs: list[EpochProof]) -> RecipientProof:
-    return RecipientProof(recipient.id, sum(each.opened for each in epochs), len(epochs))
+    return RecipientProof(recipient.id, sum(epoch.opened for epoch in epochs), len(epochs))
 
 
 def _plain(recipient: TrustedRecipient, epochs: list[EpochProof]) -> dict[str, Plain]:
@@ -109,8 +111,8 @@ def _plain(recipient: TrustedRecipient, epochs: list[EpochProof]) -> dict[str, P
         "id": recipient.id,
         "type": recipient.type,
         "epochs": len(epochs),
-        "opened": sum(each.opened for each in epochs),
-        "failures": [{"epoch": str(each.epoch), "why": each.why} for each in epochs if not each.opened],
+        "opened": sum(epoch.opened for epoch in epochs),
+        "failures": [{"epoch": str(epoch.epoch), "why": epoch.why} for epoch in epochs if not epoch.opened],
     }
 
 
@@ -118,8 +120,8 @@ def _table(tried: list[tuple[TrustedRecipient, list[EpochProof]]]) -> str:
     if not any(epochs for _, epochs in tried):
         return "Nothing is encrypted yet."
     rows = [
-        (recipient.label, str(each.epoch), "opens" if each.opened else "DOES NOT OPEN", each.why)
+        (recipient.label, str(epoch.epoch), "opens" if epoch.opened else "DOES NOT OPEN", epoch.why)
         for recipient, epochs in tried
-        for each in epochs
+        for epoch in epochs
     ]
     return columns(("RECIPIENT", "EPOCH", "", ""), rows)

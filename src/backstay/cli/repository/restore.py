@@ -135,14 +135,14 @@ def command(
         )
     if remark := utc_remark(at or "", call.now()):
         call.reporting.note(remark)
-    wish = directory.wish(target) if target else None
+    options = directory.wish(target) if target else None
     with call.progress() as progress, call.opened() as opened:
         choice = _choose(call, opened, at, cluster)
         state, point = choice.state, open_chosen(opened, choice.state)
         beside = None
         if companions is not None and not only_plan:
             beside = CompanionsRestore(PointReader(opened, choice.backup), companions, call.access)
-        plan = plan_restore(point, Path(target), directory=wish, revision=state.revision) if target else None
+        plan = plan_restore(point, Path(target), directory=options, revision=state.revision) if target else None
         if only_plan:
             data, text = _forecast(opened, point, state, target, encryption_config, progress)
         elif plan is None:
@@ -349,10 +349,14 @@ def _plan_text(plan: PointPlan, state: State) -> str:
     )
 
 
-def _places(wish: DirectoryWish) -> tuple[Path | None, ...]:
+def _places(options: DirectoryWish) -> tuple[Path | None, ...]:
     """The directories that a restore creates."""
-    return (wish.targets[0].directory, wish.targets[0].wal_directory) if wish.parent is None else (wish.parent,)
+    return (
+        (options.targets[0].directory, options.targets[0].wal_directory)
+        if options.parent is None
+        else (options.parent,)
+    )
 
 
-def _directories(wish: DirectoryWish) -> str:
-    return "a data directory" if wish.parent is None else f"{len(wish.targets)} data directories"
+def _directories(options: DirectoryWish) -> str:
+    return "a data directory" if options.parent is None else f"{len(options.targets)} data directories"

@@ -37,7 +37,7 @@ class CompanionsRestore:
             "directory": str(self._directory),
             "changed": self._done,
             "owners_kept": self._owners_kept if self._done else None,
-            "files": [companion_plain(each) for each in self._files],
+            "files": [companion_plain(file) for file in self._files],
         }
 
     def as_text(self) -> str:
@@ -66,12 +66,12 @@ def companions_table(files: tuple[Companion, ...]) -> str:
     """The files as a table."""
     rows = [
         (
-            each.kind,
-            f"{each.mode:04o}",
-            f"{printable(each.owner) or each.uid}:{printable(each.group) or each.gid}",
-            size_text(each.size),
-            printable(each.path) + (f" -> {printable(each.link)}" if each.link else ""),
+            file.kind,
+            f"{file.mode:04o}",
+            f"{printable(file.owner) or file.uid}:{printable(file.group) or file.gid}",
+            size_text(file.size),
+            printable(file.path) + (f" -> {printable(file.link)}" if file.link else ""),
         )
-        for each in files
+        for file in files
     ]
     return columns(("KIND", "MODE", "OWNER", "SIZE", "PATH"), rows)

@@ -64,7 +64,7 @@ class DirectoryOptions:
         if not self.all_members:
             target_of_one = own_target(cluster, self.name, target, self.wal_dir, self.initial_advertise_peer_urls)
             return DirectoryWish(cluster, (target_of_one,), changes)
-        if any(each is not None for each in (self.name, self.wal_dir, self.initial_advertise_peer_urls)):
+        if any(option is not None for option in (self.name, self.wal_dir, self.initial_advertise_peer_urls)):
             raise errors.USAGE.error(
                 "--all-members cannot be used together with --name, --wal-dir or --initial-advertise-peer-urls",
                 next_step="to restore only one member, leave out --all-members; else leave out the other options",
@@ -101,7 +101,7 @@ def directory_options(function: CommandBody) -> CommandBody:
         add(["--bump-revision"], type=click.IntRange(0, _MOST), metavar="NUMBER",
             help="Raise the revision, and compact the older ones; 1000000000 for Kubernetes, else 0, unless given."),
         SwitchOption(["--keep-revision"], default=False, section=SECTION, help="Do not raise the revision."),
-        add(["--leases", "--lease"], type=click.Choice([each.value for each in LeaseTreatment]),
+        add(["--leases", "--lease"], type=click.Choice([treatment.value for treatment in LeaseTreatment]),
             help="keep; refresh to their full time; drop, and keep their keys for ever; drop-keys: delete their keys too."),
         SwitchOption(["--clear-alarms"], default=False, section=SECTION, help="Do not restore active alarms."),
     ]  # fmt: skip

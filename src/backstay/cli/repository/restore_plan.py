@@ -63,16 +63,16 @@ class RestoreOutlook:
             },
             "volumes": [
                 {
-                    "name": each.name,
-                    "capacity": each.capacity,
-                    "claim": each.claim or None,
-                    "storage_class": each.storage_class or None,
-                    "reclaim_policy": each.reclaim_policy,
-                    "driver": each.driver or None,
-                    "handle": each.handle or None,
-                    "problem": each.problem or None,
+                    "name": volume.name,
+                    "capacity": volume.capacity,
+                    "claim": volume.claim or None,
+                    "storage_class": volume.storage_class or None,
+                    "reclaim_policy": volume.reclaim_policy,
+                    "driver": volume.driver or None,
+                    "handle": volume.handle or None,
+                    "problem": volume.problem or None,
                 }
-                for each in seen.volumes
+                for volume in seen.volumes
             ],
             "not_in_etcd": list(NOT_IN_ETCD),
         }
@@ -108,18 +108,18 @@ class RestoreOutlook:
                     ("VOLUME", "SIZE", "CLAIM", "RECLAIM", "DRIVER", "HANDLE"),
                     [
                         (
-                            each.name,
-                            each.capacity,
-                            each.claim,
-                            each.reclaim_policy,
-                            each.driver,
-                            each.handle or each.problem,
+                            volume.name,
+                            volume.capacity,
+                            volume.claim,
+                            volume.reclaim_policy,
+                            volume.driver,
+                            volume.handle or volume.problem,
                         )
-                        for each in seen.volumes
+                        for volume in seen.volumes
                     ],
                 )
             )
-        parts.append("No backup of an etcd has:\n" + "\n".join(f"  - {printable(each)}" for each in NOT_IN_ETCD))
+        parts.append("No backup of an etcd has:\n" + "\n".join(f"  - {printable(line)}" for line in NOT_IN_ETCD))
         return "\n\n".join([*parts, "Nothing was changed."])
 
 

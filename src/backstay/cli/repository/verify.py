@@ -138,13 +138,15 @@ def verify_backups(
     try:
         with call.opened(writes=True) as opened:
             catalogue = read_catalogue(opened)
-            points = [each for each in catalogue.points if cluster in ("", each.cluster)]
+            points = [point for point in catalogue.points if cluster in ("", point.cluster)]
             say_other_clusters(catalogue, cluster, call.reporting)
             say_shared_names(opened, points, call.reporting)
             facts = read_facts(opened)
             if every:
                 chosen = due_first(points, facts, level)
-                chosen = [each for each in chosen if subset is None or each.sequence % subset[1] == subset[0] - 1]
+                chosen = [
+                    manifest for manifest in chosen if subset is None or manifest.sequence % subset[1] == subset[0] - 1
+                ]
             else:
                 chosen = [choose_point(opened, points, at)]
             verified = verify(
@@ -186,21 +188,23 @@ def due_first(points: Sequence[Manifest], facts: Sequence[Fact], level: str) -> 
     """`points`, the most urgent first: backups that were never verified at `level`, then backups with the oldest verification."""
     last: dict[str, datetime] = {}
     for fact in facts:
-        for each in fact.points:
-            if rank(each.level) >= rank(level):
-                last[each.point] = fact.time
-    return sorted(points, key=lambda each: (last.get(each.id, _NEVER), each.time))
+        for point in fact.points:
+            if rank(point.level) >= rank(level):
+                last[point.point] = fact.time
+    return sorted(points, key=lambda manifest: (last.get(manifest.id, _NEVER), manifest.time))
 
 
 def fact_of(verified: RepositoryVerification, now: datetime, level: str) -> Fact:
     """The record of a verification. It contains how long each rebuild took, so that `restore --plan` can estimate a restore."""
-    servers = sorted({each.server for each in verified.points if each.server})
+    servers = sorted({point.server for point in verified.points if point.server})
     return Fact(
         now,
         ", ".join([f"backstay {__version__}", *servers]),
         tuple(
-            PointFact(each.manifest.lineage, each.manifest.sequence, each.level, each.tried(level), each.milliseconds)
-            for each in verified.points
+            PointFact(
+                point.manifest.lineage, point.manifest.sequence, point.level, point.tried(level), point.milliseconds
+            )
+            for point in verified.points
         ),
     )
 
@@ -210,14 +214,14 @@ def as_data(verified: RepositoryVerification) -> dict[str, Plain]:
     return {
         "points": [
             {
-                "id": each.manifest.id,
-                "time": time_plain(each.manifest.time),
-                "cluster": each.manifest.cluster,
-                "reached": each.level,
-                "server": each.server,
-                "findings": findings_plain(each.findings),
+                "id": point.manifest.id,
+                "time": time_plain(point.manifest.time),
+                "cluster": point.manifest.cluster,
+                "reached": point.level,
+                "server": point.server,
+                "findings": findings_plain(point.findings),
             }
-            for each in verified.points
+            for point in verified.points
         ],
         "findings": findings_plain(verified.findings),
     }
@@ -226,8 +230,8 @@ def as_data(verified: RepositoryVerification) -> dict[str, Plain]:
 def as_text(verified: RepositoryVerification) -> str:
     """The result for people."""
     rows = [
-        (each.manifest.id, time_plain(each.manifest.time), each.manifest.cluster, each.level)
-        for each in verified.points
+        (point.manifest.id, time_plain(point.manifest.time), point.manifest.cluster, point.level)
+        for point in verified.points
     ]
     table = columns(("ID", "TIME", "CLUSTER", "REACHED"), rows) if rows else "No backups yet."
     found = findings_table(verified.all_findings)

@@ -115,9 +115,9 @@ def revoke(call: RepositoryCall, *, writer: str, since: tuple[str, ...], root_ke
 
 
 def _writer(repository: Repository, wanted: str) -> TrustedWriter:
-    found = [each for each in repository.trust.writers if wanted in (each.label, each.key)]
+    found = [writer for writer in repository.trust.writers if wanted in (writer.label, writer.key)]
     if len(found) != 1:
-        known = ", ".join(each.label for each in repository.trust.writers)
+        known = ", ".join(writer.label for writer in repository.trust.writers)
         raise errors.USAGE.error(
             f"the repository has {f'{len(found)} hosts' if found else 'no host'} with the name or key `{wanted}`",
             next_step=f"give the name or key of one of these hosts: {known}",
@@ -126,10 +126,10 @@ def _writer(repository: Repository, wanted: str) -> TrustedWriter:
 
 
 def _first_revoked(since: tuple[str, ...]) -> dict[str, int]:
-    places: dict[str, int] = {}
+    positions: dict[str, int] = {}
     for text in since:
         found = _POINT.fullmatch(text)
-        if found is None or found[1] in places:
+        if found is None or found[1] in positions:
             raise errors.USAGE.error(
                 f"`{text}` is not the full id of a backup"
                 if found is None
@@ -139,8 +139,8 @@ def _first_revoked(since: tuple[str, ...]) -> dict[str, int]:
                 if found is None
                 else "with --from, give only the id of the oldest of these backups",
             )
-        places[found[1]] = int(found[2])
-    return places
+        positions[found[1]] = int(found[2])
+    return positions
 
 
 def _revoked_plain(plan: Revocation, loss: ArchiveLoss, dry_run: bool) -> dict[str, Plain]:
@@ -148,7 +148,7 @@ def _revoked_plain(plan: Revocation, loss: ArchiveLoss, dry_run: bool) -> dict[s
         "writer": plan.writer.label,
         "key": plan.writer.key,
         "revoked": dict(plan.writer.revoked or {}),
-        "disbelieved": [each.id for each in plan.ignored],
+        "disbelieved": [manifest.id for manifest in plan.ignored],
         "archive_lost": [*spans_plain(loss.spans)] if loss.is_known else None,
         "changed": not dry_run,
     }
@@ -199,9 +199,9 @@ def maintainers(call: RepositoryCall, *, writers: tuple[str, ...], root_key: Pat
     changes nothing until you add --hosts-upgraded. Copies of REPO, and hosts that only restore, count too.
     """
     with call.opened() as opened:
-        trusted = [each for each in opened.trust.writers if each.revoked is None]
+        trusted = [writer for writer in opened.trust.writers if writer.revoked is None]
         if not writers:
-            call.show([_writer_plain(each) for each in trusted], lambda: _writers_table(trusted))
+            call.show([_writer_plain(writer) for writer in trusted], lambda: _writers_table(trusted))
             return
         if root_key is None:
             raise errors.USAGE.error(
@@ -212,7 +212,7 @@ def maintainers(call: RepositoryCall, *, writers: tuple[str, ...], root_key: Pat
         root = read_root_key(root_key)
         require_root(opened, root)
         after = with_maintainers(read_catalogue(opened), opened.trust.writers, _keys(opened, trusted, writers))
-        hosts = [] if opened.trust.has_roles else [each.label for each in trusted]
+        hosts = [] if opened.trust.has_roles else [writer.label for writer in trusted]
         if hosts and not (hosts_upgraded or call.dry_run):
             raise errors.HOSTS_NOT_UPGRADED.error(
                 f"nothing was changed, because these hosts may run an old release of backstay: {', '.join(hosts)}",
@@ -222,9 +222,13 @@ def maintainers(call: RepositoryCall, *, writers: tuple[str, ...], root_key: Pat
         if not call.dry_run:
             put_trust(opened, root, now=call.now(), writers=after)
             remember_trust(call.access, opened)
-    left = [each for each in after if each.revoked is None]
+    left = [writer for writer in after if writer.revoked is None]
     call.show(
-        {"writers": [_writer_plain(each) for each in left], "upgrade_first": list(hosts), "changed": not call.dry_run},
+        {
+            "writers": [_writer_plain(writer) for writer in left],
+            "upgrade_first": list(hosts),
+            "changed": not call.dry_run,
+        },
         lambda: _maintainers_text(left, hosts, dry_run=call.dry_run),
     )
 
@@ -233,9 +237,9 @@ def _keys(repository: Repository, trusted: Sequence[TrustedWriter], wanted: Sequ
     """The keys of the named writers. Raises `USAGE`."""
     found = set()
     for name in wanted:
-        own = [each.key for each in trusted if name in (each.label, each.key)]
+        own = [writer.key for writer in trusted if name in (writer.label, writer.key)]
         if len(own) != 1:
-            known = ", ".join(each.label for each in trusted)
+            known = ", ".join(writer.label for writer in trusted)
             raise errors.USAGE.error(
                 f"the repository has {f'{len(own)} trusted hosts' if own else 'no trusted host'} with the name or key `{name}`",
                 next_step=f"give the name or key of one of these hosts: {known}",
@@ -249,7 +253,7 @@ def _writer_plain(writer: TrustedWriter) -> dict[str, Plain]:
 
 
 def _writers_table(writers: Sequence[TrustedWriter]) -> str:
-    rows = [(each.label, "backs up, maintains" if each.maintains else "backs up", each.key) for each in writers]
+    rows = [(writer.label, "backs up, maintains" if writer.maintains else "backs up", writer.key) for writer in writers]
     return columns(("WRITER", "MAY", "KEY"), rows)
 
 

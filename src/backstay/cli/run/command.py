@@ -257,16 +257,16 @@ def _run(
             tells_idle = False
         if tells_idle or is_news:
             show({**data, "role": role, "exit_status": int(status)}, output, lambda: text)
-        places = {copy.name: copy.place for copy in promise_of(configured).copies}
+        storages = {copy.name: copy.place for copy in promise_of(configured).copies}
         reports = read_reports(access.state_directory, configured.name) if role == AGENT else {}
-        sent = _publish(promise, places, memory, tools.clock.now(), role, reports, metrics_file, push_to, reporting)
+        sent = _publish(promise, storages, memory, tools.clock.now(), role, reports, metrics_file, push_to, reporting)
         return _worse(_worse(status, sent), alerts.tell(report))
 
 
 def _tell_role(access: Access, reporting: Reporting) -> None:
     """Tell that a run makes no backup because of a variable, which may have been set for another command."""
     names = ("BACKSTAY_IDENTITY", "BACKSTAY_PASSPHRASE")
-    if not access.identity_files and (given := next((each for each in names if access.environment.get(each)), "")):
+    if not access.identity_files and (given := next((name for name in names if access.environment.get(name)), "")):
         reporting.note(f"with {given}, `run` tests and maintains backups, but makes none")
 
 
@@ -329,7 +329,7 @@ def _remember(
 
 def _publish(
     promise: Promised,
-    places: Mapping[str, CopyPlace],
+    storages: Mapping[str, CopyPlace],
     memory: RunMemory,
     now: datetime,
     role: str,
@@ -338,9 +338,9 @@ def _publish(
     push_to: str,
     reporting: Reporting,
 ) -> ExitStatus:
-    found = list(samples(promise, places, memory, now, role, archives))
+    found = list(samples(promise, storages, memory, now, role, archives))
     text = exposition(found)
-    is_whole = sum(each.metric is LAST_SUCCESS for each in found) == len(places)
+    is_whole = sum(sample.metric is LAST_SUCCESS for sample in found) == len(storages)
     status = ExitStatus.OK
     steps: list[Callable[[], None]] = []
     if file is not None:

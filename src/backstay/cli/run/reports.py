@@ -28,13 +28,13 @@ def plan_plain(plan: AgentPlan) -> dict[str, Plain]:
         "copies": [
             {
                 "name": name,
-                "start": time_plain(each.start),
-                "why": each.why.value,
+                "start": time_plain(next_run.start),
+                "why": next_run.why.value,
                 "served": name in plan.serve,
-                "deadline": None if each.deadline is None else time_plain(each.deadline),
+                "deadline": None if next_run.deadline is None else time_plain(next_run.deadline),
                 "problem": str(plan.unreachable[name]) if name in plan.unreachable else None,
             }
-            for name, each in plan.plans.items()
+            for name, next_run in plan.plans.items()
         ],
     }
 
@@ -46,7 +46,7 @@ def plan_text(plan: AgentPlan) -> str:
         if plan.serve
         else f"Nothing is due before {plan.next_start:%H:%M:%S} UTC"
     )
-    rows = [(name, time_plain(each.start), each.why.value) for name, each in plan.plans.items()]
+    rows = [(name, time_plain(next_run.start), next_run.why.value) for name, next_run in plan.plans.items()]
     problems = [f"{name} does not answer: {problem}" for name, problem in plan.unreachable.items()]
     return "\n".join([head, "", columns(("COPY", "DUE", "WHY"), rows), *problems])
 
@@ -61,7 +61,7 @@ def agent_plain(report: AgentReport, restored: RestoredPoint | None = None) -> d
         "seconds": round(report.seconds, 3),
         "due": {name: why.value for name, why in report.due.items()},
         "source_problem": None if failure is None else _problem_plain(failure),
-        "copies": [_outcome_plain(each) for each in report.outcomes],
+        "copies": [_outcome_plain(outcome) for outcome in report.outcomes],
         "next_run": time_plain(report.next_start),
     }
 
@@ -112,25 +112,25 @@ def agent_text(report: AgentReport, restored: RestoredPoint | None = None) -> st
             found = "another host has made a backup"
             return f"{report.cluster}: nothing is due, because {found}; {following}"
         return f"{report.cluster}: nothing is due (`--now` makes a backup anyway); {following}"
-    saved = sum(each.stored is not None for each in report.outcomes)
+    saved = sum(copy_outcome.stored is not None for copy_outcome in report.outcomes)
     lines = [f"{report.cluster}: saved to {saved} of {len(report.due)} places; {following}"]
     if report.source_failure is not None:
         lines.append(f"  the cluster could not be read: {report.source_failure}")
     if restored is not None:
         keys = f"{restored.plan.facts.keys} keys at revision {restored.plan.revision}"
         lines.append(f"  restored as a test: {keys}, in {restored.seconds:.1f} s")
-    for each in report.outcomes:
-        if each.failure is not None:
-            lines.append(f"  {each.name}: not saved: {each.failure}")
+    for outcome in report.outcomes:
+        if outcome.failure is not None:
+            lines.append(f"  {outcome.name}: not saved: {outcome.failure}")
             continue
-        assert each.stored is not None
-        note = f" ({each.stored.note})" if each.stored.note else ""
-        lines.append(f"  {each.name}: {each.stored.point}, {size_text(each.stored.bytes)}{note}")
-        if each.care is not None:
-            lines.append(f"    verified: {each.care.verified}; old ones marked for deletion: {each.care.removed}")
-        lines += [f"    {found}" for found in each.findings if found.severity > Severity.NOTE]
-        if each.care_failure is not None:
-            lines.append(f"    saved, but not verified, and no old one marked: {each.care_failure}")
+        assert outcome.stored is not None
+        note = f" ({outcome.stored.note})" if outcome.stored.note else ""
+        lines.append(f"  {outcome.name}: {outcome.stored.point}, {size_text(outcome.stored.bytes)}{note}")
+        if outcome.care is not None:
+            lines.append(f"    verified: {outcome.care.verified}; old ones marked for deletion: {outcome.care.removed}")
+        lines += [f"    {found}" for found in outcome.findings if found.severity > Severity.NOTE]
+        if outcome.care_failure is not None:
+            lines.append(f"    saved, but not verified, and no old one marked: {outcome.care_failure}")
     return "\n".join(lines)
 
 
@@ -140,7 +140,7 @@ def maintenance_plain(report: MaintenanceReport) -> dict[str, Plain]:
         "cluster": report.cluster,
         "started": time_plain(report.started),
         "seconds": round(report.seconds, 3),
-        "copies": [_maintenance_as_plain(each) for each in report.outcomes],
+        "copies": [_maintenance_as_plain(outcome) for outcome in report.outcomes],
     }
 
 
@@ -161,15 +161,15 @@ def _maintenance_as_plain(outcome: MaintenanceOutcome) -> dict[str, Plain]:
 def maintenance_text(report: MaintenanceReport) -> str:
     """The run of a maintainer for people."""
     lines = [f"{report.cluster}: maintained in {report.seconds:.1f} s"]
-    for each in report.outcomes:
-        if each.result is None:
-            lines.append(f"  {each.name}: {each.failure}")
+    for outcome in report.outcomes:
+        if outcome.result is None:
+            lines.append(f"  {outcome.name}: {outcome.failure}")
             continue
-        care = each.result.care
+        care = outcome.result.care
         rebuilt = f", the newest rebuilt in {care.rebuilt_seconds:.1f} s" if care.rebuilt_seconds is not None else ""
-        swept = f"{each.result.swept} deleted, {size_text(each.result.freed_bytes)} freed"
-        lines.append(f"  {each.name}: {care.verified} verified{rebuilt}; {each.result.merged} merged; {swept}")
-        lines += [f"    {found}" for found in each.result.findings if found.severity > Severity.NOTE]
+        swept = f"{outcome.result.swept} deleted, {size_text(outcome.result.freed_bytes)} freed"
+        lines.append(f"  {outcome.name}: {care.verified} verified{rebuilt}; {outcome.result.merged} merged; {swept}")
+        lines += [f"    {found}" for found in outcome.result.findings if found.severity > Severity.NOTE]
     return "\n".join(lines)
 
 

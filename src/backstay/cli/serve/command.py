@@ -199,7 +199,7 @@ def _described(settings: ServerSettings, source: str | None) -> Any:
         **({"implementation_reason": native.absent} if native.absent else {}),
         name=settings.name,
         **({"backup": source} if source else {"data_dir": str(settings.data_directory)}),
-        listen_client_urls=[each.text for each in settings.listen_client_urls],
+        listen_client_urls=[url.text for url in settings.listen_client_urls],
         advertise_client_urls=list(settings.advertise_client_urls),
         snapshot_count=settings.snapshot_count,
         quota_backend_bytes=settings.quota_bytes,

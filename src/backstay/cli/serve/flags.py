@@ -55,7 +55,7 @@ def with_two_dashes(arguments: Sequence[str]) -> list[str]:
         known = argument.startswith("-") and (name in FLAGS or name in RENAMED or name == CONFIG_FILE)
         return f"-{argument}" if known else argument
 
-    return [rewritten(each) for each in arguments]
+    return [rewritten(argument) for argument in arguments]
 
 
 def etcd_options() -> list[click.Parameter]:

@@ -33,17 +33,17 @@ def planned(resolved: Resolved, source: str | None) -> dict[str, Any]:
         "data_directory": str(settings.data_directory) if source is None else None,
         "founds": source is None and not there,
         "name": settings.name,
-        "listen_client_urls": [each.text for each in settings.listen_client_urls],
-        "listen_client_http_urls": [each.text for each in settings.listen_client_http_urls],
-        "listen_metrics_urls": [each.text for each in settings.listen_metrics_urls],
+        "listen_client_urls": [url.text for url in settings.listen_client_urls],
+        "listen_client_http_urls": [url.text for url in settings.listen_client_http_urls],
+        "listen_metrics_urls": [url.text for url in settings.listen_metrics_urls],
         "advertise_client_urls": list(settings.advertise_client_urls),
         "peer_urls": list(settings.peer_urls),
         "quota_bytes": settings.quota_bytes or _DEFAULT_QUOTA,
         "snapshot_count": settings.snapshot_count,
         "auto_compaction": _compaction(settings.auto_compaction),
         "notices": [
-            {"message": each.message, **{name: str(value) for name, value in each.fields.items()}}
-            for each in resolved.notices
+            {"message": notice.message, **{name: str(value) for name, value in notice.fields.items()}}
+            for notice in resolved.notices
         ],
     }
 
@@ -56,12 +56,12 @@ def _compaction(found: AutoCompaction | None) -> str:
 
 def _lines(plan: dict[str, Any]) -> list[str]:
     if plan["source"] is not None:
-        place = f"{plan['source']}, read-only"
+        where = f"{plan['source']}, read-only"
     else:
-        place = f"{plan['data_directory']}, {'a new store' if plan['founds'] else 'as it is'}"
+        where = f"{plan['data_directory']}, {'a new store' if plan['founds'] else 'as it is'}"
     quota = "none" if plan["quota_bytes"] < 0 else size_text(plan["quota_bytes"])
     rows = {
-        "serves": place,
+        "serves": where,
         "name": plan["name"],
         "listens on": ", ".join(plan["listen_client_urls"]),
         "HTTP on": ", ".join(plan["listen_client_http_urls"]),
@@ -121,7 +121,7 @@ LimitCORE=0
 
 def systemd_unit(program: Sequence[str], arguments: Sequence[str], directory: Path, *, has_keys: bool = False) -> str:
     """The unit that runs `program` with `arguments` in `directory`. Both paths are absolute."""
-    command = " \\\n    ".join(quoted(each) for each in (*program, *arguments))
+    command = " \\\n    ".join(quoted(word) for word in (*program, *arguments))
     return _UNIT.format(command=command, keys=_KEYS if has_keys else "", directory=str(directory).replace("%", "%%"))
 
 

@@ -99,7 +99,7 @@ class RestoreOutput:
 @switch_option("--keep-revision", help="Do not raise the revision, not even for data of Kubernetes.")
 @click.option(
     "--lease",
-    type=click.Choice([each.value for each in LeaseTreatment]),
+    type=click.Choice([treatment.value for treatment in LeaseTreatment]),
     default=LeaseTreatment.KEEP.value,
     help="keep: leases continue with their remaining time; refresh: with their full time; drop: delete leases, but not their keys; "
     "drop-keys: delete both.",
@@ -147,7 +147,7 @@ def command(
             "--keep-revision cannot be combined with --bump-revision", next_step="specify only one of the two options"
         )
     if all_members is not None and any(
-        each is not None for each in (name, data_dir, wal_dir, initial_advertise_peer_urls)
+        option is not None for option in (name, data_dir, wal_dir, initial_advertise_peer_urls)
     ):
         raise errors.USAGE.error(
             "--all-members cannot be combined with --name, --data-dir, --wal-dir or --initial-advertise-peer-urls",
@@ -183,8 +183,8 @@ def command(
                 result = restoring.restore(
                     store, plan, cluster, targets, disk=LocalDisk(), progress=progress, parent=parent, digest=digest
                 )
-                places = (parent,) if parent is not None else (targets[0].directory, targets[0].wal_directory)
-                give_restored(targets[0].directory, *places)
+                directories = (parent,) if parent is not None else (targets[0].directory, targets[0].wal_directory)
+                give_restored(targets[0].directory, *directories)
     finally:
         progress.finish()
     shown = RestoreOutput(plan, result)
@@ -226,13 +226,13 @@ def _text(output: RestoreOutput) -> str:
         ]
     heading = "Plan (nothing was changed)" if result is None else "Restored"
     parts = [f"{heading}\n{pairs(rows, indent='  ')}"]
-    listed = [(each.name, each.id, ",".join(each.peer_urls), each.directory or "-") for each in plan.members]
+    listed = [(member.name, member.id, ",".join(member.peer_urls), member.directory or "-") for member in plan.members]
     parts.append(columns(("MEMBER", "ID", "PEER URLS", "DIRECTORY"), listed))
     parts.append("Changed:\n" + bullets(plan.changes))
     if plan.notices:
         parts.append("Note:\n" + bullets(plan.notices))
     if result is None:
-        parts.append("Steps:\n" + "\n".join(f"  {i}. {printable(each)}" for i, each in enumerate(plan.steps, start=1)))
+        parts.append("Steps:\n" + "\n".join(f"  {i}. {printable(step)}" for i, step in enumerate(plan.steps, start=1)))
     else:
         parts.append(
             "Verified: the whole new database was read back, and its structure, records and bytes are correct.\n"

@@ -104,33 +104,41 @@ def command(
     environment, clock = call.environment, call.clock
     retention = Retention(_kept_for(keep, call.reporting), keep_last, remove_unrecorded)
     sealing = Sealing(compress, read_recipients(with_recipient_files(encrypt_to), environment))
-    wish = RotateOptions(retention, sealing, _size_bytes(min_size), verify_copy)
+    options = RotateOptions(retention, sealing, _size_bytes(min_size), verify_copy)
     with ExitStack() as stack:
-        places = tuple(_open(each, environment, stack) for each in dict.fromkeys((location, *copy_to)))
+        destinations = tuple(
+            _open(destination, environment, stack) for destination in dict.fromkeys((location, *copy_to))
+        )
         if call.dry_run:
-            cleanups = [(place, clean(place, clock.now(), retention, dry_run=True)) for place in places]
+            cleanups = [
+                (destination, clean(destination, clock.now(), retention, dry_run=True)) for destination in destinations
+            ]
             plan: dict[str, Plain] = {
-                "places": [_cleanup_plain(place.store.location, each) for place, each in cleanups]
+                "places": [_cleanup_plain(destination.store.location, cleanup) for destination, cleanup in cleanups]
             }
-            call.show(plan, lambda: "\n".join(_plan_line(place, each) for place, each in cleanups))
+            call.show(plan, lambda: "\n".join(_plan_line(destination, cleanup) for destination, cleanup in cleanups))
             return ExitStatus.OK
         reached = reach(ask_password(connection), root=host_root(environment))
         for reason in reached.reasons:
             call.reporting.note(reason)
-        local = [place.directory for place in places if place.directory is not None and place.directory.is_dir()]
+        local = [
+            destination.directory
+            for destination in destinations
+            if destination.directory is not None and destination.directory.is_dir()
+        ]
         parent = local[0] if local else scratch_place(environment)
         with running_source(reached.options, clock=clock, with_others=True) as chosen:
             call.reporting.note(chosen.why, endpoint=str(chosen.endpoint))
             with call.progress() as progress:
                 rotation = rotate(
-                    places, chosen.source, wish,
+                    destinations, chosen.source, options,
                     staging_parent=parent, disk=LocalDisk(), clock=clock, progress=progress,
                 )  # fmt: skip
     call.show(as_data(rotation), lambda: as_text(rotation))
     for arrival in rotation.arrivals:
         if arrival.failure is not None:
             raise arrival.failure
-    failed = [each.cleanup_failure for each in rotation.arrivals if each.cleanup_failure is not None]
+    failed = [result.cleanup_failure for result in rotation.arrivals if result.cleanup_failure is not None]
     for problem in failed:
         call.reporting.warn(
             f"the new backup is complete, but old backups could not be deleted: {problem}", code=problem.kind.code
@@ -147,7 +155,7 @@ def as_data(rotation: Rotation) -> dict[str, Plain]:
         "sha256": record.sha256,
         "revision": record.revision,
         "verified": str(rotation.saved.reached),
-        "places": [_arrival_plain(each) for each in rotation.arrivals],
+        "places": [_arrival_plain(arrival) for arrival in rotation.arrivals],
     }
 
 
@@ -155,7 +163,7 @@ def as_text(rotation: Rotation) -> str:
     """The result for people."""
     record = rotation.record
     head = f"{record.file}: {size_text(record.size)}, revision {record.revision}, verified: {rotation.saved.reached}"
-    return "\n".join([head, *(_arrival_line(each) for each in rotation.arrivals)])
+    return "\n".join([head, *(_arrival_line(arrival) for arrival in rotation.arrivals)])
 
 
 def _arrival_plain(arrival: Arrival) -> dict[str, Plain]:
@@ -188,8 +196,8 @@ def _cleanup_plain(location: str, cleanup: Cleanup) -> dict[str, Plain]:
     }
 
 
-def _plan_line(place: Place, cleanup: Cleanup) -> str:
-    rows = [f"{place.store.location}: would save a backup"]
+def _plan_line(destination: Place, cleanup: Cleanup) -> str:
+    rows = [f"{destination.store.location}: would save a backup"]
     rows += [f"  would delete {name}: {cleanup.decision.why[name].value}" for name in cleanup.decision.remove]
     rows += [f"  not good: {name}: {flaw}" for name, flaw in cleanup.flaws.items()]
     return "\n".join([*rows, *_strangers(cleanup)])

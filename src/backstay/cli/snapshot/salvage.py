@@ -89,21 +89,21 @@ def as_data(salvage: Salvage, target: Path, sha256: str | None) -> dict[str, Pla
             "corrected_by_log": salvage.corrected,
         },
         "complete": salvage.is_complete,
-        "missing": [_missing(each) for each in salvage.missing],
-        "missing_entries": [{"bucket": each.bucket, "key": key_text(each.key)} for each in salvage.missing_entries],
-        "missing_log_entries": [{"first": each.first, "last": each.last} for each in salvage.lost_entries],
+        "missing": [_missing(missing) for missing in salvage.missing],
+        "missing_entries": [{"bucket": entry.bucket, "key": key_text(entry.key)} for entry in salvage.missing_entries],
+        "missing_log_entries": [{"first": entry.first, "last": entry.last} for entry in salvage.lost_entries],
         "doubtful": [{"key": key_text(key), "revision": main} for key, main in sorted(salvage.tally.doubtful.items())],
         "notes": list(salvage.notes),
     }
 
 
-def _missing(each: Missing) -> dict[str, Plain]:
+def _missing(missing: Missing) -> dict[str, Plain]:
     return {
-        "first": each.first,
-        "last": each.last or None,
-        "key": key_text(each.key) if each.key else None,
-        "superseded": each.superseded,
-        "found": each.found,
+        "first": missing.first,
+        "last": missing.last or None,
+        "key": key_text(missing.key) if missing.key else None,
+        "superseded": missing.superseded,
+        "found": missing.found,
     }
 
 
@@ -123,7 +123,7 @@ def as_text(salvage: Salvage, target: Path, *, is_written: bool) -> str:
             ("Read by", salvage.found_by),
         ]
     )
-    parts = [head, _lost(salvage), _doubtful(salvage), "\n".join(printable(f"Note: {each}") for each in salvage.notes)]
+    parts = [head, _lost(salvage), _doubtful(salvage), "\n".join(printable(f"Note: {note}") for note in salvage.notes)]
     verdict = "Nothing seems to be missing. " if salvage.is_complete else ""
     keys, restore = suggest("backstay keys {}", target), suggest("backstay snapshot restore {}", target)
     next_step = f"`{keys}` lists the keys; `{restore}` creates a data directory."
@@ -137,27 +137,30 @@ def as_text(salvage: Salvage, target: Path, *, is_written: bool) -> str:
 
 def _lost(salvage: Salvage) -> str:
     """The missing data: first keys without their newest version, then keys that lost only older versions."""
-    rows = [(_revisions(each), _name(each)) for each in sorted(salvage.missing, key=lambda each: each.superseded)]
-    rows += [("-", f"bucket {each.bucket}, from {key_text(each.key)!r} on") for each in salvage.missing_entries]
-    rows += [("-", f"entries {each.first} to {each.last} of the log") for each in salvage.lost_entries]
+    rows = [
+        (_revisions(missing), _name(missing))
+        for missing in sorted(salvage.missing, key=lambda missing: missing.superseded)
+    ]
+    rows += [("-", f"bucket {entry.bucket}, from {key_text(entry.key)!r} on") for entry in salvage.missing_entries]
+    rows += [("-", f"entries {entry.first} to {entry.last} of the log") for entry in salvage.lost_entries]
     if not rows:
         return ""
     more = f"\nand {len(rows) - _SHOWN} more; `-o json` has all" if len(rows) > _SHOWN else ""
     return columns(("REVISION", "MISSING"), rows[:_SHOWN]) + more
 
 
-def _name(each: Missing) -> str:
-    if each.found:
-        return f"perhaps some: {each.found} records were found on other pages, and there may have been more"
-    if not each.key:
+def _name(missing: Missing) -> str:
+    if missing.found:
+        return f"perhaps some: {missing.found} records were found on other pages, and there may have been more"
+    if not missing.key:
         return "unknown: a key is missing, or shows an older version"
-    return f"{key_text(each.key)}" + (" (an older version; the newest one was found)" if each.superseded else "")
+    return f"{key_text(missing.key)}" + (" (an older version; the newest one was found)" if missing.superseded else "")
 
 
-def _revisions(each: Missing) -> str:
-    if not each.last:
-        return f"{each.first} and later"
-    return str(each.first) if each.first == each.last else f"{each.first} to {each.last}"
+def _revisions(missing: Missing) -> str:
+    if not missing.last:
+        return f"{missing.first} and later"
+    return str(missing.first) if missing.first == missing.last else f"{missing.first} to {missing.last}"
 
 
 def _doubtful(salvage: Salvage) -> str:

@@ -194,12 +194,12 @@ def as_data(report: SaveReport) -> dict[str, Plain]:
         ],
         "members": [
             {
-                "endpoint": each.endpoint,
-                "member": hex_id(each.member_id),
-                "hash_kv": each.verdict.value,
-                "why": each.why,
+                "endpoint": comparison.endpoint,
+                "member": hex_id(comparison.member_id),
+                "hash_kv": comparison.verdict.value,
+                "why": comparison.why,
             }
-            for each in report.comparisons
+            for comparison in report.comparisons
         ],
         "findings": findings_plain(report.findings),
     }
@@ -221,23 +221,23 @@ def as_text(report: SaveReport, *, is_short: bool) -> str:
         ("SHA-256", report.sha256),
         ("Verified", f"all {len(report.checks)} checks passed; `backstay snapshot verify` lists them"),
         ("HashKV", _compared(own)),
-        *((f"  {each.endpoint}", _compared(each)) for each in others),
+        *((f"  {comparison.endpoint}", _compared(comparison)) for comparison in others),
     ]
     text = "\n".join([*lines, pairs(rows)])
-    notes = findings_table(each for each in report.findings if each.severity is not Severity.NOTE)
+    notes = findings_table(finding for finding in report.findings if finding.severity is not Severity.NOTE)
     return f"{text}\n\n{notes}" if notes else text
 
 
-def _compared(each: Comparison) -> str:
-    if each.verdict is Verdict.SAME:
-        return f"{each.hash}, the same on member {hex_id(each.member_id)}"
-    return f"not compared with member {hex_id(each.member_id)}: {each.why}"
+def _compared(comparison: Comparison) -> str:
+    if comparison.verdict is Verdict.SAME:
+        return f"{comparison.hash}, the same on member {hex_id(comparison.member_id)}"
+    return f"not compared with member {hex_id(comparison.member_id)}: {comparison.why}"
 
 
 def _warn(found: Sequence[Finding], reporting: Reporting) -> None:
-    for each in found:
-        if each.severity is Severity.WARNING and reporting.json_phases:
-            reporting.warn(f"{each.subject}: {each.evidence}", code=each.code)
+    for finding in found:
+        if finding.severity is Severity.WARNING and reporting.json_phases:
+            reporting.warn(f"{finding.subject}: {finding.evidence}", code=finding.code)
 
 
 def _plan(target: Target, chosen: ChosenMember) -> dict[str, Plain]:
@@ -249,7 +249,7 @@ def _plan(target: Target, chosen: ChosenMember) -> dict[str, Plain]:
         "revision": chosen.status.header.revision,
         "needed_bytes": chosen.status.database_size_bytes,
         "free_bytes": target.free_bytes,
-        "compared_with": [str(each) for each in chosen.source.others],
+        "compared_with": [str(source) for source in chosen.source.others],
     }
 
 

@@ -68,7 +68,7 @@ def status(*, file: Path, release: str, unpacking: Unpacking, output: EtcdFormat
     damage = damage_of(inspection)
     if damage:
         refuse_living(file)
-        lines = [str(each) for each in damage[:_SHOWN]]
+        lines = [str(finding) for finding in damage[:_SHOWN]]
         if len(damage) > _SHOWN:
             lines.append(f"... and {len(damage) - _SHOWN} more")
         raise errors.SNAPSHOT_INVALID.error(

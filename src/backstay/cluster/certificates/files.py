@@ -51,7 +51,7 @@ class CertificateFile:
     @property
     def missing_names(self) -> frozenset[str]:
         """The wanted names for which this certificate is not valid. `*.example.com` is valid for `cp1.example.com`."""
-        return frozenset(each for each in self.wanted_names if not {each, f"*.{each.partition('.')[2]}"} & self.names)
+        return frozenset(name for name in self.wanted_names if not {name, f"*.{name.partition('.')[2]}"} & self.names)
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,33 +65,33 @@ class CertificatePlace:
     wanted_names: frozenset[str] = frozenset()
 
 
-def read(place: CertificatePlace) -> CertificateFile:
+def read(paths: CertificatePlace) -> CertificateFile:
     """Read one certificate. An unreadable or invalid certificate raises no error: `problem` has the reason."""
     try:
-        certificate, *chain = x509.load_pem_x509_certificates(_bytes(place.certificate))
+        certificate, *chain = x509.load_pem_x509_certificates(_bytes(paths.certificate))
     except PermissionError:
         return CertificateFile(
-            place.certificate, place.what, "this user has no permission to read it", may_need_sudo=True
+            paths.certificate, paths.what, "this user has no permission to read it", may_need_sudo=True
         )
     except OSError as problem:
-        return CertificateFile(place.certificate, place.what, problem.strerror or str(problem))
+        return CertificateFile(paths.certificate, paths.what, problem.strerror or str(problem))
     except ValueError as problem:
-        return CertificateFile(place.certificate, place.what, f"it is not a PEM certificate ({problem})")
+        return CertificateFile(paths.certificate, paths.what, f"it is not a PEM certificate ({problem})")
     return CertificateFile(
-        path=place.certificate,
-        what=place.what,
+        path=paths.certificate,
+        what=paths.what,
         subject=certificate.subject.rfc4514_string(),
         not_before=certificate.not_valid_before_utc,
         not_after=certificate.not_valid_after_utc,
         names=_names(certificate),
         usages=_usages(certificate),
-        key_fits=_key_fits(certificate, place.key),
-        authority=place.authority,
-        is_issued_by_authority=_is_issued_by([certificate, *chain], place.authority),
-        is_for_servers=bool(place.wanted_names),
-        wanted_names=place.wanted_names,
-        key=place.key,
-        key_problem=_key_problem(place.key) if place.key is not None else "",
+        key_fits=_key_fits(certificate, paths.key),
+        authority=paths.authority,
+        is_issued_by_authority=_is_issued_by([certificate, *chain], paths.authority),
+        is_for_servers=bool(paths.wanted_names),
+        wanted_names=paths.wanted_names,
+        key=paths.key,
+        key_problem=_key_problem(paths.key) if paths.key is not None else "",
     )
 
 
@@ -137,7 +137,7 @@ def _names(certificate: x509.Certificate) -> frozenset[str]:
         alternatives = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
     except x509.ExtensionNotFound:
         return frozenset()
-    addresses = (str(each) for each in alternatives.get_values_for_type(x509.IPAddress))
+    addresses = (str(address) for address in alternatives.get_values_for_type(x509.IPAddress))
     return frozenset([*alternatives.get_values_for_type(x509.DNSName), *addresses])
 
 
@@ -189,8 +189,8 @@ def _is_issued_by(chain: Sequence[x509.Certificate], authority: Path | None) -> 
     except (OSError, ValueError):
         return None
     for number, certificate in enumerate(chain):
-        if any(is_issued_by(certificate, each) for each in candidates):
+        if any(is_issued_by(certificate, candidate) for candidate in candidates):
             return True
-        if not any(is_issued_by(certificate, each) for each in chain[number + 1 : number + 2]):
+        if not any(is_issued_by(certificate, issuer) for issuer in chain[number + 1 : number + 2]):
             break
     return False

@@ -78,7 +78,7 @@ class PkiPlan:
     @property
     def changes_something(self) -> bool:
         """Whether anything would be written."""
-        return any(each.action is not Action.KEEP for each in self.certificates)
+        return any(certificate.action is not Action.KEEP for certificate in self.certificates)
 
 
 def checked_hosts(hosts: tuple[str, ...]) -> tuple[str, ...]:
@@ -162,17 +162,17 @@ def read_pem(path: Path) -> bytes | None:
 def read_pair(kind: CertificateKind, directory: Path) -> tuple[x509.Certificate | None, PrivateKey | None]:
     """The existing certificate and key of `kind`. Raises `PKI_UNFIT` if a file does not contain a valid certificate or key."""
     certificate, key = None, None
-    place = kind.certificate_in(directory)
+    path = kind.certificate_in(directory)
     try:
-        if (pem := read_pem(place)) is not None:
+        if (pem := read_pem(path)) is not None:
             certificate = x509.load_pem_x509_certificate(pem)
-        place = kind.key_in(directory)
-        if (pem := read_pem(place)) is not None:
+        path = kind.key_in(directory)
+        if (pem := read_pem(path)) is not None:
             key = issuing.read_key(pem)
     except ValueError as problem:
         why = (str(problem).splitlines() or [""])[0][:120]
         raise errors.PKI_UNFIT.error(
-            f"`{place}` does not contain a valid certificate or key", where=str(place), why=why
+            f"`{path}` does not contain a valid certificate or key", where=str(path), why=why
         ) from problem
     return certificate, key
 
@@ -233,21 +233,21 @@ def _notices(
     """Messages about the problems of a kept certificate. Raises `PKI_UNFIT` if it comes from another authority."""
     if kind.is_authority:
         return []
-    place = kind.certificate_in(directory)
+    path = kind.certificate_in(directory)
     if authority is None or not issuing.is_issued_by(found, authority):
         raise errors.PKI_UNFIT.error(
-            f"`{place}` was not issued by the certificate authority in this directory",
-            where=str(place),
+            f"`{path}` was not issued by the certificate authority in this directory",
+            where=str(path),
             next_step="move this certificate and its key to another directory; or replace etcd/ca.crt and etcd/ca.key in this "
             "directory with those of the authority that issued this certificate",
         )
-    again = f"to renew it, run the command again with --renew, or move {place.name} and its key aside first"
+    again = f"to renew it, run the command again with --renew, or move {path.name} and its key aside first"
     notices = []
     if found.not_valid_after_utc <= now:
-        notices.append(f"{place} expired on {found.not_valid_after_utc:%Y-%m-%d} but is kept; {again}")
+        notices.append(f"{path} expired on {found.not_valid_after_utc:%Y-%m-%d} but is kept; {again}")
     missing = [host for host in hosts if host not in names_of(found)] if kind.for_servers else []
     if missing:
-        notices.append(f"{place} is kept but is not valid for {', '.join(missing)}; {again}")
+        notices.append(f"{path} is kept but is not valid for {', '.join(missing)}; {again}")
     return notices
 
 

@@ -20,7 +20,7 @@ CERTIFICATE_MODE = 0o644
 def write_certificates(plan: PkiPlan, disk: Disk, entropy: Entropy) -> None:
     """Create the files of `plan`. Raises the errors of writing, and `TARGET_EXISTS` if another process has created a file first."""
     issuer: Issuer | None = None
-    by_name = {each.name: each for each in plan.certificates}
+    by_name = {planned_certificate.name: planned_certificate for planned_certificate in plan.certificates}
     for kind in KINDS:
         planned = by_name[kind.name]
         present, key = read_pair(kind, plan.directory)

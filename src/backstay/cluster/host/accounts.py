@@ -52,4 +52,4 @@ def _rows(path: Path, fields: int) -> list[list[str]]:
         rows = [line.split(":") for line in path.read_text(encoding="utf-8", errors="replace").splitlines()]
     except OSError:
         return []
-    return [row for row in rows if len(row) >= fields and all(each.isdigit() for each in row[2:fields])]
+    return [row for row in rows if len(row) >= fields and all(field.isdigit() for field in row[2:fields])]

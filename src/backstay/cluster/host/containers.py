@@ -30,13 +30,13 @@ class Crictl:
             found = json.loads(done.stdout).get("containers") or []
             return tuple(
                 Container(
-                    each["id"],
-                    each["metadata"]["name"],
-                    (each.get("labels") or {}).get("io.kubernetes.pod.name", ""),
-                    each["state"],
+                    container["id"],
+                    container["metadata"]["name"],
+                    (container.get("labels") or {}).get("io.kubernetes.pod.name", ""),
+                    container["state"],
                 )
-                for each in found
-                if "-" not in (each.get("labels") or {}).get(_POD_UID, "")
+                for container in found
+                if "-" not in (container.get("labels") or {}).get(_POD_UID, "")
             )
         except (ValueError, KeyError, TypeError, AttributeError):
             return ()

@@ -20,8 +20,8 @@ _ORIGIN = re.compile(r"^(\d{4}-\d\d-\d\dT\S+) \S+ \S+?(?:\[\d+\])?: ")
 
 def read_journal(journalctl: Path, root: Path, unit: str) -> tuple[str, ...]:
     """The newest lines of `unit`, oldest first. If `root` is not `/`, they come from the journal files below `root`."""
-    place = [] if root == Path("/") else ["--directory", str(root / _DIRECTORY)]
-    return tuple(map(without_origin, _lines(journalctl, "--output=short-iso", f"--unit={unit}", *place)))
+    directory_flags = [] if root == Path("/") else ["--directory", str(root / _DIRECTORY)]
+    return tuple(map(without_origin, _lines(journalctl, "--output=short-iso", f"--unit={unit}", *directory_flags)))
 
 
 def read_run(journalctl: Path, run: str) -> tuple[str, ...]:

@@ -67,33 +67,35 @@ class LocalHost:
         if self._is_whole:
             return tuple(found)
         mark = f"{self.root}/"
-        return tuple(each for each in found if any(mark in argument for argument in each.arguments))
+        return tuple(process for process in found if any(mark in argument for argument in process.arguments))
 
     def listeners(self) -> tuple[Listener, ...]:
         owners = self._owners()
-        own = {each.pid for each in self.processes()}
+        own = {process.pid for process in self.processes()}
         return tuple(
-            Listener(each.local_address, each.local_port, owners.get(each.inode))
-            for each in self._sockets()
-            if each.state == proc.LISTEN and (self._is_whole or owners.get(each.inode) in own)
+            Listener(socket.local_address, socket.local_port, owners.get(socket.inode))
+            for socket in self._sockets()
+            if socket.state == proc.LISTEN and (self._is_whole or owners.get(socket.inode) in own)
         )
 
     def connections(self, port: int) -> tuple[Connection, ...]:
-        established = [each for each in self._sockets() if each.state == proc.ESTABLISHED]
+        established = [socket for socket in self._sockets() if socket.state == proc.ESTABLISHED]
         owners = self._owners()
         far_ends = {
-            (each.local_address, each.local_port, each.remote_address, each.remote_port): owners.get(each.inode)
-            for each in established
+            (socket.local_address, socket.local_port, socket.remote_address, socket.remote_port): owners.get(
+                socket.inode
+            )
+            for socket in established
         }
         return tuple(
             Connection(
                 port,
-                each.remote_address,
-                each.remote_port,
-                far_ends.get((each.remote_address, each.remote_port, each.local_address, each.local_port)),
+                socket.remote_address,
+                socket.remote_port,
+                far_ends.get((socket.remote_address, socket.remote_port, socket.local_address, socket.local_port)),
             )
-            for each in established
-            if each.local_port == port
+            for socket in established
+            if socket.local_port == port
         )
 
     def addresses(self) -> frozenset[str]:

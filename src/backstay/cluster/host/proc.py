@@ -52,7 +52,7 @@ class Socket(NamedTuple):
 def processes(proc: Path) -> Iterator[Process]:
     """Every process with a command line; kernel threads have none."""
     uptime, own_pod = _uptime_seconds(proc), _pod_of(proc / "self")
-    for entry in sorted(proc.iterdir(), key=lambda each: (len(each.name), each.name)):
+    for entry in sorted(proc.iterdir(), key=lambda path: (len(path.name), path.name)):
         if not entry.name.isdigit():
             continue
         try:
@@ -73,7 +73,7 @@ def processes(proc: Path) -> Iterator[Process]:
 
 def sockets(proc: Path) -> tuple[Socket, ...]:
     """Every TCP socket of this network namespace, once."""
-    return tuple({each.identity: each for each in _rows(proc)}.values())
+    return tuple({row.identity: row for row in _rows(proc)}.values())
 
 
 def _rows(proc: Path) -> Iterator[Socket]:

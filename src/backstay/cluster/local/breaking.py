@@ -81,7 +81,7 @@ def plan_empty(cluster: LocalCluster, name: str) -> BreakPlan:
             next_step="let the member join the cluster again: `backstay cluster up`",
         )
     taken = (member.data_directory.with_name(f"{member.name}.emptied-{number}") for number in range(1, 1000))
-    return BreakPlan(cluster, member, find_member(cluster, member), next(each for each in taken if not each.exists()))
+    return BreakPlan(cluster, member, find_member(cluster, member), next(path for path in taken if not path.exists()))
 
 
 def break_member(plan: BreakPlan, clock: Clock, disk: Disk) -> BreakReport:
@@ -104,13 +104,13 @@ def break_member(plan: BreakPlan, clock: Clock, disk: Disk) -> BreakReport:
 def report_of(plan: BreakPlan) -> BreakReport:
     """The result of `plan`, whether it was carried out or not."""
     cluster, member = plan.cluster, plan.member
-    others = [each for each in cluster.members if each != member]
+    others = [local_member for local_member in cluster.members if local_member != member]
     return BreakReport(
         member.name,
         plan.process.pid if plan.process is not None else None,
         str(member.data_directory),
         str(plan.aside) if plan.aside is not None else None,
-        2 * sum(find_member(cluster, each) is not None for each in others) > len(cluster.members),
+        2 * sum(find_member(cluster, local_member) is not None for local_member in others) > len(cluster.members),
         has_quorum(cluster, without=member if plan.aside is not None else None),
         next_command(cluster, without=member if plan.aside is not None else None),
     )

@@ -127,7 +127,8 @@ def encode_cluster(cluster: LocalCluster) -> bytes:
         "origin": cluster.origin.value,
         "source": str(cluster.source) if cluster.source is not None else None,
         "members": [
-            {"name": each.name, "client_url": each.client_url, "peer_url": each.peer_url} for each in cluster.members
+            {"name": member.name, "client_url": member.client_url, "peer_url": member.peer_url}
+            for member in cluster.members
         ],
     }
     return json.dumps(said, ensure_ascii=False, indent=2).encode() + b"\n"
@@ -171,17 +172,17 @@ def _decode(directory: Path, said: dict[str, Any]) -> LocalCluster:
     if not isinstance(listed, list) or not 0 < len(listed) <= MOST_MEMBERS:
         raise ValueError(f"the number of members must be from 1 to {MOST_MEMBERS}")
     members = []
-    for number, each in enumerate(listed, start=1):
-        name = _text(each["name"])
+    for number, entry in enumerate(listed, start=1):
+        name = _text(entry["name"])
         is_grown = number == 1 and origin is Origin.DIRECTORY
         if not is_grown and not SAFE_NAME.fullmatch(name):
             raise ValueError(f"{name!r} is not a valid name for a member")
-        place = source if is_grown else directory / "data" / name
-        assert place is not None
-        urls = (_text(each["client_url"]), _text(each["peer_url"]))
+        data_dir = source if is_grown else directory / "data" / name
+        assert data_dir is not None
+        urls = (_text(entry["client_url"]), _text(entry["peer_url"]))
         for url in urls:
             Endpoint.parse(url)
-        members.append(LocalMember(number, name, place, *urls))
+        members.append(LocalMember(number, name, data_dir, *urls))
     program = EtcdProgram(Path(_text(said["etcd"]["path"])), _text(said["etcd"]["version"]))
     name, token = _text(said["name"]), _text(said["token"])
     return LocalCluster(directory, name, token, program, said["tls"] is True, origin, source, tuple(members))

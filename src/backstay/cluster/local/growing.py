@@ -69,9 +69,9 @@ def _join(starter: Starter, membership: Membership, member: LocalMember) -> None
     """Make `member` a voter, whether it has already been added or not."""
     starter.progress.begin(f"adding {member.name}", None)
     membership.add_learner((member.peer_url,), member.name)
-    names = {each.peer_url: each.name for each in starter.cluster.members}
+    names = {local_member.peer_url: local_member.name for local_member in starter.cluster.members}
     initial_cluster = ",".join(
-        f"{names.get(url) or each.name}={url}" for each in membership.members() for url in each.peer_urls
+        f"{names.get(url) or peer.name}={url}" for peer in membership.members() for url in peer.peer_urls
     )
     starter.start(member, initial_cluster, "existing")
     starter.progress.begin(f"waiting until {member.name} has caught up", None)

@@ -47,13 +47,13 @@ def read_directory(directory: Path, program: EtcdProgram) -> GrownDirectory:
     """
     try:
         with open_directory(directory) as store:
-            damage = [str(each) for each in store.findings if each.severity is Severity.ERROR]
+            damage = [str(finding) for finding in store.findings if finding.severity is Severity.ERROR]
             if damage:
                 raise _damaged(directory, "\n".join(damage[:5]))
             members = [membership.decode_member(value) for _, value in store.bucket_items(schema.MEMBERS)]
             _refuse_newer(directory, store.cluster_version or store.version, program)
             if len(members) != 1:
-                names = ", ".join(each.name or f"{each.id:x}" for each in members) or "not listed"
+                names = ", ".join(member.name or f"{member.id:x}" for member in members) or "not listed"
                 raise errors.DIRECTORY_SEVERAL_MEMBERS.error(
                     f"cannot start a local cluster from `{directory}`: it belongs to a cluster of {len(members)} members",
                     where=str(directory),

@@ -8,7 +8,7 @@ from backstay.suggest import suggest
 
 def whole_members(cluster: LocalCluster, without: LocalMember | None = None) -> list[LocalMember]:
     """The members whose data was not removed on purpose. `without` is a member that does not count."""
-    return [each for each in cluster.members if each != without and not cluster.emptied_file(each).exists()]
+    return [member for member in cluster.members if member != without and not cluster.emptied_file(member).exists()]
 
 
 def has_quorum(cluster: LocalCluster, without: LocalMember | None = None) -> bool:
@@ -20,7 +20,7 @@ def next_command(cluster: LocalCluster, without: LocalMember | None = None) -> s
     """The command that brings every member back. Without a majority, it creates another cluster from the remaining data."""
     if has_quorum(cluster, without):
         return suggest("backstay cluster up --directory {}", cluster.directory)
-    left = [each for each in whole_members(cluster, without) if each.has_data]
+    left = [member for member in whole_members(cluster, without) if member.has_data]
     if not left:
         return "backstay cluster up --from BACKUP --directory NEW"
     return suggest(

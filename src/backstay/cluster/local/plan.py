@@ -116,7 +116,7 @@ def targets_of(cluster: LocalCluster) -> tuple[NewCluster, tuple[Target, ...]]:
 
 def _cluster(
     directory: Path,
-    wish: UpWish,
+    options: UpWish,
     name: str,
     count: int,
     chance: random.Random,
@@ -124,24 +124,24 @@ def _cluster(
     source: Path | None,
     first_name: str = "",
 ) -> LocalCluster:
-    assert wish.program is not None
+    assert options.program is not None
     ports = iter(_free_ports(2 * count, chance))
-    scheme = "https" if wish.tls else "http"
+    scheme = "https" if options.tls else "http"
     members: list[LocalMember] = []
     for number in range(1, count + 1):
         own = f"{name}-{number}" if f"{name}-{number}" != first_name else f"{name}-{number}-new"
-        place = directory / "data" / own
+        data_dir = directory / "data" / own
         if number == 1 and origin is Origin.DIRECTORY:
             assert source is not None
-            own, place = first_name, source
+            own, data_dir = first_name, source
         client, peer = (f"{scheme}://127.0.0.1:{next(ports)}" for _ in range(2))
-        members.append(LocalMember(number, own, place, client, peer))
+        members.append(LocalMember(number, own, data_dir, client, peer))
     token = f"{name}-{chance.getrandbits(64):016x}"
-    return LocalCluster(directory, name, token, wish.program, bool(wish.tls), origin, source, tuple(members))
+    return LocalCluster(directory, name, token, options.program, bool(options.tls), origin, source, tuple(members))
 
 
-def _founding(cluster: LocalCluster, wish: UpWish) -> UpPlan:
-    if wish.user:
+def _founding(cluster: LocalCluster, options: UpWish) -> UpPlan:
+    if options.user:
         raise errors.USAGE.error(
             "a new cluster has no users yet, so nobody can log in", where="--user", next_step="leave out --user"
         )
@@ -164,8 +164,8 @@ def _restoring(cluster: LocalCluster, unpacking: Unpacking | None, progress: Pro
     return UpPlan(cluster, True, restore, None, tuple(steps), (*restore.changes, *restore.notices))
 
 
-def _growing(cluster: LocalCluster, grown: GrownDirectory, wish: UpWish) -> UpPlan:
-    if grown.has_users and not wish.user:
+def _growing(cluster: LocalCluster, grown: GrownDirectory, options: UpWish) -> UpPlan:
+    if grown.has_users and not options.user:
         raise errors.USAGE.error(
             f"the data in `{cluster.source}` has etcd users, so only the user root can add members",
             next_step="add --user root:PASSWORD",
@@ -174,7 +174,7 @@ def _growing(cluster: LocalCluster, grown: GrownDirectory, wish: UpWish) -> UpPl
     steps = [*_first_steps(cluster), f"start etcd {cluster.program.version} on {cluster.source} as {first.name}"]
     if grown.peer_urls != (first.peer_url,):
         steps.append(f"change its peer address from {', '.join(grown.peer_urls) or 'none'} to {first.peer_url}")
-    steps += [f"add {each.name} as a learner, start it, make it a voter when it has caught up" for each in others]
+    steps += [f"add {member.name} as a learner, start it, make it a voter when it has caught up" for member in others]
     steps.append(f"compare the HashKV of all members at revision {grown.promise.revision} with that of the directory")
     notices = [f"{cluster.source} becomes member 1 of {len(cluster.members)} and stays where it is"]
     if others:
@@ -184,15 +184,15 @@ def _growing(cluster: LocalCluster, grown: GrownDirectory, wish: UpWish) -> UpPl
     return UpPlan(cluster, True, None, grown.promise, tuple(steps), tuple(notices))
 
 
-def _going_on(cluster: LocalCluster, wish: UpWish) -> UpPlan:
+def _going_on(cluster: LocalCluster, options: UpWish) -> UpPlan:
     """The plan for an existing cluster; a contradicting request is refused."""
-    source = wish.source.absolute() if wish.source is not None else cluster.source
+    source = options.source.absolute() if options.source is not None else cluster.source
     differences = [
-        ("--members", wish.member_count, len(cluster.members)),
+        ("--members", options.member_count, len(cluster.members)),
         ("--from", source, cluster.source),
-        ("--tls", wish.tls, cluster.is_tls),
-        ("--name", wish.name, cluster.name),
-        ("--etcd", wish.program.path if wish.program is not None else None, cluster.program.path),
+        ("--tls", options.tls, cluster.is_tls),
+        ("--name", options.name, cluster.name),
+        ("--etcd", options.program.path if options.program is not None else None, cluster.program.path),
     ]
     for flag, wanted, there in differences:
         if wanted is not None and wanted != there:
@@ -208,8 +208,8 @@ def _going_on(cluster: LocalCluster, wish: UpWish) -> UpPlan:
             next_step=next_command(cluster),
         )
     steps = ["start the members that do not run, finish interrupted steps, wait until each one answers"]
-    emptied = [each for each in cluster.members if each not in whole_members(cluster)]
-    steps += [f"remove the old entry of {each.name}, let it join as a learner, promote it" for each in emptied]
+    emptied = [member for member in cluster.members if member not in whole_members(cluster)]
+    steps += [f"remove the old entry of {member.name}, let it join as a learner, promote it" for member in emptied]
     return UpPlan(cluster, False, None, None, tuple(steps), ())
 
 

@@ -31,7 +31,7 @@ _DIRECTORY_MODE = 0o700
 def rehearsed(
     program: EtcdProgram,
     data_directory: Path,
-    place: Path,
+    scratch_dir: Path,
     member_count: int,
     *,
     user: str,
@@ -42,12 +42,14 @@ def rehearsed(
 ) -> Iterator[LocalCluster]:
     """Let `data_directory` grow to `member_count` members, and wait until all answer.
 
-    `place` is a new directory for the other files. Raises the errors of `plan_up` and `growing.grow`.
+    `scratch_dir` is a new directory for the other files. Raises the errors of `plan_up` and `growing.grow`.
     """
-    wish = UpWish(place, program, "drill", member_count, data_directory, tls=True, user=user, password=password)
-    cluster = plan_up(wish, random.SystemRandom(), progress).cluster
-    with translated(place):
-        for directory in (place, cluster.data):
+    options = UpWish(
+        scratch_dir, program, "drill", member_count, data_directory, tls=True, user=user, password=password
+    )
+    cluster = plan_up(options, random.SystemRandom(), progress).cluster
+    with translated(scratch_dir):
+        for directory in (scratch_dir, cluster.data):
             disk.make_directory(directory, _DIRECTORY_MODE)
     write_certificates(make_plan(PkiWish(cluster.pki), clock.now()), disk, os.urandom)
     held: list[subprocess.Popen[bytes]] = []

@@ -62,10 +62,10 @@ def cluster_status(cluster: LocalCluster, clock: Clock, *, user: str = "", passw
     """Ask every member. Raises only errors of the client's own configuration, such as unreadable certificates."""
     with contextlib.ExitStack() as opened:
         options = [cluster.options(member, user=user, password=password) for member in cluster.members]
-        clients = [opened.enter_context(Client(each, clock=clock)) for each in options]
+        clients = [opened.enter_context(Client(option, clock=clock)) for option in options]
         healths = health_of(clients)
     said = [health.status for health in healths if health.status is not None]
-    leader = next((each for each in said if each.is_leader), None)
+    leader = next((status for status in said if status.is_leader), None)
     reports = tuple(
         _report(cluster, member, health, leader) for member, health in zip(cluster.members, healths, strict=True)
     )
@@ -75,11 +75,11 @@ def cluster_status(cluster: LocalCluster, clock: Clock, *, user: str = "", passw
         str(cluster.directory),
         any(health.problem is None for health in healths),
         any(health.problem is not None and isinstance(health.problem, REFUSED_AND_ALIVE) for health in healths),
-        next((each.name for each in reports if each.role == "leader"), ""),
+        next((report.name for report in reports if report.role == "leader"), ""),
         reports,
         tuple(alarms),
         cluster.environment(),
-        "" if all(each.pid is not None and not each.is_emptied for each in reports) else next_command(cluster),
+        "" if all(report.pid is not None and not report.is_emptied for report in reports) else next_command(cluster),
     )
 
 

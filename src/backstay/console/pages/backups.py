@@ -87,7 +87,7 @@ def page(visit: Visit) -> Answer:
 
 def report(site: Site, words: Words) -> Page:
     """The backups of all clusters as one page without links, to be kept as a file."""
-    clusters = [(each.name, contents(site, each, "")) for each in site.books.values()]
+    clusters = [(book.name, contents(site, book, "")) for book in site.books.values()]
     title = " · ".join(name for name, _ in clusters[:3])
     return Page("report.html", {"title": title, "clusters": clusters, "words": words, "now": site.clock.now()})
 
@@ -96,11 +96,11 @@ def contents(site: Site, book: Book, before: str) -> dict[str, Any]:
     """The values of the template. The table has the backups before the backup `before`, or the newest if `before` is empty."""
     (backups, status), now = site.overview(book), site.clock.now()
     said, drop = verdict(backups, status, now), largest_drop(backups, now)
-    end = next((number for number, each in enumerate(backups) if each.at == before), len(backups))
+    end = next((number for number, backup in enumerate(backups) if backup.at == before), len(backups))
     picture = _picture(backups, drop) if len(backups) > 1 else None
-    gaps = {each.end: each.end - each.begin for each in picture.line.holes} if picture is not None else {}
+    gaps = {hole.end: hole.end - hole.begin for hole in picture.line.holes} if picture is not None else {}
     rows = _rows(backups[max(0, end - ROWS - 1) : end])[-ROWS:][::-1]
-    rows = [each._replace(gap=gaps.get(each.backup.time)) for each in rows]
+    rows = [row._replace(gap=gaps.get(row.backup.time)) for row in rows]
     return {
         "heading": said.sentence,
         "about": said.backup,
@@ -111,16 +111,16 @@ def contents(site: Site, book: Book, before: str) -> dict[str, Any]:
         "newest": backups[-1] if backups else None,
         "picture": picture,
         "failed": failed_ids(status),
-        "has_sealed": any(each.backup.keys is None for each in rows),
+        "has_sealed": any(row.backup.keys is None for row in rows),
         "rows": rows,
         "older": rows[-1].backup.at if rows and end > ROWS else "",
         "chosen": (drop.before.at, backups[-1].at) if drop else (_second(backups), backups[-1].at if backups else ""),
         "promise": list(_promise(status)),
-        "findings": sorted(status.findings, key=lambda each: -each.severity) if status is not None else [],
+        "findings": sorted(status.findings, key=lambda finding: -finding.severity) if status is not None else [],
         "copies": status.copies if status is not None and status.promised is not None else (),
         "runs": _runs(status),
         "is_running": status is not None and status.is_running,
-        "stored": sum(each.added_bytes for each in backups),
+        "stored": sum(backup.added_bytes for backup in backups),
         "now": now,
     }
 
@@ -129,11 +129,11 @@ def _runs(status: ClusterStatus | None) -> list[Attempt]:
     """The last runs of this host for all copies, the newest first."""
     kinds = errors.catalogue()
     found = [
-        Attempt(copy.name, each, kinds[each.problem].meaning if each.problem in kinds else "")
+        Attempt(copy.name, run, kinds[run.problem].meaning if run.problem in kinds else "")
         for copy in (status.copies if status is not None else ())
-        for each in copy.runs
+        for run in copy.runs
     ]
-    return sorted(found, key=lambda each: each.run.started, reverse=True)
+    return sorted(found, key=lambda attempt: attempt.run.started, reverse=True)
 
 
 def _second(backups: Sequence[Backup]) -> str:
@@ -141,7 +141,7 @@ def _second(backups: Sequence[Backup]) -> str:
 
 
 def _rows(backups: Sequence[Backup]) -> list[Row]:
-    first = [Row(each, None) for each in backups[:1]]
+    first = [Row(backup, None) for backup in backups[:1]]
     return first + [
         Row(after, None if before.keys is None or after.keys is None else after.keys - before.keys, before)
         for before, after in pairwise(backups)
@@ -149,11 +149,13 @@ def _rows(backups: Sequence[Backup]) -> list[Row]:
 
 
 def _picture(backups: Sequence[Backup], drop: Drop | None) -> Picture:
-    times = [each.time for each in backups]
-    line = timeline(times, [each.keys for each in backups], top=_TOP, bottom=_BOTTOM)
+    times = [backup.time for backup in backups]
+    line = timeline(times, [backup.keys for backup in backups], top=_TOP, bottom=_BOTTOM)
 
     def dots(lowest: int, highest: int) -> str:
-        return marks((line.scale.share(each.time) for each in backups if lowest <= rank(each.level) <= highest), _DOTS)
+        return marks(
+            (line.scale.share(backup.time) for backup in backups if lowest <= rank(backup.level) <= highest), _DOTS
+        )
 
     step = -(-len(backups) // _LINKS)
     shown = [backups[min(first + step, len(backups)) - 1] for first in range(0, len(backups), step)]
@@ -165,8 +167,8 @@ def _picture(backups: Sequence[Backup], drop: Drop | None) -> Picture:
 
 def _areas(backups: Sequence[Backup], line: Timeline) -> Iterator[Area]:
     """One area for each backup. It reaches half of the way to the previous backup and to the next backup."""
-    places = [line.scale.share(each.time) for each in backups]
-    borders = [0.0, *((before + after) / 2 for before, after in pairwise(places)), 1.0]
+    positions = [line.scale.share(saved.time) for saved in backups]
+    borders = [0.0, *((before + after) / 2 for before, after in pairwise(positions)), 1.0]
     for backup, (begin, end) in zip(backups, pairwise(borders), strict=True):
         yield Area(percent(begin), percent(end - begin), backup)
 
@@ -189,9 +191,9 @@ def _promise(status: ClusterStatus | None) -> Iterator[Kept]:
         yield Kept("Back within", span(took), _share(took, allowed), "; ".join(filter(None, (_of(allowed), measured))))
     elif promised is not None:
         yield Kept("Back within", "never measured", 1.0, f"{span(promised.rto)} promised")
-    answering = [each for each in status.copies if each.state is not None]
+    answering = [copy for copy in status.copies if copy.state is not None]
     if promised is not None:
-        sites = sorted({each.place.site for each in answering if each.place.site})
+        sites = sorted({copy_status.place.site for copy_status in answering if copy_status.place.site})
         where = f"in {', '.join(sites)}" if sites else f"{counted(len(answering), 'storage')} can be read"
         yield Kept("Copies", f"{len(answering)} of 3", min(1.0, len(answering) / 3), where)
 

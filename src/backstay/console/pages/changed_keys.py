@@ -54,12 +54,12 @@ class Folder(NamedTuple):
 def before_last_deletions(source: Source, prefix: str) -> int:
     """The revision before the last deletions, which may be a whole folder. Without deletions, the oldest revision."""
     oldest = max(1, source.compact_revision)
-    found = sorted({each.revision for each in deleted_keys(source, Selection.parse(prefix))}, reverse=True)
+    found = sorted({key.revision for key in deleted_keys(source, Selection.parse(prefix))}, reverse=True)
     first = found[0] if found else oldest + 1
-    for each in found:
-        if first - each > _CLOSE:
+    for revision in found:
+        if first - revision > _CLOSE:
             break
-        first = each
+        first = revision
     return max(oldest, first - 1)
 
 
@@ -80,9 +80,9 @@ def contents(visit: Visit, before: State, after: State, first: Moment, last: Mom
     found = visit.shelf.remembered(name, lambda: compare(before, after, Selection.parse(wanted)))
     return {
         "heading": _heading(found, wanted),
-        "counts": {each.value: found.counts[each] for each in Change},
+        "counts": {change.value: found.counts[change] for change in Change},
         "folders": _folders(visit, first, found.deleted),
-        "rows": [each for each in found.rows if each.change is not Change.DELETED],
+        "rows": [row for row in found.rows if row.change is not Change.DELETED],
         "left": max(0, found.counts.total() - len(found.deleted) - MOST_ROWS),
         "gone": len(found.deleted),
         "restore": _way_back(visit, after, found.deleted, first, last) if found.deleted else "",
@@ -114,12 +114,12 @@ def compare(before: State, after: State, selection: Selection) -> Comparison:
 
 
 def _heading(found: Comparison, wanted: str) -> str:
-    place = f" below {wanted}" if wanted else ""
+    where = f" below {wanted}" if wanted else ""
     if found.deleted:
-        return f"{counted(len(found.deleted), 'key was', 'keys were')} deleted{place}"
+        return f"{counted(len(found.deleted), 'key was', 'keys were')} deleted{where}"
     if found.counts.total():
-        return f"{counted(found.counts.total(), 'key has', 'keys have')} changed{place}, and none was deleted"
-    return f"Nothing was deleted or changed{place}"
+        return f"{counted(found.counts.total(), 'key has', 'keys have')} changed{where}, and none was deleted"
+    return f"Nothing was deleted or changed{where}"
 
 
 def _folders(visit: Visit, first: Moment, deleted: Sequence[bytes]) -> list[Folder]:
@@ -141,8 +141,8 @@ def _folders(visit: Visit, first: Moment, deleted: Sequence[bytes]) -> list[Fold
 def _way_back(visit: Visit, after: State, deleted: Sequence[bytes], first: Moment, last: Moment) -> str:
     """The command that restores the keys as they were before the first of them was deleted."""
     source, wanted = after.objects.source, frozenset(deleted)
-    found = [each for each in deleted_keys(source, Selection(), after.objects.settings.at) if each.key in wanted]
-    earliest = min(found, key=lambda each: each.revision, default=None)
+    found = [key for key in deleted_keys(source, Selection(), after.objects.settings.at) if key.key in wanted]
+    earliest = min(found, key=lambda deleted_key: deleted_key.revision, default=None)
     revision = last_readable(source, earliest) if earliest is not None and len(found) == len(wanted) else None
     moment = first if revision is None else Moment(last.at, int(revision), last.backup)
     return keys_back(visit, deleted, moment)

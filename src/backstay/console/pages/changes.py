@@ -111,16 +111,16 @@ def page(visit: Visit) -> Answer:
         ruler = ruler_of(visit, after, first, last, names=("from", "to"))
         revisions = int(before.objects.revision), int(after.objects.revision)
     focus = wanted or next(iter(found.namespaces), "")
-    gone = [each for each in found.differences if _is_gone(each, focus)]
-    others = [each for each in found.differences if not _is_gone(each, focus)]
+    gone = [difference for difference in found.differences if _is_gone(difference, focus)]
+    others = [difference for difference in found.differences if not _is_gone(difference, focus)]
     heading, details = _heading(found, wanted)
     return visit.page(
         "changes.html", heading, current="changes", ruler=ruler, words=_same(visit, first, last, where),
         heading=heading, details=details, first=first, last=last, revisions=revisions, found=found,
-        counts={each.value: found.counts[each] for each in Change},
+        counts={change.value: found.counts[change] for change in Change},
         focus=focus, groups=_groups(visit, first, gone, focus), gone=len(gone),
-        rows=[_row(visit, first, last, each) for each in others[:MOST_ROWS]], left=max(0, len(others) - MOST_ROWS),
-        brief=found.short_lived[:MOST_ROWS], there=[each for each in found.volumes if each.fate is not Fate.DELETED],
+        rows=[_row(visit, first, last, difference) for difference in others[:MOST_ROWS]], left=max(0, len(others) - MOST_ROWS),
+        brief=found.short_lived[:MOST_ROWS], there=[volume for volume in found.volumes if volume.fate is not Fate.DELETED],
         restore=command_text(visit.command("kube", "restore", "SOURCE", *(("-n", focus) if focus else ()), moment=first)),
         moment=last, revision=revisions[1],
     )  # fmt: skip
@@ -174,16 +174,16 @@ def _when(found: Moments | None) -> str:
 
 def _difference(change: ObjectChange) -> Difference:
     fields = [] if change.change is Change.RECREATED else change.fields
-    texts = tuple(field_of(each.path, each.before, each.after) for each in fields[:_MOST_FIELDS])
+    texts = tuple(field_of(field.path, field.before, field.after) for field in fields[:_MOST_FIELDS])
     more = max(0, len(fields) - _MOST_FIELDS)
     return Difference(change.change, change.identity, key_text(change.key), texts, more, _last_write(change))
 
 
 def _last_write(change: ObjectChange) -> str:
     """The time and the writers of the last write, as far as the object has them."""
-    states = [(each.mod_revision, each) for each in (change.before, change.after) if each is not None]
+    states = [(obj.mod_revision, obj) for obj in (change.before, change.after) if obj is not None]
     told = list(chapters(states[-1:] if change.change is Change.RECREATED else states))[-1]
-    time, who = read_stamp(told.time), ", ".join(dict.fromkeys(each.manager for each in told.authors))
+    time, who = read_stamp(told.time), ", ".join(dict.fromkeys(author.manager for author in told.authors))
     return " ".join(filter(None, (moment(time) if time is not None else "", f"by {who}" if who else "")))
 
 
@@ -200,7 +200,7 @@ def _moments(visit: Visit) -> tuple[Moment, Moment]:
             return visit.moment_of("to"), visit.moment_of("to")
         drop = largest_drop(backups, visit.site.clock.now())
         until: Backup = visit.moment.backup or backups[-1]
-        earlier = [each for each in backups if each.time < until.time]
+        earlier = [backup for backup in backups if backup.time < until.time]
         begin = drop.before if drop is not None and drop.before.time < until.time else (earlier or backups)[-1]
         raise Elsewhere(visit.here(**{"from": begin.at, "to": until.at, "at": None, "rev": None}))
     with visit.state(Moment()) as state:
@@ -214,9 +214,13 @@ def _moments(visit: Visit) -> tuple[Moment, Moment]:
     raise Elsewhere(visit.here(**{"from": oldest, "to": visit.revision("rev") or newest, "rev": None}))
 
 
-def _is_gone(each: Difference, namespace: str) -> bool:
+def _is_gone(difference: Difference, namespace: str) -> bool:
     """Whether this is a deleted object in `namespace`; the empty text means every namespace."""
-    return each.change is Change.DELETED and bool(each.identity.resource) and _is_in(each.identity, namespace)
+    return (
+        difference.change is Change.DELETED
+        and bool(difference.identity.resource)
+        and _is_in(difference.identity, namespace)
+    )
 
 
 def _is_in(identity: Identity, namespace: str) -> bool:
@@ -229,24 +233,25 @@ def _is_in(identity: Identity, namespace: str) -> bool:
 def _heading(found: Comparison, wanted: str) -> tuple[str, str]:
     """The result of the comparison in one sentence, and a second text with the details."""
     gone = found.counts[Change.DELETED]
-    place = f" in {wanted}" if wanted else ""
+    where = f" in {wanted}" if wanted else ""
     if len(found.namespaces) == 1:
         ((name, when),) = found.namespaces.items()
         return f"Namespace {name} was deleted", f"{when}{_NOBODY_KNOWN}"
     if found.namespaces:
         return f"{len(found.namespaces)} namespaces were deleted", f"{', '.join(found.namespaces)}. {_NOBODY_KNOWN}"
     if gone:
-        return f"{counted(gone, 'object was', 'objects were')} deleted{place}", _NOBODY_KNOWN
+        return f"{counted(gone, 'object was', 'objects were')} deleted{where}", _NOBODY_KNOWN
     if found.counts.total():
-        return f"{counted(found.counts.total(), 'object has', 'objects have')} changed{place}, and none was deleted", ""
-    return f"Nothing was deleted or changed{place}", ""
+        return f"{counted(found.counts.total(), 'object has', 'objects have')} changed{where}, and none was deleted", ""
+    return f"Nothing was deleted or changed{where}", ""
 
 
 def _groups(visit: Visit, first: Moment, gone: Sequence[Difference], namespace: str) -> list[Group]:
     kinds: dict[tuple[str, str], list[str]] = {}
-    counts = Counter(each.identity.group_resource for each in gone)
+    counts = Counter(difference.identity.group_resource for difference in gone)
     for identity in sorted(
-        (each.identity for each in gone), key=lambda each: (_place(each), -counts[each.group_resource])
+        (difference.identity for difference in gone),
+        key=lambda deleted: (_place(deleted), -counts[deleted.group_resource]),
     ):
         kinds.setdefault((identity.kind or identity.resource, identity.group_resource), []).append(identity.name)
     found = []
@@ -263,19 +268,26 @@ def _place(identity: Identity) -> tuple[bool, int]:
     return identity.resource != "namespaces", list(Category).index(category_of(identity, is_custom=False))
 
 
-def _row(visit: Visit, first: Moment, last: Moment, each: Difference) -> Row:
-    sign, tone = _SIGNS[each.change]
-    identity = each.identity
-    moment = first if each.change is Change.DELETED else last
-    event = {Change.RECREATED: "deleted and created again"}.get(each.change, each.change.value)
+def _row(visit: Visit, first: Moment, last: Moment, difference: Difference) -> Row:
+    sign, tone = _SIGNS[difference.change]
+    identity = difference.identity
+    moment = first if difference.change is Change.DELETED else last
+    event = {Change.RECREATED: "deleted and created again"}.get(difference.change, difference.change.value)
     if not identity.resource:
-        target = visit.link("key", k=each.key, at=moment.at, rev=moment.revision)
+        target = visit.link("key", k=difference.key, at=moment.at, rev=moment.revision)
         return Row(
-            sign, tone, each.key, "not an object of Kubernetes", target, each.fields, each.more, each.change.value
+            sign,
+            tone,
+            difference.key,
+            "not an object of Kubernetes",
+            target,
+            difference.fields,
+            difference.more,
+            difference.change.value,
         )
-    place = f"{identity.kind or identity.resource}, {identity.namespace or 'cluster'}"
+    scope = f"{identity.kind or identity.resource}, {identity.namespace or 'cluster'}"
     target = visit.object(identity, at=moment.at, rev=moment.revision)
-    return Row(sign, tone, identity.name, place, target, each.fields, each.more, event, each.written)
+    return Row(sign, tone, identity.name, scope, target, difference.fields, difference.more, event, difference.written)
 
 
 def _same(visit: Visit, first: Moment, last: Moment, where: Words) -> Words:

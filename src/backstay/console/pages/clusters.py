@@ -29,12 +29,12 @@ class Line(NamedTuple):
 
 def page(site: Site) -> Page:
     """The page `/` of a console with several clusters."""
-    lines = sorted(of_all_clusters(partial(_line, site, each) for each in site.books.values()), key=_place)
+    lines = sorted(of_all_clusters(partial(_line, site, book) for book in site.books.values()), key=_place)
     return Page("clusters.html", {"lines": lines, "title": _title(lines), "now": site.clock.now()})
 
 
 def _title(lines: Sequence[Line]) -> str:
-    bad, unproven = (sum(each.verdict.rank in ranks for each in lines) for ranks in (range(2, 10), (1,)))
+    bad, unproven = (sum(line.verdict.rank in ranks for line in lines) for ranks in (range(2, 10), (1,)))
     if bad:
         return f"{bad} of {len(lines)} clusters {plural(bad, 'needs', 'need')} you"
     if unproven:
@@ -52,7 +52,7 @@ def _place(line: Line) -> tuple[int, float, str]:
 def _overview(site: Site, book: Book) -> tuple[Sequence[Backup], ClusterStatus | None]:
     """The backups and the status. The status of a configured cluster lists its backups, so its repository is read only once."""
     status = site.status_of(book) if book.config else None
-    own = next((each.state for each in status.copies if each.name == book.source), None) if status is not None else None
+    own = next((copy.state for copy in status.copies if copy.name == book.source), None) if status is not None else None
     if own is None or not own.listed:
         return site.overview(book)
     return [Backup(name, time, name, None, None, None, level) for name, time, level in own.listed], status
@@ -65,5 +65,5 @@ def _line(site: Site, book: Book) -> Line:
         backups, status = _overview(site, book)
     except errors.BackstayError as problem:
         return Line(book, Verdict(problem.what, 5), None, 0)
-    tasks = sum(each.severity > Severity.NOTE for each in status.findings) if status is not None else 0
+    tasks = sum(finding.severity > Severity.NOTE for finding in status.findings) if status is not None else 0
     return Line(book, verdict(backups, status, site.clock.now()), backups[-1] if backups else None, tasks)

@@ -81,14 +81,14 @@ def page(visit: Visit) -> Answer:
     return visit.page("keys.html", "Keys", current="keys", words=words, ruler=ruler, **values)
 
 
-def _found(state: State, wanted: str, place: str, *, with_deleted: bool) -> _Found:
+def _found(state: State, wanted: str, scope: str, *, with_deleted: bool) -> _Found:
     """The keys that begin with `wanted` or match it; otherwise the keys that contain it, or else those whose values contain it.
 
-    With a `place` of `_PLACES`, the search starts there. If no existing key has such a name, deleted keys are searched too, and
+    With a `scope` of `_PLACES`, the search starts there. If no existing key has such a name, deleted keys are searched too, and
     then names with other capital letters.
     """
-    tries = [] if place else [(wanted, f" below {wanted}" if wanted else "", "")]
-    tries += [(f"**{wanted}**", f" with {wanted} in the name", "names")] if place != "values" else []
+    tries = [] if scope else [(wanted, f" below {wanted}" if wanted else "", "")]
+    tries += [(f"**{wanted}**", f" with {wanted} in the name", "names")] if scope != "values" else []
     for has_deleted in (with_deleted, True) if wanted else (with_deleted,):
         for text, where, searched in tries:
             selection = Selection.parse(text)
@@ -100,7 +100,7 @@ def _found(state: State, wanted: str, place: str, *, with_deleted: bool) -> _Fou
                 )
     spelled = state.index.spelling(key_bytes(wanted)) if tries else None
     if spelled is not None and spelled != key_bytes(wanted):
-        return _found(state, _literal(spelled), place, with_deleted=with_deleted)
+        return _found(state, _literal(spelled), scope, with_deleted=with_deleted)
     rows = [row for key in _with_value(state, wanted) if (row := state.index.row(key)) is not None]
     return _Found(rows, [], f" with {wanted} in the value", ("--containing", wanted), (), "values")
 
@@ -138,17 +138,17 @@ def _rows(visit: Visit, state: State, alive: Sequence[int], gone: Sequence[Delet
     index, after = state.index, key_bytes(visit.given("after"))
     column, is_descending = chosen_order(visit)
 
-    def key(each: int | DeletedKey) -> bytes:
-        return index.key(each) if isinstance(each, int) else each.key
+    def key(entry: int | DeletedKey) -> bytes:
+        return index.key(entry) if isinstance(entry, int) else entry.key
 
     numbers = {BYTES: index.sizes, LAST_WRITE: index.revisions, "Versions": index.versions}.get(column)
 
-    def order(each: int | DeletedKey) -> Any:
+    def order(entry: int | DeletedKey) -> Any:
         if numbers is None:
-            return cell_order(key_text(key(each)))
-        if isinstance(each, int):
-            return numbers[each]
-        return each.revision if column == LAST_WRITE else 0
+            return cell_order(key_text(key(entry)))
+        if isinstance(entry, int):
+            return numbers[entry]
+        return entry.revision if column == LAST_WRITE else 0
 
     ordered: Sequence[int | DeletedKey] = alive
     if gone:
@@ -158,26 +158,26 @@ def _rows(visit: Visit, state: State, alive: Sequence[int], gone: Sequence[Delet
         begin = bisect_right(ordered, after, key=key) if after else 0
     else:
         ordered = sorted(ordered, key=order, reverse=is_descending)
-        begin = next((place for place, each in enumerate(ordered, 1) if key(each) == after), 0) if after else 0
+        begin = next((position for position, entry in enumerate(ordered, 1) if key(entry) == after), 0) if after else 0
     shown = ordered[begin : begin + ROWS]
-    items = state.items(sorted(key(each) for each in shown if isinstance(each, int)))
+    items = state.items(sorted(key(entry) for entry in shown if isinstance(entry, int)))
     previews = {item.key: preview(item, state.objects, show_secrets=state.show_secrets) for item in items}
-    rows = [_row(visit, state, each, previews.get(key(each), "")) for each in shown]
-    return rows, part_of(visit, begin, len(ordered), lambda place: key(ordered[place]))
+    rows = [_row(visit, state, entry, previews.get(key(entry), "")) for entry in shown]
+    return rows, part_of(visit, begin, len(ordered), lambda position: key(ordered[position]))
 
 
-def _row(visit: Visit, state: State, each: int | DeletedKey, value: str) -> Row:
-    if isinstance(each, int):
+def _row(visit: Visit, state: State, entry: int | DeletedKey, value: str) -> Row:
+    if isinstance(entry, int):
         index = state.index
-        name = key_text(index.key(each))
+        name = key_text(index.key(entry))
         return Row(
-            name, visit.link("key", k=name), value, index.versions[each], index.revisions[each], index.sizes[each]
+            name, visit.link("key", k=name), value, index.versions[entry], index.revisions[entry], index.sizes[entry]
         )
-    name, source = key_text(each.key), state.objects.source
-    revision = last_readable(source, each)
-    item = source.get(each.key, Revision(revision)) if revision is not None else None
+    name, source = key_text(entry.key), state.objects.source
+    revision = last_readable(source, entry)
+    item = source.get(entry.key, Revision(revision)) if revision is not None else None
     text = "" if item is None else preview(item, state.objects, show_secrets=state.show_secrets)
-    return Row(name, visit.link("key", k=name), text, 0, each.revision, None)
+    return Row(name, visit.link("key", k=name), text, 0, entry.revision, None)
 
 
 def _folders(visit: Visit, state: State, wanted: str, gone: Sequence[DeletedKey]) -> tuple[list[Facet], int]:
@@ -189,17 +189,21 @@ def _folders(visit: Visit, state: State, wanted: str, gone: Sequence[DeletedKey]
     counts: Counter[bytes] = Counter()
     for folder in index.folders:
         counts[_folder(index.key(folder.first), inside)] += folder.keys
-    counts.update(_folder(each.key, inside) for each in gone)
+    counts.update(_folder(deleted_key.key, inside) for deleted_key in gone)
     del counts[b""]
 
     def link(name: bytes, count: int, label: str) -> Facet:
         target = visit.here(prefix=_literal(name), q=None, after=None, **{"in": None})
         return Facet(label, count, target, wanted in (_literal(name), _literal(name).removesuffix("/")))
 
-    above = [inside[: place + 1] for place, each in enumerate(inside) if each == ord("/") and (place or inside == b"/")]
+    above = [
+        inside[: position + 1]
+        for position, byte in enumerate(inside)
+        if byte == ord("/") and (position or inside == b"/")
+    ]
     found = [link(b"", len(index) + len(gone), "all")]
     for name in above:
-        deleted = sum(each.key.startswith(name) for each in gone)
+        deleted = sum(deleted_key.key.startswith(name) for deleted_key in gone)
         found.append(link(name, len(index.below(name)) + deleted, key_text(name)))
     largest = sorted(counts.most_common(_MOST_FOLDERS))
     found += [link(name, count, ("… " if inside else "") + key_text(name[len(inside) :])) for name, count in largest]

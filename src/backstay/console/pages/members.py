@@ -29,11 +29,11 @@ def page(visit: Visit) -> Answer:
     """The page `/CLUSTER/members`."""
     if not visit.book.is_live:
         raise Elsewhere(visit.link())
-    connection = (each for each in visit.book.options.source if each.startswith("--") and "=" in each)
+    connection = (argument for argument in visit.book.options.source if argument.startswith("--") and "=" in argument)
     words = ("ctl", "endpoint", "status", "--cluster", *connection)
     if form := visit.given("as"):
         return Output(words, form)
-    rows = [_row(each) for each in visit.site.members()]
+    rows = [_row(member) for member in visit.site.members()]
     return visit.page("members.html", _heading(rows), current="members", words=words, rows=rows)
 
 
@@ -45,13 +45,13 @@ def _row(found: MemberHealth) -> Row:
     elif health.problem is not None and not (member.is_learner and status is not None):  # a learner refuses reads
         trouble = str(health.problem)
     else:
-        trouble = ", ".join(f"alarm {each}" for each in health.alarms if each.member_id == member.member_id)
+        trouble = ", ".join(f"alarm {alarm}" for alarm in health.alarms if alarm.member_id == member.member_id)
     role = "learner" if member.is_learner else "" if status is None else "leader" if status.is_leader else "follower"
     return Row(member.name, hex_id(member.member_id), ", ".join(member.client_urls), role, status, trouble)
 
 
 def _heading(rows: Sequence[Row]) -> str:
-    silent, troubled = sum(each.status is None for each in rows), sum(bool(each.trouble) for each in rows)
+    silent, troubled = sum(row.status is None for row in rows), sum(bool(row.trouble) for row in rows)
     members = counted(len(rows), "member")
     if silent:
         return f"{silent} of {members} {plural(silent, 'does', 'do')} not answer"

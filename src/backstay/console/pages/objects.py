@@ -70,10 +70,10 @@ def _contents(visit: Visit, state: State, question: Question) -> tuple[dict[str,
     found = _found(visit, Search(state, question, table, namespace)) if wanted else None
     counts: Counter[Identity] = Counter()
     if found is None:
-        chosen = [each.folder for each in state.object_groups if is_about(each.identity, resource, namespace)]
+        chosen = [group.folder for group in state.object_groups if is_about(group.identity, resource, namespace)]
         rows: Sequence[int] = list(index.rows(chosen))
-        for each in state.object_groups:
-            counts[each.identity] += each.folder.keys
+        for object_group in state.object_groups:
+            counts[object_group.identity] += object_group.folder.keys
     else:
         rows = found.rows
         counts.update(found.counts)
@@ -106,7 +106,7 @@ def _found(visit: Visit, search: Search) -> Found:
 def _is_in_other_keys(state: State, wanted: str) -> bool:
     """Whether a key that is not an object contains `wanted`."""
     text = key_bytes(wanted).lower()
-    others = state.index.rows([each.folder for each in state.groups if not each.identity.resource])
+    others = state.index.rows([group.folder for group in state.groups if not group.identity.resource])
     return any(text in state.index.key(row).lower() for row in others)
 
 
@@ -117,7 +117,7 @@ def _deleted_later(visit: Visit, keys: Sequence[bytes]) -> int:
         return 0
     try:
         with visit.shelf.state(visit.book, backups[-1].at) as newest:
-            return sum(newest.index.row(each) is None for each in keys)
+            return sum(newest.index.row(key) is None for key in keys)
     except errors.BackstayError:  # an older backup is needed most when the newest one is damaged
         return 0
 
@@ -156,11 +156,11 @@ def _list_words(visit: Visit, kind: str) -> Words:
 def _search_words(visit: Visit, question: Question) -> Words:
     """The command that is closest to a search. `kube search` takes one text, and looks for it in names and values."""
     named = next(iter(question.kinds), "")
-    kind, rest = visit.given("kind") or named, [each for each in question.words if each != named]
+    kind, rest = visit.given("kind") or named, [word for word in question.words if word != named]
     text = question.in_values()[1] if not named or " " in question.text else "".join(rest[-1:])
     options: list[str] = []
     for option, is_field in (("--label", False), ("--field", True)):
-        if found := [each.text for each in question.conditions if each.is_field is is_field]:
+        if found := [condition.text for condition in question.conditions if condition.is_field is is_field]:
             options.append(f"{option}={','.join(found)}")
     if not text and not options:
         return _list_words(visit, kind)
@@ -213,13 +213,13 @@ def _kinds(
 ) -> list[tuple[str, list[Facet]]]:
     """A link for each kind with objects in `found`, by category. If two kinds have the same name, their groups are shown too."""
     chosen = resource.group_resource if resource is not None else ""
-    categories = {each.identity.group_resource: each.category for each in state.object_groups}
+    categories = {group.identity.group_resource: group.category for group in state.object_groups}
     counts: Counter[str] = Counter({chosen: 0} if chosen in categories else {})
     for identity, count in found.items():
         if is_about(identity, None, namespace):
             counts[identity.group_resource] += count
     short = Counter(name.partition(".")[0] for name in categories)
-    links: dict[Category, list[Facet]] = {each: [] for each in Category}
+    links: dict[Category, list[Facet]] = {category: [] for category in Category}
     for name, count in sorted(counts.items(), key=lambda pair: (-pair[1], pair[0])):
         label = name if short[name.partition(".")[0]] > 1 else name.partition(".")[0]
         links[categories[name]].append(
@@ -228,5 +228,9 @@ def _kinds(
     every = Facet("all", counts.total(), visit.here(kind=None, after=None, sort=None), not chosen)
     return [
         ("Kind", [every]),
-        *((each.value[0].upper() + each.value[1:], links[each]) for each in Category if links[each]),
+        *(
+            (category.value[0].upper() + category.value[1:], links[category])
+            for category in Category
+            if links[category]
+        ),
     ]

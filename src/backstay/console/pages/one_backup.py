@@ -20,7 +20,7 @@ def page(visit: Visit) -> Answer:
     if form := visit.given("as"):
         return Output(words, form)
     restore = ("restore", source, "--at", backup.id, "--to")
-    earlier = list(takewhile(lambda each: each.id != backup.id, visit.site.backups(visit.book)))
+    earlier = list(takewhile(lambda other: other.id != backup.id, visit.site.backups(visit.book)))
     return visit.page(
         "backup.html",
         f"Backup {backup.id}",
@@ -30,7 +30,7 @@ def page(visit: Visit) -> Answer:
         now=now,
         proof=proof(backup),
         is_damaged=backup.id in failed_ids(visit.site.status_of(visit.book)),
-        holds=[each for each in backup.holds if each.is_active(now)],
+        holds=[hold for hold in backup.holds if hold.is_active(now)],
         to_file=command_text(visit.complete((*restore, "restored.db"))),
         to_directory=command_text(visit.complete((*restore, "restored/"))),
         verify=command_text(visit.complete(("verify", source, "--at", backup.id, "--level", "rebuilt"))),

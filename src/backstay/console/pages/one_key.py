@@ -54,12 +54,12 @@ def page(visit: Visit) -> Answer:
     with visit.state() as state:
         here = int(state.objects.revision)
         records = list(state.objects.source.versions(key))
-        numbers = [each.revision.main for each in records]
+        numbers = [record.revision.main for record in records]
         holding = functools.partial(visit.moment_holding, numbers, state.objects.source.compact_revision)
-        shown = [each for each in records if each.revision.main <= here]
+        shown = [record for record in records if record.revision.main <= here]
         if not shown:
             raise errors.KEY_NOT_FOUND.error(f"the key {name} does not exist", where=f"revision {here}")
-        puts = [each for each in shown if not each.revision.tombstone]
+        puts = [record for record in shown if not record.revision.tombstone]
         present = _value(visit, state, puts[-1:])
         before = _value(visit, state, puts[-2:-1])
         values: dict[str, Any] = {
@@ -122,25 +122,32 @@ def _value(visit: Visit, state: State, found: Sequence[Record]) -> Value | None:
 
 def _written(visit: Visit, revision: int) -> str:
     """The backups between which a revision was written; empty without backups, because etcd itself stores no times."""
-    backups = [each for each in visit.site.backups(visit.book) if each.revision is not None]
-    later = next((number for number, each in enumerate(backups) if (each.revision or 0) >= revision), len(backups))
-    before, after = (stamp(each[0].time) if each else "" for each in (backups[later - 1 : later], backups[later:][:1]))
+    backups = [backup for backup in visit.site.backups(visit.book) if backup.revision is not None]
+    later = next((number for number, backup in enumerate(backups) if (backup.revision or 0) >= revision), len(backups))
+    before, after = (
+        stamp(neighbours[0].time) if neighbours else ""
+        for neighbours in (backups[later - 1 : later], backups[later:][:1])
+    )
     return estimate(before, after)
 
 
 def _versions(
     visit: Visit, state: State, records: Sequence[Record], here: int, holding: Callable[[int], Moment]
 ) -> list[KeyVersion]:
-    shown = max((each.revision.main for each in records if each.revision.main <= here), default=0)
+    shown = max((record.revision.main for record in records if record.revision.main <= here), default=0)
     found = []
     before: Value | None = None
-    for each in records:
-        revision = each.revision.main
-        value = None if each.revision.tombstone else value_of(each.item, state.objects, show_secrets=state.show_secrets)
+    for version in records:
+        revision = version.revision.main
+        value = (
+            None
+            if version.revision.tombstone
+            else value_of(version.item, state.objects, show_secrets=state.show_secrets)
+        )
         at, exact, _ = holding(revision)
         found.append(
             KeyVersion(
-                0 if value is None else each.item.version,
+                0 if value is None else version.item.version,
                 revision,
                 _written(visit, revision),
                 fields_between(before, value) if before is not None and value is not None else (),

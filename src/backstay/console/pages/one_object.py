@@ -58,29 +58,31 @@ def page(visit: Visit) -> Answer:
             "the address of this page does not name a Kubernetes object",
             next_step="click `backstay` at the top, and search for the name of the object",
         )
-    kind, (*places, name) = visit.parts[1], visit.parts[2:]
-    namespace = "".join(places)
+    kind, (*namespaces, name) = visit.parts[1], visit.parts[2:]
+    namespace = "".join(namespaces)
     where = ("-n", namespace) if namespace else ()
     moment = visit.moment
     with visit.state(_newest(visit)) as state:
         resource = state.objects.find(kind)
         identity = Identity(resource.group, "", resource.resource, resource.kind, namespace, name)
         key, past = _past(state, resource, namespace, name)
-        found = list(chapters(((each.revision, each.object) for each in past), show_secrets=state.show_secrets))
-        deleted = moments_around(state.objects, (each.revision for each in found if each.object is None))
+        found = list(
+            chapters(((version.revision, version.object) for version in past), show_secrets=state.show_secrets)
+        )
+        deleted = moments_around(state.objects, (chapter.revision for chapter in found if chapter.object is None))
         resources = state.objects.resources
         compacted = state.objects.source.compact_revision
-        holding = functools.partial(visit.moment_holding, [each.revision for each in past], compacted)
+        holding = functools.partial(visit.moment_holding, [version.revision for version in past], compacted)
     with visit.state() as state:
         here = int(state.objects.revision)
-        each = state.objects.read(key)
+        obj = state.objects.read(key)
         earlier = [visit.moment_with(visit.revision("from"))] if visit.given("from") else []
         ruler = ruler_of(visit, state, *earlier, moment)
     at = moment
-    if each is None:  # it was deleted before this moment
-        each = next((one.object for one in reversed(past) if one.object is not None and one.revision <= here), None)
-        at = moment if each is None else holding(each.mod_revision)
-    if each is None:
+    if obj is None:  # it was deleted before this moment
+        obj = next((one.object for one in reversed(past) if one.object is not None and one.revision <= here), None)
+        at = moment if obj is None else holding(obj.mod_revision)
+    if obj is None:
         raise errors.OBJECT_NOT_FOUND.error(
             f"{resource.group_resource} {name} does not exist at revision {here}",
             where=f"namespace {namespace}" if namespace else "",
@@ -89,7 +91,7 @@ def page(visit: Visit) -> Answer:
     if form := visit.given("as"):
         words = visit.command("kube", "get", "SOURCE", *where, given=(kind, name), moment=at)
         return Output(words, form, f"{name}.{form}")
-    shown = visit.shown(each)
+    shown = visit.shown(obj)
     related = relatives(visit, resources, identity, shown.json or {}, at)
     versions = versions_of(found, deleted, here, functools.partial(_version_link, visit, holding))
     has_changed = any(one.revision > here and not one.is_quiet for one in versions)
@@ -111,7 +113,7 @@ def page(visit: Visit) -> Answer:
         "related": related,
     }
     if visit.given("from"):
-        return _difference(visit, past, each, values, where, holding)
+        return _difference(visit, past, obj, values, where, holding)
     text_of, item = _written(shown)
     return visit.page(
         "object.html",
@@ -133,18 +135,18 @@ def _newest(visit: Visit) -> Moment:
 
 def _past(state: State, resource: Resource, namespace: str, name: str) -> tuple[bytes, Sequence[Past]]:
     layout = state.objects.layout
-    keys = [layout.key(resource, name, namespace, prefix=each) for each in layout.prefixes]
+    keys = [layout.key(resource, name, namespace, prefix=prefix) for prefix in layout.prefixes]
     for key in keys:
         if found := list(state.objects.versions(key)):
             return key, found
     return keys[0], ()
 
 
-def _written(each: KubernetesObject) -> tuple[str, JsonObject]:
+def _written(obj: KubernetesObject) -> tuple[str, JsonObject]:
     """The YAML of the object without its managed fields, and the whole object as JSON."""
-    if each.json is None:
-        return f"# {each.problem or each.encoding.value}\n{each.text}", {}
-    return yaml_of(without_managed_fields(each.json)), each.json
+    if obj.json is None:
+        return f"# {obj.problem or obj.encoding.value}\n{obj.text}", {}
+    return yaml_of(without_managed_fields(obj.json)), obj.json
 
 
 def _lines(written: str, item: JsonObject) -> dict[str, Any]:
@@ -175,7 +177,7 @@ def _deletion(past: Sequence[Past], deleted: dict[Revision, Moments]) -> str | N
 
 
 def _difference(
-    visit: Visit, past: Sequence[Past], each: KubernetesObject, values: dict[str, Any], where: Words,
+    visit: Visit, past: Sequence[Past], obj: KubernetesObject, values: dict[str, Any], where: Words,
     holding: Callable[[int], Moment],
 ) -> Answer:  # fmt: skip
     """The page for an address with `from`: the changes of the object since that revision."""
@@ -187,7 +189,7 @@ def _difference(
             next_step="go back to the previous page, and compare with a later revision",
         )
     with_status = bool(visit.given("status"))
-    between = [one for one in past if first < one.revision <= each.mod_revision and one.object is not None]
+    between = [one for one in past if first < one.revision <= obj.mod_revision and one.object is not None]
     told = list(chapters([(older.mod_revision, older), *((one.revision, one.object) for one in between)]))[1:]
     authors = list(
         dict.fromkeys(
@@ -197,11 +199,11 @@ def _difference(
             for author in chapter.authors
         )
     )
-    before, after = (_compared(visit.shown(one).json or {}, with_status=with_status) for one in (older, each))
+    before, after = (_compared(visit.shown(one).json or {}, with_status=with_status) for one in (older, obj))
     pairs = side_by_side(yaml_of(before).splitlines(), yaml_of(after).splitlines(), whole=bool(visit.given("whole")))
     fields, more = first_fields(compare_objects(before, after))
     command = _same(
-        visit, f"{values['resource']}/{values['name']}", where, holding(older.mod_revision), holding(each.mod_revision)
+        visit, f"{values['resource']}/{values['name']}", where, holding(older.mod_revision), holding(obj.mod_revision)
     )
     return visit.page(
         "difference.html",
@@ -215,8 +217,8 @@ def _difference(
         has_changes=any(pair.is_change for pair in pairs),
         with_status=with_status,
         older=older.mod_revision,
-        newer=each.mod_revision,
-        key=key_text(each.key),
+        newer=obj.mod_revision,
+        key=key_text(obj.key),
         **values,
     )
 
@@ -236,8 +238,8 @@ def _same(visit: Visit, name: str, where: Words, older: Moment, newer: Moment) -
         revisions = ("--from", str(older.revision), "--to", str(newer.revision))
         return visit.complete(("kube", "diff", source, name, *where, *revisions, "-o", "patch"))
     points = [
-        f"{each.backup.id if each.backup is not None else each.at}{f'@{each.revision}' if each.revision else ''}"
-        for each in (older, newer)
+        f"{moment.backup.id if moment.backup is not None else moment.at}{f'@{moment.revision}' if moment.revision else ''}"
+        for moment in (older, newer)
     ]
     moments = ("--at-a", points[0], "--at-b", points[1])
     return visit.complete(("kube", "diff", source, source, name, *where, *moments, "-o", "patch"))

@@ -14,8 +14,8 @@ from backstay.console.states import Shelf
 from backstay.console.visits import Elsewhere, Visit
 
 _NOT_FOUND = {
-    each.code
-    for each in (
+    kind.code
+    for kind in (
         errors.KEY_NOT_FOUND, errors.OBJECT_NOT_FOUND, errors.POINT_NOT_FOUND, errors.RESOURCE_UNKNOWN,
         errors.REVISION_COMPACTED, errors.REVISION_FUTURE,
     )

@@ -88,7 +88,7 @@ def room_of(file_bytes: int, quota: int | None, backups: Sequence[Backup]) -> Ro
 
 def _growth(backups: Sequence[Backup], limit: int | None) -> str:
     """How fast the file grows, and when it reaches `limit`; empty if the backups have too few sizes."""
-    known = [each for each in backups if each.file_bytes]
+    known = [backup for backup in backups if backup.file_bytes]
     if len(known) < 2 or known[-1].time - known[0].time < timedelta(hours=1):
         return ""
     first, last = known[0], known[-1]
@@ -119,11 +119,11 @@ def _parts(visit: Visit, usage: Usage) -> list[Part]:
         sums = [sum(numbers) for numbers in zip(*(share for _, share in rest), strict=True)]
         kinds.append(("all other kinds", Share(*sums)))
     sizes = [share.live_bytes + share.history_bytes for _, share in kinds]
-    order = sorted(range(len(kinds)), key=lambda place: -sizes[place])
-    places = dict(zip(order, tiles([sizes[place] for place in order], 1.0, _HEIGHT), strict=True))
+    order = sorted(range(len(kinds)), key=lambda position: -sizes[position])
+    rectangles = dict(zip(order, tiles([sizes[position] for position in order], 1.0, _HEIGHT), strict=True))
     found = []
-    for place, (name, share) in enumerate(kinds):
-        size, tile = max(1, sizes[place]), places[place]
+    for index, (name, share) in enumerate(kinds):
+        size, tile = max(1, sizes[index]), rectangles[index]
         found.append(
             Part(_label(name), share, tile, size / max(1, usage.total_bytes), share.history_bytes / size,
                  _target(visit, name), tile.width > 0.09 and tile.height > 0.11)

@@ -47,8 +47,8 @@ def post(address: str, body: bytes, headers: Mapping[str, str], clock: Clock, *,
     """
     parts = urlsplit(address)
 
-    def ask(place: str) -> HttpResponse:
-        return patiently(lambda: exchange("POST", place, body, headers, authority=authority), clock)
+    def ask(url: str) -> HttpResponse:
+        return patiently(lambda: exchange("POST", url, body, headers, authority=authority), clock)
 
     try:
         answer = ask(address)

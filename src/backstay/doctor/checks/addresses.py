@@ -48,12 +48,12 @@ def examine(facts: Facts) -> Iterator[Finding]:
             yield ADDRESS_NOT_HERE.at(
                 str(installation.found_in), f"--{name}={url}, but the addresses of this host are: {_own(facts)}"
             )
-        for each in facts.listeners:
-            is_same = host in (*_EVERYWHERE, each.address) or each.address in _EVERYWHERE
-            if each.port == port and is_same and not own and each.pid is not None and each.pid in names:
-                is_etcd = "a second etcd with the PID" if each.pid in facts.strangers else "process"
+        for listener in facts.listeners:
+            is_same = host in (*_EVERYWHERE, listener.address) or listener.address in _EVERYWHERE
+            if listener.port == port and is_same and not own and listener.pid is not None and listener.pid in names:
+                is_etcd = "a second etcd with the PID" if listener.pid in facts.strangers else "process"
                 yield PORT_TAKEN.at(
-                    f"{each.address}:{port}", f"{is_etcd} {each.pid} ({names[each.pid]}) uses this port"
+                    f"{listener.address}:{port}", f"{is_etcd} {listener.pid} ({names[listener.pid]}) uses this port"
                 )
 
 
@@ -78,9 +78,9 @@ def is_taken(facts: Facts) -> bool:
     own = {process.pid for process in facts.etcd_processes}
     known = {process.pid for process in facts.processes} | {None}
     ports = ports_of(facts.installation)
-    others = [each for each in facts.listeners if each.pid in known and each.pid not in own]
-    is_connected = not own and any(each.local_port in ports for each in facts.connections)
-    return is_connected or not facts.listeners or any(each.port in ports for each in others)
+    others = [listener for listener in facts.listeners if listener.pid in known and listener.pid not in own]
+    is_connected = not own and any(connection.local_port in ports for connection in facts.connections)
+    return is_connected or not facts.listeners or any(listener.port in ports for listener in others)
 
 
 def ports_of(installation: Installation | None) -> frozenset[int]:
@@ -119,7 +119,9 @@ def _is_elsewhere(host: str, addresses: frozenset[str]) -> bool:
 
 
 def _own(facts: Facts) -> str:
-    return ", ".join(sorted(each for each in facts.start.addresses if not ip_address(each).is_loopback)) or "none"
+    return (
+        ", ".join(sorted(address for address in facts.start.addresses if not ip_address(address).is_loopback)) or "none"
+    )
 
 
 CHECK = Check("addresses", "the addresses and ports that etcd listens on", examine)

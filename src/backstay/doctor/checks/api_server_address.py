@@ -52,18 +52,18 @@ def wrong_server(facts: Facts) -> str:
 
 
 def _is_here(url: str, client_urls: Sequence[str]) -> bool:
-    return urlsplit(url).hostname in {*_HERE, *(urlsplit(each).hostname for each in client_urls)}
+    return urlsplit(url).hostname in {*_HERE, *(urlsplit(client_url).hostname for client_url in client_urls)}
 
 
 def _why_wrong(url: str, client_urls: Sequence[str]) -> str:
     """Why etcd does not serve clients at `url`; "" if it does, or if `url` is on another host."""
-    own = [parts for each in client_urls if (parts := urlsplit(each)).port]
+    own = [parts for client_url in client_urls if (parts := urlsplit(client_url)).port]
     parts = urlsplit(url)
     if parts.port is None or not own or not _is_here(url, client_urls):
         return ""
-    if parts.port not in {each.port for each in own}:
-        return f"etcd serves clients on port {', '.join(map(str, sorted({each.port for each in own if each.port})))}"
-    schemes = {each.scheme for each in own if each.port == parts.port}
+    if parts.port not in {own_url.port for own_url in own}:
+        return f"etcd serves clients on port {', '.join(map(str, sorted({own_url.port for own_url in own if own_url.port})))}"
+    schemes = {own_url.scheme for own_url in own if own_url.port == parts.port}
     return "" if parts.scheme in schemes else f"etcd uses {schemes.pop()}"
 
 

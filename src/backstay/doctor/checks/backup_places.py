@@ -35,7 +35,7 @@ def examine(facts: Facts) -> Iterator[Finding]:
             mount = facts.data_disk.mount_point
             if mount == backups.disk.mount_point:
                 yield ON_DATA_DISK.at(where, f"on the same file system ({mount}) as etcd's data in {facts.data_dir}")
-        plain = [each for each in backups.files if each.path.suffix == ".db"]
+        plain = [file for file in backups.files if file.path.suffix == ".db"]
         if plain:
             yield PLAIN.at(
                 where,

@@ -54,7 +54,7 @@ def examine(facts: Facts) -> Iterator[Finding]:
     if not files and facts.repositories:
         return  # `backstay status` opens repositories, and shows how old their newest backup is
     if not files:
-        others = [each for backups in facts.backups for each in backups.files]
+        others = [file for backups in facts.backups for file in backups.files]
         found = (
             f"only backups of other clusters were found, for example {others[0].path} (cluster {others[0].cluster})"
             if others
@@ -65,7 +65,7 @@ def examine(facts: Facts) -> Iterator[Finding]:
     newest = files[-1]
     if newest.problem:
         yield BACKUP_INVALID.at(str(newest.path), newest.problem)
-    whole = [each for each in files if not each.problem]
+    whole = [file for file in files if not file.problem]
     is_ahead = whole and facts.revision is not None and (whole[-1].revision or 0) > facts.revision
     if is_ahead and facts.earlier is None:  # otherwise the check `clusters` reports it
         yield BACKUP_AHEAD.at(

@@ -61,10 +61,10 @@ def examine(facts: Facts) -> Iterator[Finding]:
             f"the cluster is at revision {own.revision}, but {where} is at revision {earlier.revision} ({earlier.why})",
         )
     clusters = (0, facts.start.own.cluster_id)  # `standing` reports a member of another cluster
-    serving = [each for each in facts.others if each.serves and each.lists]
+    serving = [member for member in facts.others if member.serves and member.lists]
     if facts.start.own.cluster_id:
-        serving = [each for each in serving if each.cluster_id in clusters]
-    if facts.member_id and serving and all(facts.member_id not in each.lists for each in serving):
+        serving = [member for member in serving if member.cluster_id in clusters]
+    if facts.member_id and serving and all(facts.member_id not in member.lists for member in serving):
         yield MEMBER_REMOVED.at(
             f"member {hex_id(facts.member_id)}",
             f"{serving[0].name} lists only the members {', '.join(sorted(map(hex_id, serving[0].lists)))}",

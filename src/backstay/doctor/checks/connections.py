@@ -89,7 +89,7 @@ def examine(facts: Facts) -> Iterator[Finding]:
     lines = words.lines if words is not None else ()
     if live is not None and live.is_split:
         number = newest_reason(lines)
-        lost = next(each for each in live.healths if each.status is not None and not each.status.leader)
+        lost = next(health for health in live.healths if health.status is not None and not health.status.leader)
         if words is not None and number is not None:
             yield _proved_by(lines[number]).at(words.place, message_of(lines[number]))
         else:
@@ -105,7 +105,7 @@ def examine(facts: Facts) -> Iterator[Finding]:
     for process in facts.etcd_processes:
         if found := next((url for url in others if _has_proxy(url, process.variables)), ""):
             yield PROXY_BETWEEN_MEMBERS.at(f"process {process.pid}", f"its environment has a proxy for {found}")
-    is_running = bool(facts.etcd_processes and facts.others) and all(each.is_running for each in facts.others)
+    is_running = bool(facts.etcd_processes and facts.others) and all(member.is_running for member in facts.others)
     if is_running and (blocked := newest_blocked(lines)):
         yield PEERS_BLOCKED.at(str(installation), message_of(blocked))
 

@@ -68,7 +68,7 @@ def refused_by(minor: Minor, history: History, where: str) -> Iterator[Finding]:
     name = f"etcd {minor[0]}.{minor[1]}"
     if history.v2_keys and minor == (3, 6):  # etcd 3.7 does not read v2 keys, so it starts
         yield V2_CONTENT.at(where, f"the data has v2 keys below {', '.join(history.v2_keys)}, and {name} refuses them")
-    written = max((each for text in _versions(history) if (each := minor_of(text))), default=None)
+    written = max((release for text in _versions(history) if (release := minor_of(text))), default=None)
     if written is not None and written > minor:
         yield DATA_NEWER.at(where, f"etcd {written[0]}.{written[1]} has written the data, and {name} cannot read it")
     if history.old_entry and minor >= (3, 7):

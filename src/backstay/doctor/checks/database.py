@@ -33,7 +33,7 @@ def examine(facts: Facts) -> Iterator[Finding]:
     remedy = errors.FORMAT_INVALID.next_step if facts.is_of_snapshot else ""
     if stored.problem is not None:
         yield from _not_opened(stored, stored.problem, remedy)
-    damage = [each for each in stored.findings if each.severity is Severity.ERROR]
+    damage = [finding for finding in stored.findings if finding.severity is Severity.ERROR]
     if damage:
         more = f", and {len(damage) - 1} more" if len(damage) > 1 else ""
         first = damage[0]
@@ -41,12 +41,13 @@ def examine(facts: Facts) -> Iterator[Finding]:
         yield DATABASE_DAMAGED.at(str(stored.path), evidence, offset=first.offset, remedy=remedy)
     else:  # warnings about a damaged database only follow from the damage; `snapshot verify` lists them
         yield from (
-            each
-            for each in stored.findings
-            if each.code == VALUES_SEALED.code or (each.severity is Severity.WARNING and each.code != ALARM_INSIDE.code)
+            finding
+            for finding in stored.findings
+            if finding.code == VALUES_SEALED.code
+            or (finding.severity is Severity.WARNING and finding.code != ALARM_INSIDE.code)
         )
     is_expected = (DIRECTORY_NO_MEMBER.code,) if facts.is_new else ()
-    yield from (each for each in stored.log_findings if each.code not in is_expected)
+    yield from (finding for finding in stored.log_findings if finding.code not in is_expected)
 
 
 def _not_opened(stored: StoredFacts, problem: BackstayError, remedy: str) -> Iterator[Finding]:

@@ -63,8 +63,10 @@ def examine(facts: Facts) -> Iterator[Finding]:
             installation.kind is InstallationKind.CONTAINER and not facts.etcd_processes
         )  # a container that does not run has no data that this finding could save
         if name in ("data-dir", "wal-dir") and not is_new:
-            place = f"--{name}={installation.flags[name]}" if name in installation.flags else f"the default of --{name}"
-            yield DATA_UNMOUNTED.at(str(installation.found_in), f"no directory of the host is mounted at {place}")
+            origin = (
+                f"--{name}={installation.flags[name]}" if name in installation.flags else f"the default of --{name}"
+            )
+            yield DATA_UNMOUNTED.at(str(installation.found_in), f"no directory of the host is mounted at {origin}")
     if facts.start.unmounted is not None:
         yield DISK_UNMOUNTED.at(
             f"{facts.data_dir}",

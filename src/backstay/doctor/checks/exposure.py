@@ -40,10 +40,14 @@ def examine(facts: Facts) -> Iterator[Finding]:
         return
     port = Endpoint.parse(installation.endpoint).port
     own = {process.pid for process in facts.etcd_processes}
-    listening = [each for each in facts.listeners if each.port == port and (each.pid is None or each.pid in own)]
+    listening = [
+        listener
+        for listener in facts.listeners
+        if listener.port == port and (listener.pid is None or listener.pid in own)
+    ]
     demands = installation.flags.get("client-cert-auth") in ("true", "1") or "trusted-ca-file" in installation.flags
     if not demands:
-        beyond = [each.address for each in listening if not each.is_loopback]
+        beyond = [listener.address for listener in listening if not listener.is_loopback]
         if beyond:
             yield OPEN_CLIENT_PORT.at(
                 str(installation), f"listens on {', '.join(beyond)} port {port}, without client certificates"
@@ -51,7 +55,9 @@ def examine(facts: Facts) -> Iterator[Finding]:
         else:
             yield NO_CLIENT_CERTIFICATE.at(str(installation), "--client-cert-auth is not set")
     names = {process.pid: process.name for process in facts.processes}
-    others = sorted({names[each.pid] for each in facts.connections if each.pid in names} - set(_EXPECTED))
+    others = sorted(
+        {names[connection.pid] for connection in facts.connections if connection.pid in names} - set(_EXPECTED)
+    )
     if others:
         yield OTHER_CLIENTS.at(f"port {port}", f"connected programs: {', '.join(others)}")
 

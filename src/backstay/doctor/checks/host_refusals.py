@@ -107,14 +107,14 @@ _STEP = re.compile(f"^{_STARTING}|^Started |^Stopping |Main process exited|{_CON
 def disk_is_full(facts: Facts) -> bool:
     """Whether a disk of etcd has no space or no inodes. True if the disks are unknown."""
     return not facts.disks or any(
-        each.available < space.FULL_BYTES or (each.inodes_total and each.inodes_available < space.FEWEST_INODES)
-        for each in facts.disks
+        disk.available < space.FULL_BYTES or (disk.inodes_total and disk.inodes_available < space.FEWEST_INODES)
+        for disk in facts.disks
     )
 
 
 def _is_shared(facts: Facts) -> bool:
     """Whether etcd's data is on a network file system or on a directory that a virtual machine shares with its host."""
-    return any(WITH_SERVER.match(each.file_system) for each in facts.disks)
+    return any(WITH_SERVER.match(disk.file_system) for disk in facts.disks)
 
 
 def _has_own_log_directory(facts: Facts) -> bool:
@@ -122,7 +122,7 @@ def _has_own_log_directory(facts: Facts) -> bool:
 
 
 def _is_btrfs_with_space(facts: Facts) -> bool:
-    return any(each.file_system == "btrfs" for each in facts.disks) and not disk_is_full(facts)
+    return any(disk.file_system == "btrfs" for disk in facts.disks) and not disk_is_full(facts)
 
 
 def _has_not_begun_since(facts: Facts) -> bool:
@@ -171,7 +171,7 @@ _REFUSALS = (
     Refusal(
         r"read-only file system",
         WRITE_FORBIDDEN,
-        applies=lambda facts: bool(facts.start.forbids_writing) and not any(each.is_read_only for each in facts.disks),
+        applies=lambda facts: bool(facts.start.forbids_writing) and not any(disk.is_read_only for disk in facts.disks),
     ),
     Refusal(r"cannot allocate memory", MEMORY_REFUSED),
     Refusal(r"failed to create new OS thread|pthread_create failed|fatal error: newosproc", THREADS_REFUSED),
@@ -188,7 +188,7 @@ _REFUSALS = (
     Refusal(_CONTROL, UNIT_COMMAND_FAILED, applies=_has_failed_at_start),
     Refusal(_DEPENDENCY, DEPENDENCY_FAILED, _has_not_begun_since),
 )
-_COMPILED = tuple((re.compile(each.words), each) for each in _REFUSALS)
+_COMPILED = tuple((re.compile(refusal.words), refusal) for refusal in _REFUSALS)
 
 
 def refusal_in(line: str, facts: Facts) -> Refusal | None:

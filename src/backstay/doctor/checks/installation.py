@@ -103,10 +103,10 @@ def examine(facts: Facts) -> Iterator[Finding]:
         yield NO_INSTALLATION.at(
             "this host", "no manifest, unit or data of etcd was found, and nothing answers on port 2379"
         )
-    here = [each for each in discovery.found if each.data_dir is not None]
+    here = [installation for installation in discovery.found if installation.data_dir is not None]
     if len(here) > 1:
         yield SEVERAL_INSTALLATIONS.at(
-            "this host", "; ".join(f"{each} with its data in {each.data_dir}" for each in here)
+            "this host", "; ".join(f"{installation} with its data in {installation.data_dir}" for installation in here)
         )
     api_server = facts.api_server
     if api_server is None:
@@ -127,7 +127,7 @@ def _unread_unit(facts: Facts) -> Finding | None:
     """The finding about a systemd unit of etcd that cannot be understood, if nothing else on this host starts etcd."""
     is_alone = facts.installation is None or (has_no_service(facts) and not facts.etcd_processes)
     found = facts.discovery.findings if facts.discovery is not None and is_alone else ()
-    return next((each for each in found if each.subject.endswith(".service") and not facts.unreadable), None)
+    return next((finding for finding in found if finding.subject.endswith(".service") and not facts.unreadable), None)
 
 
 def _is_gone(facts: Facts) -> bool:

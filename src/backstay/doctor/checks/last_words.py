@@ -75,14 +75,14 @@ def examine(facts: Facts) -> Iterator[Finding]:
         if found is not None and not connections.is_resolved(found, words.lines[number + 1 :]):
             yield found.at(words.place, message_of(line))
             return
-        has_started_since = any(BEGINS.search(each) for each in words.lines[number + 1 :])
+        has_started_since = any(BEGINS.search(later) for later in words.lines[number + 1 :])
         if is_solved(line, facts, written) and not has_started_since and not facts.etcd_processes:
             yield SOLVED.at(words.place, f"{told_at(written)}{message_of(line)}")
             return
     slow = [line for line in words.lines[-_NEWEST:] if _SLOW in line]
-    if len(slow) >= FEWEST_ELECTIONS and facts.etcd_processes and all(each.is_running for each in facts.others):
+    if len(slow) >= FEWEST_ELECTIONS and facts.etcd_processes and all(member.is_running for member in facts.others):
         yield SYNC_CRITICAL.at(words.place, f"{len(slow)} slow writes, the last one: {slow[-1][:LONGEST]}")
-    is_tried = facts.etcd_processes or (words.killed and any(not each.is_running for each in facts.others))
+    is_tried = facts.etcd_processes or (words.killed and any(not member.is_running for member in facts.others))
     if sum(_ELECTION in line for line in words.lines) >= FEWEST_ELECTIONS and is_tried:
         yield NO_QUORUM.at(
             words.place, "this member tries again and again to elect a leader, but most other members do not answer"

@@ -43,8 +43,8 @@ def examine(facts: Facts) -> Iterator[Finding]:
     if facts.unfinished_recovery:
         go_on = suggest("backstay recover {}", Command(facts.unfinished_recovery))
         yield RECOVERY_OPEN.at("this host", f"`{go_on}` finishes the recovery")
-    for each in found.copies():
-        yield MANIFEST_COPY.at(str(each.path), f"the kubelet also runs this file, as the pod {each.name}")
+    for copy in found.copies():
+        yield MANIFEST_COPY.at(str(copy.path), f"the kubelet also runs this file, as the pod {copy.name}")
     if (
         facts.installation is not None
         and facts.installation.kind is InstallationKind.KUBEADM_FILES

@@ -51,7 +51,7 @@ def examine(facts: Facts) -> Iterator[Finding]:
     """Report a log without members, and compare each member with those before it."""
     installation = facts.installation
     joins = installation is None or installation.flags.get("initial-cluster-state") == "existing"
-    has_leader = any(each.serves for each in facts.others)  # which sends this member its entries
+    has_leader = any(other_member.serves for other_member in facts.others)  # which sends this member its entries
     if facts.start.is_log_empty and not joins and not has_leader:
         yield LOG_EMPTY.at(f"{facts.data_dir}", "the write-ahead log has no entry")
     members = (facts.live.members if facts.live is not None else None) or ()

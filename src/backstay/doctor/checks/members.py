@@ -61,9 +61,9 @@ def examine(facts: Facts) -> Iterator[Finding]:
     """Check what the members answered."""
     live = facts.live
     if live is None or not live.answers:
-        for each in (each for each in facts.others if each.is_unstarted):
+        for other_member in (member for member in facts.others if member.is_unstarted):
             yield MEMBER_NOT_STARTED.at(
-                f"member {each.name}", f"added for {urlsplit(each.url).hostname}, but never started"
+                f"member {other_member.name}", f"added for {urlsplit(other_member.url).hostname}, but never started"
             )
         return
     yield from _statuses(live)
@@ -82,7 +82,7 @@ def examine(facts: Facts) -> Iterator[Finding]:
 
 
 def _statuses(live: LiveFacts) -> Iterator[Finding]:
-    highest = max(each.status.raft_applied_index for each in live.healths if each.status is not None)
+    highest = max(member.status.raft_applied_index for member in live.healths if member.status is not None)
     for health in live.healths:
         status = health.status
         if status is None:

@@ -28,8 +28,8 @@ MOUNT_BLOCKS = findings.declare(
 def examine(facts: Facts) -> Iterator[Finding]:
     """One finding for each mount."""
     kind = MOUNT_BLOCKS if facts.is_blocked else MOUNT_SILENT
-    for each in facts.silent_mounts:
-        yield kind.at(str(each.place), f"{each.source} ({each.kind}) does not answer within {ANSWER_SECONDS:.0f} s")
+    for mount in facts.silent_mounts:
+        yield kind.at(str(mount.place), f"{mount.source} ({mount.kind}) does not answer within {ANSWER_SECONDS:.0f} s")
 
 
 CHECK = Check("mounts", "network file systems that do not answer", examine)

@@ -61,7 +61,7 @@ def examine(facts: Facts) -> Iterator[Finding]:
         yield from _of_server(facts)
     lines = facts.start.lines
     is_apart = any(_OTHER_CLUSTER.search(line) for line in lines[-_NEWEST:])
-    if is_apart and facts.is_blank and not any(each.serves for each in facts.others):
+    if is_apart and facts.is_blank and not any(member.serves for member in facts.others):
         own_cluster = (
             f"this member is in cluster {hex_id(facts.start.own.cluster_id)}, and gets messages of another cluster"
         )
@@ -74,10 +74,10 @@ def examine(facts: Facts) -> Iterator[Finding]:
     if told and _schemes(told).isdisjoint(_schemes(own.peer_urls)):
         where = f"--{LISTEN} is {','.join(told)}, but the other members connect to {','.join(own.peer_urls)}"
         yield PEER_SCHEME.at(str(installation.found_in), where)
-    others = {host for each in members if each is not own for host in _hosts(each.peer_urls)}
+    others = {host for member in members if member is not own for host in _hosts(member.peer_urls)}
     named = _hosts(part.partition("=")[2] for part in installation.flags.get("initial-cluster", "").split(","))
     named -= _hosts(installation.flags.get("initial-advertise-peer-urls", "").split(","))
-    if named and named.isdisjoint(others) and not any(each.is_running for each in facts.others):
+    if named and named.isdisjoint(others) and not any(member.is_running for member in facts.others):
         where = f"the data has members at {_listed(others)}, but --initial-cluster names {_listed(named)}"
         yield MEMBERS_MOVED.at(f"{facts.data_dir}", where)
 
@@ -90,7 +90,7 @@ def stored_members(facts: Facts) -> tuple[Member, ...]:
 
 def own_member(facts: Facts) -> Member | None:
     """This host's entry among `stored_members`. Its log has the id."""
-    return next((each for each in stored_members(facts) if each.id == facts.start.own.node_id), None)
+    return next((member for member in stored_members(facts) if member.id == facts.start.own.node_id), None)
 
 
 def new_address(facts: Facts) -> tuple[int, str, str] | None:
@@ -100,8 +100,8 @@ def new_address(facts: Facts) -> tuple[int, str, str] | None:
         return None
     told = [url for name in PEER_FLAGS[:2] for url in installation.flags.get(name, "").split(",") if url]
     told = [url for url in told if urlsplit(url).hostname not in _LOOPBACK]
-    answers = [each.status for each in live.healths if each.status is not None]
-    own = next((each for each in live.members if answers and each.member_id == answers[0].header.member_id), None)
+    answers = [health.status for health in live.healths if health.status is not None]
+    own = next((member for member in live.members if answers and member.member_id == answers[0].header.member_id), None)
     if own is None or not told or not own.peer_urls or not _hosts(told).isdisjoint(_hosts(own.peer_urls)):
         return None
     return own.member_id, own.peer_urls[0], told[0]

@@ -97,7 +97,11 @@ def _local_process(facts: Facts) -> Iterator[Finding]:
     own = {process.pid for process in facts.etcd_processes}
     pids = {process.pid for process in facts.processes}
     known = pids - facts.strangers
-    listening = [each for each in facts.listeners if each.port == port and (each.pid is None or each.pid in known)]
+    listening = [
+        listener
+        for listener in facts.listeners
+        if listener.port == port and (listener.pid is None or listener.pid in known)
+    ]
     if not own and not listening:
         yield ETCD_NOT_RUNNING.at(
             str(facts.installation), f"no process of etcd runs, and no program listens on port {port}"
@@ -111,7 +115,7 @@ def _local_process(facts: Facts) -> Iterator[Finding]:
     elif own and (not listening or _is_silent(facts)):
         why = "it does not answer yet" if listening else f"does not listen on port {port}"
         yield ETCD_NOT_LISTENING.at(str(facts.installation), f"process {min(own)} runs, but {why}")
-        missing = [each.name for each in facts.others if not each.is_running]
+        missing = [member.name for member in facts.others if not member.is_running]
         if 2 * len(missing) > len(facts.others):
             yield NO_QUORUM.at(str(facts.installation), f"etcd waits for {', '.join(missing)}")
 
@@ -123,8 +127,8 @@ def _is_silent(facts: Facts) -> bool:
     """
     if facts.live is None or facts.live.answers:
         return False
-    problems = [each.problem for each in facts.live.healths]
-    return bool(problems) and all(each is not None and not isinstance(each, _REFUSALS) for each in problems)
+    problems = [health.problem for health in facts.live.healths]
+    return bool(problems) and all(problem is not None and not isinstance(problem, _REFUSALS) for problem in problems)
 
 
 CHECK = Check("processes", "processes, ports and answers", examine)

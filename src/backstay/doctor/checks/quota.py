@@ -82,7 +82,7 @@ def examine(facts: Facts) -> Iterator[Finding]:
 
 def _forecast(facts: Facts) -> Iterator[Finding]:
     """Warn if the database will soon reach its quota, assuming that it grows as fast as between the oldest and newest backup."""
-    files = [each for each in facts.own_backups if not each.problem]
+    files = [backup for backup in facts.own_backups if not backup.problem]
     if not facts.quota_bytes or len(files) < 2:
         return
     days = (files[-1].modified - files[0].modified) / timedelta(days=1)

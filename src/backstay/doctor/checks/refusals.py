@@ -57,12 +57,14 @@ NOBODY_TO_JOIN = declare(
 
 
 def _disk_is_read_only(facts: Facts) -> bool:
-    return not facts.disks or any(each.is_read_only for each in facts.disks)
+    return not facts.disks or any(disk.is_read_only for disk in facts.disks)
 
 
 def _is_early(facts: Facts) -> bool:
     """Whether the validity of a certificate begins in the future. False if somebody has corrected the clock since the message."""
-    return any(each.not_before is not None and facts.now < each.not_before for each in facts.certificates)
+    return any(
+        certificate.not_before is not None and facts.now < certificate.not_before for certificate in facts.certificates
+    )
 
 
 def _data_is_mounted(facts: Facts) -> bool:
@@ -72,7 +74,7 @@ def _data_is_mounted(facts: Facts) -> bool:
 
 def _data_is_open(facts: Facts) -> bool:
     """Whether other users can read the data directory."""
-    modes = [each.mode for each in facts.paths if each.path == facts.data_dir]
+    modes = [path.mode for path in facts.paths if path.path == facts.data_dir]
     return not modes or any(mode & 0o077 for mode in modes)
 
 
@@ -171,7 +173,7 @@ REFUSALS = (
     Refusal(r"x509: .*expired", certificates.CERTIFICATE_EXPIRED),
     Refusal(r"open \S+\.(?:crt|key|pem|cert)\S*: no such file", certificates.CERTIFICATE_UNREADABLE),
 )
-_COMPILED = tuple((re.compile(each.words), each) for each in REFUSALS)
+_COMPILED = tuple((re.compile(refusal.words), refusal) for refusal in REFUSALS)
 
 _OF_FILES = host_refusals.OF_SETTINGS | frozenset(
     kind.code

@@ -109,7 +109,9 @@ def parse(text: str) -> Version | None:
 def _releases(facts: Facts) -> dict[str, str]:
     if facts.live is not None and facts.live.answers:
         return {
-            f"member {each.endpoint}": each.status.version for each in facts.live.healths if each.status is not None
+            f"member {health.endpoint}": health.status.version
+            for health in facts.live.healths
+            if health.status is not None
         }
     if facts.installation is not None and facts.installation.version:
         return {f"image {facts.installation.image}": facts.installation.version}

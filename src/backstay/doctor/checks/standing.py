@@ -70,17 +70,17 @@ def examine(facts: Facts) -> Iterator[Finding]:
             yield LEARNER_WAITS.at(
                 f"member {health.endpoint}", f"the learner has the ID {hex_id(health.status.header.member_id)}"
             )
-    serving = [each for each in facts.others if each.serves]
+    serving = [member for member in facts.others if member.serves]
     if facts.serves or not serving:
         return
-    strangers = [each for each in serving if start.own.cluster_id and each.cluster_id != start.own.cluster_id]
+    strangers = [member for member in serving if start.own.cluster_id and member.cluster_id != start.own.cluster_id]
     if len(strangers) == len(serving) and strangers[0].cluster_id:
         there = f"{strangers[0].name} is in cluster {hex_id(strangers[0].cluster_id)}"
         yield CLUSTER_MISMATCH.at(
             f"{facts.data_dir}", f"the data is of cluster {hex_id(start.own.cluster_id)}, but {there}"
         )
-    elif facts.revision is not None and facts.revision < max(each.revision for each in serving):
-        newest = max(serving, key=lambda each: each.revision)
+    elif facts.revision is not None and facts.revision < max(member.revision for member in serving):
+        newest = max(serving, key=lambda member: member.revision)
         where = f"the data is at revision {facts.revision}, but {newest.name} is at revision {newest.revision}"
         yield MEMBER_BEHIND.at(f"{facts.data_dir}", where)
 

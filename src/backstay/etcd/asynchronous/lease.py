@@ -34,8 +34,8 @@ class AsyncLease(AsyncLeaseCalls):
         request = rpc.LeaseKeepAliveRequest(ID=lease_id)
         stream: _Stream | None = None
         loop = asyncio.get_running_loop()
-        patience = self._caller.options.watch_resume_seconds
-        ends = loop.time() + patience
+        timeout = self._caller.options.watch_resume_seconds
+        ends = loop.time() + timeout
         has_new_token = False
         try:
             while True:
@@ -67,7 +67,7 @@ class AsyncLease(AsyncLeaseCalls):
                     stream.link.was_connected, has_new_token = True, False
                     yield ttl_seconds
                     await asyncio.sleep(max(ttl_seconds / 3, REOPEN_SECONDS))
-                    ends = loop.time() + patience
+                    ends = loop.time() + timeout
         finally:
             if stream is not None:
                 stream.cancel()

@@ -25,9 +25,9 @@ def split_words(text: str) -> list[str]:
 
 def arguments_of(program: str, words: Sequence[str]) -> list[str] | None:
     """The arguments of `program` in a command line or in a shell script inside it; None if neither runs the program."""
-    for place, word in enumerate(words):
-        if posixpath.basename(word) == program and " " not in word and not _is_value(words, place):
-            return list(words[place + 1 :])
+    for index, word in enumerate(words):
+        if posixpath.basename(word) == program and " " not in word and not _is_value(words, index):
+            return list(words[index + 1 :])
     for word in words:
         if (found := _in_script(program, word)) is not None:
             return found
@@ -47,7 +47,7 @@ def expand_variables(words: Sequence[str], variables: Mapping[str, str]) -> list
 
 def expand_text(text: str, variables: Mapping[str, str]) -> str:
     """Replace the variables in `text`. `${NAME:-VALUE}` gives VALUE if NAME is not set."""
-    return _VARIABLE.sub(lambda each: variables.get(each[1] or each[3] or each[4], "") or each[2] or "", text)
+    return _VARIABLE.sub(lambda match: variables.get(match[1] or match[3] or match[4], "") or match[2] or "", text)
 
 
 def without_redirections(script: str) -> str:
@@ -61,10 +61,10 @@ def output_of(script: str) -> str:
     return next((path for path in named if path.startswith("/") and not path.startswith("/dev/")), "")
 
 
-def _is_value(words: Sequence[str], place: int) -> bool:
+def _is_value(words: Sequence[str], index: int) -> bool:
     """Whether a word is a flag or the value of the flag before it: `--name etcd` does not start etcd."""
-    before = words[place - 1] if place else ""
-    return words[place].startswith("-") or (before.startswith("--") and "=" not in before and len(before) > len("--"))
+    before = words[index - 1] if index else ""
+    return words[index].startswith("-") or (before.startswith("--") and "=" not in before and len(before) > len("--"))
 
 
 def _in_script(program: str, script: str) -> list[str] | None:

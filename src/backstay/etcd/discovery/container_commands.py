@@ -27,7 +27,7 @@ def container_of(words: Sequence[str]) -> Container | None:
     if not runner or "run" not in words:
         return None
     start = words.index("run") + 1
-    image = next((place for place in range(start, len(words)) if _is_image(words, place)), None)
+    image = next((index for index in range(start, len(words)) if _is_image(words, index)), None)
     if image is None:
         return None
     options = list(_options(words[start:image]))
@@ -56,24 +56,24 @@ def variables_of(text: str) -> dict[str, str]:
     return {name: value for name, equals, value in lines if equals and name and " " not in name}
 
 
-def _is_image(words: Sequence[str], place: int) -> bool:
+def _is_image(words: Sequence[str], index: int) -> bool:
     """Whether a word is the image of etcd, and not the value of an option such as --name."""
-    before = words[place - 1]
-    is_value = before.startswith("--") and "=" not in before and ":" not in words[place] and "/" not in words[place]
-    is_path = words[place].startswith(("/", "-"))  # such as the value of `-v /var/lib/etcd:/var/lib/etcd:rw`
-    return _IMAGE.fullmatch(posixpath.basename(words[place])) is not None and not (is_value or is_path)
+    before = words[index - 1]
+    is_value = before.startswith("--") and "=" not in before and ":" not in words[index] and "/" not in words[index]
+    is_path = words[index].startswith(("/", "-"))  # such as the value of `-v /var/lib/etcd:/var/lib/etcd:rw`
+    return _IMAGE.fullmatch(posixpath.basename(words[index])) is not None and not (is_value or is_path)
 
 
 def _options(words: Sequence[str]) -> Iterator[tuple[str, str]]:
     """The options with their values, in any spelling: `-v A`, `-vA`, `--volume A`, `--volume=A`."""
-    for place, word in enumerate(words):
+    for index, word in enumerate(words):
         name, equals, value = word.partition("=")
         if word.startswith("--") and equals:
             yield name, value
         elif word[:2] in ("-v", "-e") and len(word) > 2 and not word.startswith("--"):
             yield word[:2], word[2:].removeprefix("=")
-        elif word.startswith("-") and place + 1 < len(words):
-            yield word, words[place + 1]
+        elif word.startswith("-") and index + 1 < len(words):
+            yield word, words[index + 1]
 
 
 def _mount(name: str, value: str, volumes: str) -> Mount | None:

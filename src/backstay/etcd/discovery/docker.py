@@ -26,8 +26,8 @@ _DATA_OF_BITNAMI = "/bitnami/etcd/data"
 
 def containers_of_etcd(files: HostFiles) -> list[str]:
     """The settings files of the containers that run etcd."""
-    places = [f"{place}/{_SETTINGS}" for place in files.names(DIRECTORY)]
-    return [path for path in places if _runs_etcd(files, path)]
+    paths = [f"{container_dir}/{_SETTINGS}" for container_dir in files.names(DIRECTORY)]
+    return [path for path in paths if _runs_etcd(files, path)]
 
 
 def read_container(files: HostFiles, host_path: str) -> Installation:
@@ -65,11 +65,11 @@ def _run_again(files: HostFiles, host_path: str, container: Container, options: 
     yield from ("-d", "--name", container.name, "--network", str(created.get("NetworkMode") or "default"))
     if (policy := str(mapping_of(created.get("RestartPolicy")).get("Name") or "no")) != "no":
         yield from ("--restart", policy)
-    for port, places in mapping_of(created.get("PortBindings")).items():
-        for place in map(mapping_of, list_of(places)):
+    for port, bindings in mapping_of(created.get("PortBindings")).items():
+        for binding in map(mapping_of, list_of(bindings)):
             yield from (
                 "-p",
-                ":".join(filter(None, (str(place.get("HostIp", "")), str(place.get("HostPort", "")), port))),
+                ":".join(filter(None, (str(binding.get("HostIp", "")), str(binding.get("HostPort", "")), port))),
             )
     for inside, outside in container.mounts:
         yield from ("-v", f"{outside}:{inside}")
@@ -101,14 +101,14 @@ def _container(settings: Mapping[str, object]) -> Container:
     options = mapping_of(settings.get("Config"))
     user, _, group = str(options.get("User") or "").partition(":")
     mounts = [
-        Mount(str(place), str(mapping_of(mount).get("Source") or ""))
-        for place, mount in mapping_of(settings.get("MountPoints")).items()
+        Mount(str(destination), str(mapping_of(mount).get("Source") or ""))
+        for destination, mount in mapping_of(settings.get("MountPoints")).items()
     ]
     return Container(
         name=str(settings.get("Name", "")).lstrip("/"),
         image=str(options.get("Image", "")),
         words=[str(settings.get("Path", "")), *map(str, list_of(settings.get("Args")))],
-        variables=dict(str(each).partition("=")[::2] for each in list_of(options.get("Env"))),
+        variables=dict(str(assignment).partition("=")[::2] for assignment in list_of(options.get("Env"))),
         mounts=sorted(mounts, key=lambda mount: -len(mount.inside.rstrip("/"))),
         user=user if user.isdigit() else "",
         group=group if group.isdigit() else "",

@@ -75,8 +75,8 @@ def strays(words: Sequence[str]) -> tuple[str, ...]:
     """The words among flags that are neither flags nor their values. etcd refuses them."""
     return tuple(
         word
-        for place, word in enumerate(words)
-        if not word.startswith("-") and (place == 0 or not words[place - 1].startswith("-") or "=" in words[place - 1])
+        for index, word in enumerate(words)
+        if not word.startswith("-") and (index == 0 or not words[index - 1].startswith("-") or "=" in words[index - 1])
     )
 
 
@@ -98,7 +98,13 @@ def of_yaml(text: str) -> dict[str, str]:
     for name, value in settings.items():
         prefix = _TRANSPORTS.get(str(name))
         if prefix is not None and isinstance(value, Mapping):
-            flags.update({f"{prefix}{inner}": _text(each) for inner, each in value.items() if each is not None})
+            flags.update(
+                {
+                    f"{prefix}{inner}": _text(inner_value)
+                    for inner, inner_value in value.items()
+                    if inner_value is not None
+                }
+            )
         elif isinstance(value, str | int | float):
             flags[str(name)] = _text(value)
         elif isinstance(value, list) and name == "log-outputs":

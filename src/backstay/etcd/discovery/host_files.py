@@ -74,9 +74,9 @@ class HostFiles:
     def last_with(self, host_paths: Iterable[str], text: str) -> Path | None:
         """The last of the files that contains `text`. Files that cannot be read are skipped."""
         found = None
-        for each in host_paths:
+        for path in host_paths:
             with contextlib.suppress(OSError, ValueError):
-                found = self.path(each) if text.encode() in self.read_bytes(each).replace(b"\0", b"") else found
+                found = self.path(path) if text.encode() in self.read_bytes(path).replace(b"\0", b"") else found
         return found
 
     def why_unreadable(self, host_path: str) -> OSError | None:
@@ -123,5 +123,5 @@ class FilesOfStoppedHost(HostFiles):
         found = super().names(host_path, pattern)
         if self.path(host_path) != self._manifests or not self._aside.is_dir():
             return found
-        waiting = [each.name for each in self._aside.iterdir() if fnmatchcase(each.name, pattern)]
+        waiting = [path.name for path in self._aside.iterdir() if fnmatchcase(path.name, pattern)]
         return sorted({*found, *(f"{host_path.rstrip('/')}/{name}" for name in waiting)})

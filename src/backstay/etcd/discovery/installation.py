@@ -187,7 +187,7 @@ class EtcdHost:
 
     def pods_running(self, program: str) -> tuple[StaticPod, ...]:
         """The static pods that run `program`. A pod whose manifest has the usual file name comes first."""
-        return tuple(each for each in self.static_pods if program in each.programs)
+        return tuple(pod for pod in self.static_pods if program in pod.programs)
 
     def copies(self) -> tuple[StaticPod, ...]:
         """The manifests that run a second instance of a control plane program, such as backup copies in the directory."""
@@ -201,17 +201,17 @@ class EtcdHost:
     @property
     def unread_manifest(self) -> Finding | None:
         """The finding about a file that has the name of etcd's manifest but cannot be understood; None if there is none."""
-        return next((each for each in self.findings if each.subject.startswith(f"{self.manifests}/")), None)
+        return next((finding for finding in self.findings if finding.subject.startswith(f"{self.manifests}/")), None)
 
     def rivals_of(self, manifest: Path, program: str) -> tuple[StaticPod, ...]:
         """The copies and backups of `manifest` that the kubelet runs in addition to `manifest`, or in its place.
 
         A second etcd with its own name and its own data is not a copy.
         """
-        names = {each.name for each in self.static_pods if each.path == manifest} or {program}
-        of_their_own = {each.manifest for each in self.found if each.manifest != manifest}
-        others = (each for each in self.pods_running(program) if each.path != manifest)
-        return tuple(each for each in others if each.name in names or each.path not in of_their_own)
+        names = {pod.name for pod in self.static_pods if pod.path == manifest} or {program}
+        of_their_own = {installation.manifest for installation in self.found if installation.manifest != manifest}
+        others = (pod for pod in self.pods_running(program) if pod.path != manifest)
+        return tuple(pod for pod in others if pod.name in names or pod.path not in of_their_own)
 
 
 Discovery = EtcdHost

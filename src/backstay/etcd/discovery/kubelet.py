@@ -36,11 +36,11 @@ def manifests_place(files: HostFiles) -> str:
     return _DIRECTORY_OF_OKD_3 if is_okd else USUAL_DIRECTORY
 
 
-def manifests_in(files: HostFiles, place: str) -> list[str]:
-    """The files in the directory `place` that a kubelet reads as manifests, sorted; `place` itself if it is a file."""
-    if files.is_file(place):
-        return [place]
-    return [path for path in files.names(place, "[!.]*") if files.is_file(path)]
+def manifests_in(files: HostFiles, directory: str) -> list[str]:
+    """The files in the directory `directory` that a kubelet reads as manifests, sorted; `directory` itself if it is a file."""
+    if files.is_file(directory):
+        return [directory]
+    return [path for path in files.names(directory, "[!.]*") if files.is_file(path)]
 
 
 def static_pods(files: HostFiles, paths: list[str]) -> Iterator[StaticPod]:

@@ -28,7 +28,7 @@ def own_address(files: HostFiles) -> str:
     """The IPv4 address on the interface of the default route, else on the first interface; "" if it cannot be found."""
     try:
         rows = [line.split() for line in files.read("/proc/net/route").splitlines()[1:]]
-        addresses = [IPv4Address(each) for each in addresses_in(files.read("/proc/net/fib_trie"))]
+        addresses = [IPv4Address(text) for text in addresses_in(files.read("/proc/net/fib_trie"))]
     except (OSError, ValueError):
         return ""
     usual = next((row[0] for row in rows if _number(row[1]) == 0), "")

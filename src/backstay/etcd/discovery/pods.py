@@ -79,8 +79,8 @@ class Pod:
 
         Raises `ValueError` if there is no such container.
         """
-        named = [each for each in self.containers if program in (each.name, each.program)]
-        starting = [each for each in self.containers if each.arguments_of(program) is not None]
+        named = [container for container in self.containers if program in (container.name, container.program)]
+        starting = [container for container in self.containers if container.arguments_of(program) is not None]
         if not (found := [*named, *starting]):
             raise ValueError(f"the pod has no container that runs {program}")
         return found[0]
@@ -88,7 +88,7 @@ class Pod:
     @property
     def programs(self) -> frozenset[str]:
         """The names of the containers and of the programs that they start, also through a shell."""
-        names = {name for each in self.containers for name in (each.name, each.program) if name}
+        names = {name for container in self.containers for name in (container.name, container.program) if name}
         return frozenset(names.union(name for name in CONTROL_PLANE if any(map(_starts(name), self.containers))))
 
 
@@ -158,4 +158,4 @@ def list_of(value: object) -> list[object]:
 
 
 def _mappings(value: object) -> Iterator[Mapping[str, object]]:
-    return (mapping_of(each) for each in list_of(value))
+    return (mapping_of(entry) for entry in list_of(value))

@@ -79,7 +79,7 @@ class Server(NamedTuple):
 
 def find_servers(files: HostFiles) -> list[Server]:
     """The servers of this host: at most one, unless files of an earlier installation are left."""
-    return [server for each in (RKE2, K3S) if (server := find_server(files, each)) is not None]
+    return [server for distribution in (RKE2, K3S) if (server := find_server(files, distribution)) is not None]
 
 
 def find_server(files: HostFiles, distribution: Distribution) -> Server | None:
@@ -178,7 +178,8 @@ def _datastore(files: HostFiles, server: Server) -> str:
 def _started_as(files: HostFiles, distribution: Distribution) -> tuple[str, units.UnitService | None]:
     """The unit that runs the server, with its contents; the default unit's name and None if no unit runs it."""
     for name in sorted(
-        units.unit_names(files, f"{distribution.program}*.service"), key=lambda each: each != distribution.unit
+        units.unit_names(files, f"{distribution.program}*.service"),
+        key=lambda unit_name: unit_name != distribution.unit,
     ):
         path = units.find_unit(files, name)
         try:

@@ -79,7 +79,7 @@ def _read(
         found += _starts(line, arguments, known)
     if not found and (program := known.get("command", "")):  # OpenRC's scripts set this variable
         found += _starts(f"{program} {known.get('command_args', '')}", arguments, known)
-    return max(found, key=lambda each: each[0], default=(0, []))[1], known, sources
+    return max(found, key=lambda candidate: candidate[0], default=(0, []))[1], known, sources
 
 
 def _starts(line: str, arguments: Sequence[str], variables: Mapping[str, str]) -> Iterator[tuple[int, list[str]]]:
@@ -92,7 +92,7 @@ def _starts(line: str, arguments: Sequence[str], variables: Mapping[str, str]) -
             words = command_lines.split_words(part)
         except ValueError:
             continue
-        words = [each for word in words for each in (arguments if word in _ALL_ARGUMENTS else [word])]
+        words = [argument for word in words for argument in (arguments if word in _ALL_ARGUMENTS else [word])]
         words = command_lines.expand_variables(words, variables)
         if any(posixpath.basename(word) in _STARTERS for word in words) and "--" in words:
             program = next((word for word in words if posixpath.basename(word) == "etcd"), "")

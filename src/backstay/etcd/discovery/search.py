@@ -38,16 +38,18 @@ def discover(root: Path = Path("/"), *, files: HostFiles | None = None) -> EtcdH
     manifests = _manifests(files, servers)
     pods = tuple(kubelet.static_pods(files, manifests))
     found: list[Installation] = []
-    findings = [_unreadable(files, path, problem) for each in servers for path, problem in each.unreadable.items()]
+    findings = [
+        _unreadable(files, path, problem) for candidate in servers for path, problem in candidate.unreadable.items()
+    ]
     looked_at: list[str] = []
-    for place, reader in _places(files, servers, manifests, pods):
-        looked_at.append(place)
-        if reader is None or _is_known(place, found):
+    for origin, reader in _places(files, servers, manifests, pods):
+        looked_at.append(origin)
+        if reader is None or _is_known(origin, found):
             continue
         try:
             found.append(reader())
         except (OSError, ValueError) as problem:
-            findings.append(_unreadable(files, place, problem))
+            findings.append(_unreadable(files, origin, problem))
     installations = _without_repetitions(found)
     chosen = min(installations, key=_rank, default=None)
     server = rancher.describe(files, servers[0]) if servers else None
@@ -69,18 +71,18 @@ def discover(root: Path = Path("/"), *, files: HostFiles | None = None) -> EtcdH
     )
 
 
-def _unreadable(files: HostFiles, place: str, problem: OSError | ValueError) -> Finding:
+def _unreadable(files: HostFiles, path: str, problem: OSError | ValueError) -> Finding:
     why = str(problem)
     if isinstance(problem, OSError) and problem.strerror:
-        is_itself = problem.filename in (None, str(files.path(place)))
+        is_itself = problem.filename in (None, str(files.path(path)))
         why = problem.strerror if is_itself else f"{problem.filename}: {problem.strerror}"
-    return INSTALLATION_UNREADABLE.at(str(files.path(place)), why)
+    return INSTALLATION_UNREADABLE.at(str(files.path(path)), why)
 
 
 def _manifests(files: HostFiles, servers: Sequence[rancher.Server]) -> list[str]:
     """All manifests that a kubelet of this host reads. Files with the usual names come first."""
-    places = [kubelet.manifests_place(files), *(posixpath.dirname(each.etcd_manifest) for each in servers)]
-    paths = [path for place in dict.fromkeys(places) for path in kubelet.manifests_in(files, place)]
+    directories = [kubelet.manifests_place(files), *(posixpath.dirname(server.etcd_manifest) for server in servers)]
+    paths = [path for directory in dict.fromkeys(directories) for path in kubelet.manifests_in(files, directory)]
     return sorted(paths, key=lambda path: _rank_of_name(posixpath.basename(path)))
 
 
@@ -94,7 +96,7 @@ def _places(
     files: HostFiles, servers: Sequence[rancher.Server], manifests: Sequence[str], pods: Sequence[StaticPod]
 ) -> Iterator[tuple[str, Reader | None]]:
     """Every place to search, with the function that reads it, or with None if the place does not exist."""
-    running_etcd = {each.path for each in pods if "etcd" in each.programs}
+    running_etcd = {pod.path for pod in pods if "etcd" in pod.programs}
     if not any(posixpath.basename(path) in ETCD_MANIFESTS for path in manifests):
         yield f"{kubelet.manifests_place(files)}/{ETCD_MANIFESTS[0]}", None
     for path in manifests:
@@ -122,7 +124,7 @@ def _places(
 def _of_server(
     files: HostFiles, distribution: rancher.Distribution, servers: Sequence[rancher.Server]
 ) -> Iterator[tuple[str, Reader | None]]:
-    server = next((each for each in servers if each.distribution is distribution), None)
+    server = next((candidate for candidate in servers if candidate.distribution is distribution), None)
     if server is None:
         yield f"{distribution.usual_directory}/server/db/etcd", None
     elif rancher.uses_external_etcd(server):
@@ -132,25 +134,27 @@ def _of_server(
         yield server.etcd_directory, partial(rancher.read_etcd, files, server) if is_there else None
 
 
-def _is_known(place: str, found: list[Installation]) -> bool:
-    """Whether an earlier place has already described the etcd that `place` describes."""
-    kinds = {each.kind for each in found}
-    if place in systemd.SETTINGS_FILES:
+def _is_known(path: str, found: list[Installation]) -> bool:
+    """Whether an earlier place has already described the etcd that `path` describes."""
+    kinds = {installation.kind for installation in found}
+    if path in systemd.SETTINGS_FILES:
         # The search has read this file already, together with the unit of that etcd.
         return not kinds.isdisjoint({InstallationKind.SYSTEMD, InstallationKind.SETTINGS_FILE})
-    return place == kubeadm_files.MARK and InstallationKind.STATIC_POD in kinds
+    return path == kubeadm_files.MARK and InstallationKind.STATIC_POD in kinds
 
 
 def _without_repetitions(found: list[Installation]) -> list[Installation]:
     """The installations without duplicates: two are the same if they share the data directory, or an external address."""
     kept: list[Installation] = []
-    for each in (each for each in found if not _is_wrong_guess(each, found)):
-        is_same_data = each.data_dir is not None and any(each.data_dir == other.data_dir for other in kept)
-        is_same_etcd = each.kind is InstallationKind.EXTERNAL and any(
-            not set(each.client_urls).isdisjoint(other.client_urls) for other in kept
+    for installation in (candidate for candidate in found if not _is_wrong_guess(candidate, found)):
+        is_same_data = installation.data_dir is not None and any(
+            installation.data_dir == other.data_dir for other in kept
+        )
+        is_same_etcd = installation.kind is InstallationKind.EXTERNAL and any(
+            not set(installation.client_urls).isdisjoint(other.client_urls) for other in kept
         )
         if not is_same_data and not is_same_etcd:
-            kept.append(each)
+            kept.append(installation)
     return kept
 
 
@@ -158,9 +162,9 @@ def _is_wrong_guess(installation: Installation, found: Sequence[Installation]) -
     """Whether only kubeadm's certificates suggest this etcd, and they belong to an etcd that a unit or a container runs."""
     if installation.kind is not InstallationKind.KUBEADM_FILES:
         return False
-    started = (each for each in found if each.kind in (InstallationKind.SYSTEMD, InstallationKind.CONTAINER))
+    started = (other for other in found if other.kind in (InstallationKind.SYSTEMD, InstallationKind.CONTAINER))
     return any(
-        each.data_dir == installation.data_dir or installation.found_in in each.paths.values() for each in started
+        other.data_dir == installation.data_dir or installation.found_in in other.paths.values() for other in started
     )
 
 

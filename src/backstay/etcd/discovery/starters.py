@@ -31,15 +31,15 @@ def settings_from_command(files: HostFiles, words: Sequence[str]) -> Mapping[str
     return None
 
 
-def _of_k0s(files: HostFiles, place: str, configuration: str) -> Mapping[str, str] | None:
-    if files.presence(f"{place}/etcd") is Presence.ABSENT:
+def _of_k0s(files: HostFiles, path: str, configuration: str) -> Mapping[str, str] | None:
+    if files.presence(f"{path}/etcd") is Presence.ABSENT:
         return None  # this k0s keeps Kubernetes' objects in SQLite or in another database
-    certificates = f"{place}/pki/etcd"
+    certificates = f"{path}/pki/etcd"
     address = _peer_address(files, configuration)
     peers = f"https://{f'[{address}]' if ':' in address else address}:2380"
     return {
         "name": files.read("/etc/hostname").strip() if files.is_present("/etc/hostname") else flags.DEFAULT_NAME,
-        "data-dir": f"{place}/etcd",
+        "data-dir": f"{path}/etcd",
         "listen-client-urls": "https://127.0.0.1:2379",
         "advertise-client-urls": "https://127.0.0.1:2379",
         **({"listen-peer-urls": peers, "initial-advertise-peer-urls": peers} if address else {}),

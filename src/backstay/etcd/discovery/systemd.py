@@ -112,7 +112,7 @@ def _runs_etcd(files: HostFiles, path: str) -> bool:
         )
     except (OSError, ValueError):
         return False
-    return any(each is not None for each in started)
+    return any(start is not None for start in started)
 
 
 def describe(
@@ -143,10 +143,10 @@ def describe(
     if authority := service.variables.get("ETCDCTL_CACERT", ""):
         settings.setdefault("trusted-ca-file", authority)
     name = settings.get("name", flags.DEFAULT_NAME)
-    named = {each: settings[each] for each in flags.PATHS if settings.get(each)}
+    named = {flag: settings[flag] for flag in flags.PATHS if settings.get(flag)}
     told = named.setdefault("data-dir", f"{name}.etcd")
-    outside = {each: on_host(path) for each, path in named.items()}
-    paths = {each: path or named[each] for each, path in outside.items()}
+    outside = {flag: on_host(path) for flag, path in named.items()}
+    paths = {flag: path or named[flag] for flag, path in outside.items()}
     choice = credentials.of_server(files, paths, [own] if own.certificate and own.key else [])
     return Installation(
         kind=kind,
@@ -162,8 +162,8 @@ def describe(
         told_in=(files.last_with(sources, paths["data-dir"]) or files.last_with(sources, told))
         if "data-dir" in settings
         else None,
-        unmounted=tuple(each for each, path in outside.items() if path is None),
-        mounted=tuple(each.inside for each in container.mounts) if container is not None else (),
+        unmounted=tuple(flag for flag, path in outside.items() if path is None),
+        mounted=tuple(mount.inside for mount in container.mounts) if container is not None else (),
         user=service.user if container is None else container.user,
         group=service.group if container is None else container.group,
         settings_problem=settings_problem,

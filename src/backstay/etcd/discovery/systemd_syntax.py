@@ -19,7 +19,7 @@ _LINE_END = re.compile(r"\r\n|\n\r|[\n\r\0]")
 _LINE_BREAKS = "\n\r"
 _SPACE = f" \t{_LINE_BREAKS}"
 _ESCAPED = {"a": "\a", "b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t", "v": "\v", "s": " "} | {
-    each: each for each in "\\\"'"
+    char: char for char in "\\\"'"
 }
 _NUMBER = re.compile(r"x([0-9a-fA-F]{2})|u([0-9a-fA-F]{4})|U([0-9a-fA-F]{8})|([0-7]{3})", re.ASCII)
 

@@ -110,10 +110,10 @@ def find_unit(files: HostFiles, name: str) -> str | None:
     An instance such as `etcd@main.service` usually has no file of its own. The answer is then the path that it would have in the
     directory of its template, `etcd@.service`.
     """
-    for each in dict.fromkeys([name, _template_of(name)]):
+    for unit_name in dict.fromkeys([name, _template_of(name)]):
         for directory in DIRECTORIES:
-            if files.presence(f"{directory}/{each}") is not Presence.ABSENT:
-                return None if _is_masked(files, f"{directory}/{each}") else f"{directory}/{name}"
+            if files.presence(f"{directory}/{unit_name}") is not Presence.ABSENT:
+                return None if _is_masked(files, f"{directory}/{unit_name}") else f"{directory}/{name}"
     return None
 
 
@@ -124,7 +124,7 @@ def _template_of(path: str) -> str:
 
 def unit_names(files: HostFiles, pattern: str) -> list[str]:
     """The sorted names of all units that match a shell `pattern`, including the enabled instances of templates."""
-    wanted = [each for directory in DIRECTORIES for each in files.names(directory, "*.wants")]
+    wanted = [name for directory in DIRECTORIES for name in files.names(directory, "*.wants")]
     names = {
         posixpath.basename(path) for directory in (*DIRECTORIES, *wanted) for path in files.names(directory, pattern)
     }
@@ -133,8 +133,8 @@ def unit_names(files: HostFiles, pattern: str) -> list[str]:
 
 def is_enabled(files: HostFiles, name: str) -> bool:
     """Whether systemd starts the unit at boot."""
-    wanted = (each for directory in DIRECTORIES for each in files.names(directory, "*.wants"))
-    return any(files.names(each, name) for each in wanted)
+    wanted = (link for directory in DIRECTORIES for link in files.names(directory, "*.wants"))
+    return any(files.names(directory, name) for directory in wanted)
 
 
 def read_service(files: HostFiles, path: str) -> UnitService:
@@ -143,8 +143,8 @@ def read_service(files: HostFiles, path: str) -> UnitService:
     lines = _Lines()
     own = path if files.presence(path) is not Presence.ABSENT else _template_of(path)
     sources = [own, *_drop_ins(files, unit)]
-    for each in sources:
-        for section, name, value in systemd_syntax.settings(files.read_bytes(each)):
+    for source in sources:
+        for section, name, value in systemd_syntax.settings(files.read_bytes(source)):
             if section == "Service":
                 lines.take(name, value)
             elif name == "SourcePath" and files.is_file(value):
@@ -159,9 +159,9 @@ def read_service(files: HostFiles, path: str) -> UnitService:
             if assignment := _ASSIGNMENT.fullmatch(word):
                 variables[assignment[1]] = assignment[2]
     for line in lines.files:
-        for each in _environment_files(files, _specified(line, unit, files)):
-            variables.update(systemd_syntax.variables(files.read_bytes(each)))
-            sources.append(each)
+        for source in _environment_files(files, _specified(line, unit, files)):
+            variables.update(systemd_syntax.variables(files.read_bytes(source)))
+            sources.append(source)
     for name in " ".join(lines.unset).split():
         variables.pop(name, None)
 

@@ -45,7 +45,7 @@ def window_update(stream: int, size: int) -> bytes:
 
 def settings(values: dict[int, int]) -> bytes:
     """The client's settings."""
-    return frame(SETTINGS, 0, 0, b"".join(SETTING.pack(*each) for each in values.items()))
+    return frame(SETTINGS, 0, 0, b"".join(SETTING.pack(*setting) for setting in values.items()))
 
 
 def without_padding(flags: int, payload: memoryview) -> memoryview:

@@ -86,8 +86,8 @@ class HeaderReader:
                 self._earlier.append(block)
                 return usual
             self._decode = _decoder()
-            for each in self._earlier:
-                self._decode(each)
+            for earlier in self._earlier:
+                self._decode(earlier)
         return self._decode(block)
 
 

@@ -184,10 +184,10 @@ def _first_to_accept(addresses: Sequence[_Address], ends: float) -> socket.socke
 
 def _begin(address: _Address) -> socket.socket:
     """A socket that has begun to connect to `address`."""
-    family, kind, protocol, _, place = address
+    family, kind, protocol, _, socket_address = address
     plain = socket.socket(family, kind, protocol)
     plain.setblocking(False)
-    code = plain.connect_ex(place)
+    code = plain.connect_ex(socket_address)
     if code not in (0, errno.EINPROGRESS):
         plain.close()
         raise OSError(code, os.strerror(code))

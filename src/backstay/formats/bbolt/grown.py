@@ -47,7 +47,7 @@ class Grown:
         if not self.bucket.root:
             return False
         taken = accumulate(len(key) + len(value) + layout.ELEMENT_SIZE for key, value in self.bucket.items())
-        return any(each > size - layout.HEADER_SIZE for each in taken)
+        return any(used > size - layout.HEADER_SIZE for used in taken)
 
     def feed(self, take_leaves: Callable[[list[int]], int | None], take_item: Callable[[bytes, bytes], bool]) -> bool:
         """Pass all items to the Rust extension, and return whether it took all of them.

@@ -142,4 +142,4 @@ def page_sizes() -> list[int]:
 
 def candidate_offsets(size: int) -> list[int]:
     """The possible offsets of a meta page if page 0 is unusable: 1024 * 2^i, as in bbolt 1.3.7 and newer."""
-    return [each for each in page_sizes() if each < size - 1024]
+    return [page_size for page_size in page_sizes() if page_size < size - 1024]

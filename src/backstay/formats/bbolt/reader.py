@@ -47,7 +47,9 @@ class Database:
         numbers = [child.number for child in children]
         limit = min(self.meta.high_water, len(self.buffer) // self.page_size)
         if numbers and not 2 <= min(numbers) <= max(numbers) < limit:
-            self.page(next(each for each in numbers if not 2 <= each < limit))  # raises the error that describes it
+            self.page(
+                next(number for number in numbers if not 2 <= number < limit)
+            )  # raises the error that describes it
 
     def root(self) -> Bucket:
         """The root bucket, which contains the other buckets."""

@@ -55,8 +55,8 @@ def encode(message: Message) -> bytes:
     for field in message.FIELDS:
         value = getattr(message, field.name)
         if field.repeated:
-            for each in value:
-                parts.append(_encode_value(field, each))  # no generator: it would add a frame at each depth
+            for element in value:
+                parts.append(_encode_value(field, element))  # no generator: it would add a frame at each depth
         elif value is not None and (value or field.optional):
             parts.append(_encode_value(field, value))
     return b"".join(parts)

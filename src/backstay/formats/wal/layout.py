@@ -176,7 +176,7 @@ def follows_a_restore(founding_changes: int, snapshots: Iterable[SnapshotRecord]
 
     It has a snapshot directly after the `founding_changes` entries that add the members.
     """
-    return any(0 < each.index <= founding_changes for each in snapshots)
+    return any(0 < snapshot.index <= founding_changes for snapshot in snapshots)
 
 
 def misses_a_sector(frame_body: bytes, offset: int) -> bool:

@@ -44,8 +44,8 @@ class LogRemains:
     """The readable entries of some segments. They are decoded on demand, so each entry takes only eight bytes of memory."""
 
     def __init__(self, segments: Iterable[Segment]) -> None:
-        named = [(name, each) for each in segments if (name := layout.parse_segment_name(each.name)) is not None]
-        self._segments = [each for _, each in sorted(named, key=lambda pair: pair[0])]
+        named = [(name, file) for file in segments if (name := layout.parse_segment_name(file.name)) is not None]
+        self._segments = [file for _, file in sorted(named, key=lambda pair: pair[0])]
         self.metadata: Metadata | None = None
         self.hard_state: HardState | None = None
         self.snapshots: list[SnapshotRecord] = []
@@ -74,8 +74,8 @@ class LogRemains:
     def lost(self) -> list[LostEntries]:
         """The missing entries between readable ones."""
         found: list[LostEntries] = []
-        for index, place in enumerate(self._places, self.first_index):
-            if place:
+        for index, position in enumerate(self._places, self.first_index):
+            if position:
                 continue
             if found and found[-1].last == index - 1:
                 found[-1] = LostEntries(found[-1].first, index)
@@ -89,9 +89,9 @@ class LogRemains:
 
     def some_entries(self, first: int, last: int) -> Iterator[LogEntry]:
         """The readable entries from index `first` to `last`, both included."""
-        for place in self._places[max(0, first - self.first_index) : max(0, last + 1 - self.first_index)]:
-            if place:
-                segment, offset = (place - 1) >> _OFFSET_BITS, (place - 1) & ((1 << _OFFSET_BITS) - 1)
+        for position in self._places[max(0, first - self.first_index) : max(0, last + 1 - self.first_index)]:
+            if position:
+                segment, offset = (position - 1) >> _OFFSET_BITS, (position - 1) & ((1 << _OFFSET_BITS) - 1)
                 record = _record_at(self._segments[segment].data, offset)
                 assert record is not None  # it was read before, and the file is not written to
                 yield raft.decode_entry(record[0].data)
@@ -109,7 +109,7 @@ class LogRemains:
         except FormatError as problem:
             self.damage.append(f"{self._segments[segment].name}, offset {offset}: {problem.what}")
 
-    def _take_entry(self, entry: LogEntry, place: int) -> None:
+    def _take_entry(self, entry: LogEntry, offset: int) -> None:
         """Add an entry. As in raft, it replaces an earlier entry with the same index and all entries after that."""
         if not self._places:
             self.first_index = entry.index
@@ -118,7 +118,7 @@ class LogRemains:
             return
         del self._places[position:]
         self._places.extend([0] * (position - len(self._places)))
-        self._places.append(place + 1)
+        self._places.append(offset + 1)
         if entry.kind is not EntryType.NORMAL and entry.index == self._founding_changes + 1:
             self._founding_changes = entry.index
 

@@ -43,9 +43,9 @@ def make_base(
     taken, silent = clock.now(), SilentProgress()
     rule = BaseRule(max_age=timedelta(0)) if is_full else BaseRule()
     with (
-        scratch_directory(scratch) as place,
+        scratch_directory(scratch) as scratch_dir,
         Computing() as computing,
-        saved_cluster(options, place, disk=LocalDisk(), clock=clock, progress=silent, computing=computing) as (
+        saved_cluster(options, scratch_dir, disk=LocalDisk(), clock=clock, progress=silent, computing=computing) as (
             saved,
             described,
         ),
@@ -53,6 +53,6 @@ def make_base(
     ):
         return backing_up.run(
             repository, store, BackupWish(cluster, described, rule=rule), state,
-            clock=clock, entropy=entropy, spill=place, progress=silent, proven=saved.hash_kv, taken=taken,
+            clock=clock, entropy=entropy, spill=scratch_dir, progress=silent, proven=saved.hash_kv, taken=taken,
             computing=computing, waits_for_archive=waits_for_archive, differs=differs,
         )  # fmt: skip

@@ -175,13 +175,13 @@ class Members(Closing):
     def _check_silence(self, watch: Watch, reached: int, newest: int) -> None:
         """End a watch that sends nothing although it has only `reached` a revision before `newest`."""
         now, (responses, since) = self._clock.monotonic(), self._heard
-        patience = min(self._patience_seconds + (newest - reached) // _REVISIONS_A_SECOND, _MOST_PATIENCE_SECONDS)
+        timeout = min(self._patience_seconds + (newest - reached) // _REVISIONS_A_SECOND, _MOST_PATIENCE_SECONDS)
         if reached >= newest or watch.responses != responses:
             self._heard = (watch.responses, now)
         elif reached >= self._opened_at and now - since >= self._pace.look:
             self._close_watch()  # `backstay serve` ends a sealed watch without a message (see `WatchRequest`)
-        elif now - since >= patience:
-            what = f"etcd did not send the changes up to revision {newest} within {patience:g} seconds"
+        elif now - since >= timeout:
+            what = f"etcd did not send the changes up to revision {newest} within {timeout:g} seconds"
             watch.end(errors.MEMBER_LAGS.error(what, why=f"the last revision that etcd sent is {reached}"))
             self._patience_seconds = min(2 * self._patience_seconds, _MOST_PATIENCE_SECONDS)
 

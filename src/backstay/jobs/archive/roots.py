@@ -39,8 +39,8 @@ class End(NamedTuple):
 def end_of(revision: int, records: Iterable[StoredRecord]) -> End:
     """The end of a history whose last revision is `revision`. `records` must contain all records of that revision."""
     # A record without a key only raises the revision, and no watch sends it.
-    last = [each for each in records if each.main == revision and each.key]
-    is_deleted = {each.key: each.tombstone for each in sorted(last, key=lambda each: each.sub)}
+    last = [record for record in records if record.main == revision and record.key]
+    is_deleted = {record.key: record.tombstone for record in sorted(last, key=lambda record: record.sub)}
     return End(revision, frozenset(map(hash_of, last)), all(is_deleted.values()))
 
 
@@ -84,7 +84,7 @@ def put_root(
     value = {
         "number": max((file.number for file in _files(directory)), default=0) + 1,
         "revision": revision,
-        "records": sorted(each.hex() for each in end.hashes),
+        "records": sorted(digest.hex() for digest in end.hashes),
         "deletion": end.is_deletion,
         "keys": sorted(set(keys)),
     }

@@ -83,10 +83,10 @@ class AgentReport:
         """The status of the worst failure; 3 if some copies have their point and others do not."""
         if self.source_failure is not None:
             return self.source_failure.kind.exit_status
-        failures = [each.failure for each in self.outcomes if each.failure is not None]
-        others = [each.care_failure for each in self.outcomes if each.care_failure is not None]
-        statuses = [each.kind.exit_status for each in (*failures, *others)]
-        severity = worst(found for each in self.outcomes for found in each.findings)
+        failures = [outcome.failure for outcome in self.outcomes if outcome.failure is not None]
+        others = [outcome.care_failure for outcome in self.outcomes if outcome.care_failure is not None]
+        statuses = [failure.kind.exit_status for failure in (*failures, *others)]
+        severity = worst(found for outcome in self.outcomes for found in outcome.findings)
         if severity is Severity.ERROR:
             statuses.append(ExitStatus.VERIFICATION_FAILED)
         for loud in _SEVERE:
@@ -161,7 +161,7 @@ class Agent(Generic[Source]):
                     jobs = {name: self._serve(name, source, taken, read_from, memory.of(name), saved) for name in ready}
                     left = plan.patience.total_seconds() - (self._clock.monotonic() - began)
                     done = self._workers.work(jobs, max(left, LEAST_PATIENCE.total_seconds()))
-                    outcomes |= {name: _outcome(name, each, saved.get(name)) for name, each in done.items()}
+                    outcomes |= {name: _outcome(name, result, saved.get(name)) for name, result in done.items()}
             except errors.BackstayError as problem:
                 source_failure = problem
             except Exception as defect:
@@ -179,13 +179,13 @@ class Agent(Generic[Source]):
             plan.serve,
             source_failure,
             tuple(outcomes[name] for name in plan.serve if name in outcomes),
-            min(each.start for each in following.values()),
+            min(planned.start for planned in following.values()),
             memory,
             tuple(self._copies),
         )
 
     def _decide(self, memory: RunMemory, now: datetime, unreachable: Mapping[str, errors.BackstayError]) -> AgentPlan:
-        promised, patience = self._promised, self._promised.patience
+        promised, timeout = self._promised, self._promised.patience
         plans = plans_of(promised, {name: memory.of(name) for name in self._copies}, now)
         due = {name: plan.why for name, plan in plans.items() if plan.due(now)}
         away = min((plan.start - now for name, plan in plans.items() if name not in due), default=promised.interval)
@@ -195,8 +195,8 @@ class Agent(Generic[Source]):
             due = {name: due.get(name, Why.INTERVAL) for name in self._copies if name in due or name in joining}
         elif due:
             # Waiting for a copy that failed before must not delay the others.
-            patience = min(patience, away)
-        return AgentPlan(now, plans, due, unreachable, memory, patience)
+            timeout = min(timeout, away)
+        return AgentPlan(now, plans, due, unreachable, memory, timeout)
 
     def _joins(self, name: str, away: timedelta) -> bool:
         """Whether a copy that is due after the time `away` already gets its point in this run."""
@@ -211,7 +211,9 @@ class Agent(Generic[Source]):
         answers = self._workers.work(
             {name: self._ask(name, plan.now) for name in plan.serve}, self._promised.reach.total_seconds()
         )
-        failed = {name: _failed(name, each) for name, each in answers.items() if isinstance(each, errors.BackstayError)}
+        failed = {
+            name: _failed(name, result) for name, result in answers.items() if isinstance(result, errors.BackstayError)
+        }
         memory = plan.memory
         for name, answer in answers.items():
             if isinstance(answer, datetime) and self._is_from_other_host(memory.of(name), name, answer, plan.now):
@@ -219,7 +221,7 @@ class Agent(Generic[Source]):
         if memory is not plan.memory:
             following = self._decide(memory, plan.now, plan.unreachable)
             plan = replace(following, serve={name: why for name, why in following.serve.items() if name in plan.serve})
-        return plan, {name: each for name, each in failed.items() if name in plan.serve}
+        return plan, {name: outcome for name, outcome in failed.items() if name in plan.serve}
 
     def _is_from_other_host(self, memory: CopyMemory, name: str, newest: datetime, now: datetime) -> bool:
         # Points of other hosts may be false: a thief may have a key, or another cluster may have the same name. So a
@@ -251,8 +253,8 @@ class Agent(Generic[Source]):
 
     def _ask(self, name: str, now: datetime) -> Callable[[], datetime | None]:
         def ask() -> datetime | None:
-            with self._copies[name].open() as place:
-                return place.newest(now)
+            with self._copies[name].open() as opened:
+                return opened.newest(now)
 
         return ask
 
@@ -271,13 +273,13 @@ class Agent(Generic[Source]):
         """
 
         def serve() -> CopyOutcome:
-            with self._copies[name].open() as place:
-                stored = place.store(source, taken)
+            with self._copies[name].open() as opened:
+                stored = opened.store(source, taken)
                 saved[name] = outcome = CopyOutcome(name, stored, seconds=self._clock.monotonic() - read_from)
                 if not self._is_care_due(memory, taken):
                     return outcome
                 try:
-                    return replace(outcome, care=compared(place.care(self._clock.now(), memory.cared), memory.points))
+                    return replace(outcome, care=compared(opened.care(self._clock.now(), memory.cared), memory.points))
                 except errors.BackstayError as problem:
                     return replace(outcome, care_failure=problem)
 
@@ -291,7 +293,7 @@ class Agent(Generic[Source]):
 def plans_of(promised: Promised, copies: Mapping[str, CopyMemory], now: datetime) -> Mapping[str, NextRun]:
     """The time at which each copy is due."""
     lost = [exposure(copy.runs, now) for copy in copies.values()]
-    is_fresh = any(each is not None and each <= promised.interval for each in lost)
+    is_fresh = any(age is not None and age <= promised.interval for age in lost)
     timing = promised.timing
     if is_fresh:
         timing = replace(timing, longest_retry=min(promised.catch_up, promised.interval))

@@ -70,10 +70,14 @@ def trouble_of(report: AgentReport | MaintenanceReport) -> Trouble | None:
             return None
         if report.source_failure is not None:
             found.append((report.source_failure.kind.code, f"etcd could not be read: {report.source_failure}"))
-        for each in report.outcomes:
-            for problem in filter(None, (each.failure, each.care_failure)):
-                found.append((f"{each.name} {problem.kind.code}", f"{each.name}: {problem}"))
-            found += [(f"{each.name} {one.code}", str(one)) for one in each.findings if one.severity is Severity.ERROR]
+        for copy_outcome in report.outcomes:
+            for problem in filter(None, (copy_outcome.failure, copy_outcome.care_failure)):
+                found.append((f"{copy_outcome.name} {problem.kind.code}", f"{copy_outcome.name}: {problem}"))
+            found += [
+                (f"{copy_outcome.name} {one.code}", str(one))
+                for one in copy_outcome.findings
+                if one.severity is Severity.ERROR
+            ]
     else:
         for outcome in report.outcomes:
             findings = outcome.result.findings if outcome.result is not None else ()

@@ -13,19 +13,23 @@ from backstay.snapshot.verify import Level
 
 def copy_state_of(heads: Heads, facts: Sequence[Fact], now: datetime) -> CopyState:
     """The state of a repository, computed from its newest points and the recorded verifications."""
-    own = [(fact, each) for fact in facts for each in fact.points if each.lineage in heads.lineages]
+    own = [(fact, point) for fact in facts for point in fact.points if point.lineage in heads.lineages]
     order = {head.lineage: number for number, head in enumerate(heads.newest)}
 
     def newest_of(candidates: Sequence[tuple[Fact, PointFact]]) -> Verified | None:
         if not candidates:
             return None
-        place = max((order[each.lineage], each.sequence) for _, each in candidates)
-        about = [(fact, each) for fact, each in candidates if (order[each.lineage], each.sequence) == place]
+        position = max((order[fact.lineage], fact.sequence) for _, fact in candidates)
+        about = [
+            (fact, point_fact)
+            for fact, point_fact in candidates
+            if (order[point_fact.lineage], point_fact.sequence) == position
+        ]
         return _verified(*max(about, key=lambda both: (rank(both[1].level), both[0].time)))
 
-    good = [(fact, each) for fact, each in own if rank(each.level) >= rank(str(Level.INTACT))]
-    restored = [(fact, each) for fact, each in own if rank(each.level) >= rank(str(Level.REBUILT))]
-    last_tried: dict[str, tuple[Fact, PointFact]] = {each.point: (fact, each) for fact, each in own}
+    good = [(fact, point_fact) for fact, point_fact in own if rank(point_fact.level) >= rank(str(Level.INTACT))]
+    restored = [(fact, point_fact) for fact, point_fact in own if rank(point_fact.level) >= rank(str(Level.REBUILT))]
+    last_tried: dict[str, tuple[Fact, PointFact]] = {point_fact.point: (fact, point_fact) for fact, point_fact in own}
     bad = [
         both for both in last_tried.values() if rank(both[1].level) < rank(both[1].wanted) and both[1].wanted != DRILLED
     ]
@@ -45,5 +49,5 @@ def _verified(fact: Fact, point: PointFact) -> Verified:
 
 def newest_time(heads: Heads, now: datetime) -> datetime | None:
     """The time of the newest point. Points with a time in the future count only if there are no others."""
-    times = [each.time for each in heads.newest]
+    times = [manifest.time for manifest in heads.newest]
     return max((time for time in times if time <= now), default=max(times, default=None))

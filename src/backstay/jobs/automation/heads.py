@@ -29,13 +29,13 @@ class Heads:
     @classmethod
     def of(cls, points: Sequence[Manifest]) -> Heads:
         """Select the heads from `points`, which are sorted from old to new."""
-        last = {each.lineage: each for each in points}
-        return cls(tuple(sorted(last.values(), key=lambda each: each.time)))
+        last = {point.lineage: point for point in points}
+        return cls(tuple(sorted(last.values(), key=lambda manifest: manifest.time)))
 
     @property
     def lineages(self) -> frozenset[str]:
         """The ids of the lineages."""
-        return frozenset(each.lineage for each in self.newest)
+        return frozenset(manifest.lineage for manifest in self.newest)
 
 
 def read_heads(repository: Repository, cluster: str = "") -> Heads:
@@ -45,14 +45,14 @@ def read_heads(repository: Repository, cluster: str = "") -> Heads:
     """
     numbers: dict[str, list[int]] = {}
     for blob in repository.store.list(names.MANIFESTS):
-        if place := names.manifest_place(blob.name):
-            numbers.setdefault(place[0], []).append(place[1])
+        if position := names.manifest_place(blob.name):
+            numbers.setdefault(position[0], []).append(position[1])
     found = []
     for lineage, own in sorted(numbers.items()):
         head = _newest_point(repository, lineage, sorted(own, reverse=True)[:_LOOKED_AT])
         if head is not None and cluster in ("", head.cluster):
             found.append(head)
-    return Heads(tuple(sorted(found, key=lambda each: each.time)))
+    return Heads(tuple(sorted(found, key=lambda manifest: manifest.time)))
 
 
 def _newest_point(repository: Repository, lineage: str, newest_first: Sequence[int]) -> Manifest | None:

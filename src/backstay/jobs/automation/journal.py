@@ -85,10 +85,10 @@ class CopyMemory:
         Only the runs that the schedule needs are kept. Runs with a later time than this one were dated by a clock that was ahead.
         They are removed: otherwise they would count as the newest ones later, and delay backups.
         """
-        runs = [each for each in (*self.runs, replace(run, problem=problem)) if each.started <= run.started]
-        good = sorted((each for each in runs if each.good), key=lambda each: each.started)[-RECENT_RUNS:]
-        failed = [each for each in runs if not each.good][-_FAILURES:]
-        seen = max(filter(None, (self.seen, *(each.started for each in self.runs), run.started)))
+        runs = [earlier for earlier in (*self.runs, replace(run, problem=problem)) if earlier.started <= run.started]
+        good = sorted((earlier for earlier in runs if earlier.good), key=lambda earlier: earlier.started)[-RECENT_RUNS:]
+        failed = [earlier for earlier in runs if not earlier.good][-_FAILURES:]
+        seen = max(filter(None, (self.seen, *(earlier.started for earlier in self.runs), run.started)))
         return replace(self, runs=(*good, *failed), problem=problem, seen=seen)
 
 
@@ -108,10 +108,10 @@ class RunMemory:
         """Replace the memory of one copy."""
         return replace(self, copies={**self.copies, name: copy})
 
-    def at(self, places: Mapping[str, str]) -> RunMemory:
+    def at(self, locations: Mapping[str, str]) -> RunMemory:
         """Forget the copies that are at another location now: a new place has no backups yet."""
         copies = dict(self.copies)
-        for name, location in places.items():
+        for name, location in locations.items():
             copy = self.of(name)
             copies[name] = replace(copy if copy.location in ("", location) else CopyMemory(), location=location)
         return replace(self, copies=copies)
@@ -129,15 +129,15 @@ def _learned(copy: CopyMemory, before: CopyMemory, now: CopyMemory) -> CopyMemor
 
 def _changed(new: Memory, before: Memory, now: Memory) -> Memory:
     """`now`, with the values of `new` in all fields in which `new` differs from `before`."""
-    names = (each.name for each in fields(new))
+    names = (attribute.name for attribute in fields(new))
     return replace(now, **{name: getattr(new, name) for name in names if getattr(new, name) != getattr(before, name)})
 
 
 class RunJournal:
     """The memory of one cluster on disk. `places` are the present locations of its copies by name."""
 
-    def __init__(self, state: Path, cluster: str, disk: Disk, places: Mapping[str, str] | None = None) -> None:
-        self._places = places or {}
+    def __init__(self, state: Path, cluster: str, disk: Disk, locations: Mapping[str, str] | None = None) -> None:
+        self._places = locations or {}
         self._directory = state / "clusters" / cluster
         self._disk = disk
 
@@ -303,7 +303,7 @@ def decode(data: bytes) -> RunMemory:
     if value["format"] != _FORMAT:
         raise ValueError("another release of backstay wrote the file")
     return RunMemory(
-        {name: _copy(each) for name, each in value["copies"].items()},
+        {name: _copy(copy) for name, copy in value["copies"].items()},
         _time(value["maintained"]),
         str(value["source_problem"]),
     )

@@ -58,9 +58,9 @@ class MaintenanceReport:
     @property
     def exit_status(self) -> ExitStatus:
         """The status of the worst failure or finding."""
-        failures = [each.failure for each in self.outcomes if each.failure is not None]
-        statuses = [each.kind.exit_status for each in failures]
-        found = [finding for each in self.outcomes if each.result for finding in each.result.findings]
+        failures = [outcome.failure for outcome in self.outcomes if outcome.failure is not None]
+        statuses = [failure.kind.exit_status for failure in failures]
+        found = [finding for outcome in self.outcomes if outcome.result for finding in outcome.result.findings]
         severity = worst(found)
         if severity is Severity.ERROR:
             statuses.append(ExitStatus.VERIFICATION_FAILED)
@@ -80,9 +80,9 @@ def maintain(
     outcomes: list[MaintenanceOutcome] = []
     for copy in copies:
         try:
-            with copy.open_for_maintenance() as place:
+            with copy.open_for_maintenance() as opened:
                 rebuild = wants_rebuild(promised, memory.of(copy.name), now)
-                result = place.maintain(now, rebuild=rebuild, within=promised.verified_within)
+                result = opened.maintain(now, rebuild=rebuild, within=promised.verified_within)
                 care = compared(result.care, memory.of(copy.name).points)
                 found = tuple(dict.fromkeys((*result.findings, *care.findings)))
                 result = replace(result, care=care, findings=found)
@@ -92,7 +92,7 @@ def maintain(
             continue
         outcomes.append(MaintenanceOutcome(copy.name, result))
         memory = memory.with_copy(copy.name, _updated_memory(memory.of(copy.name), result))
-    if all(each.failure is None for each in outcomes):
+    if all(outcome.failure is None for outcome in outcomes):
         memory = replace(memory, maintained=now)
     return MaintenanceReport(promised.cluster, now, clock.monotonic() - began, tuple(outcomes), memory)
 

@@ -100,19 +100,19 @@ METRICS = (
 
 def samples(
     promised: Promised,
-    places: Mapping[str, CopyPlace],
+    storages: Mapping[str, CopyPlace],
     memory: RunMemory,
     now: datetime,
     role: str,
     archives: Mapping[str, ArchiveReport] | None = None,
 ) -> Iterator[Sample]:
-    """All samples at `now`. An unknown value has no sample. `places` and `archives` have the copies by name."""
+    """All samples at `now`. An unknown value has no sample. `storages` and `archives` have the copies by name."""
     cluster = (promised.cluster,)
     yield Sample(RPO_PROMISED, cluster, promised.rpo.total_seconds())
     yield Sample(RTO_PROMISED, cluster, promised.rto.total_seconds())
     yield Sample(INTERVAL, cluster, promised.interval.total_seconds())
     yield Sample(LAST_RUN, (*cluster, role), now.timestamp())
-    copies = {name: memory.of(name) for name in places}
+    copies = {name: memory.of(name) for name in storages}
     good = {name: run.started for name, copy in copies.items() if (run := copy.last_good) is not None}
     # The host of a maintainer may have no data about runs. Then it exports no metrics about them.
     if any(copy.runs for copy in copies.values()):
@@ -120,7 +120,9 @@ def samples(
         yield Sample(NEXT_RUN, cluster, min(plan.start for plan in plans.values()).timestamp())
         yield Sample(SOURCE_UP, cluster, float(not memory.source_problem))
         newest = max(good.values(), default=None)
-        current = [places[name] for name in places if is_current(good.get(name), newest, promised.interval_of(name))]
+        current = [
+            storages[name] for name in storages if is_current(good.get(name), newest, promised.interval_of(name))
+        ]
         yield Sample(COPIES_MISSING, cluster, float(len(missing(promised.site, current))))
     for name, copy in copies.items():
         labels = (promised.cluster, name)
@@ -158,7 +160,7 @@ def exposition(found: Iterable[Sample], *, without: Set[str] = frozenset()) -> s
     lines: list[str] = []
     for metric, own in by_metric.items():
         lines += [f"# HELP {metric.name} {metric.help}", f"# TYPE {metric.name} gauge"]
-        lines += [f"{metric.name}{_labels(metric.labels, each.labels)} {each.value!r}" for each in own]
+        lines += [f"{metric.name}{_labels(metric.labels, measured.labels)} {measured.value!r}" for measured in own]
     return "\n".join(lines) + "\n" if lines else ""
 
 

@@ -57,8 +57,8 @@ class PlainCopy:
     @contextmanager
     def open(self) -> Iterator[OpenPlainCopy]:
         """Open the place. Raises the errors of the storage."""
-        with self.opened() as place:
-            yield OpenPlainCopy(self, place)
+        with self.opened() as destination:
+            yield OpenPlainCopy(self, destination)
 
     open_for_maintenance = open
 
@@ -66,9 +66,9 @@ class PlainCopy:
 class OpenPlainCopy:
     """An open place with plain files."""
 
-    def __init__(self, copy: PlainCopy, place: Place) -> None:
-        self._copy, self._place = copy, place
-        self._names = [blob.name for blob in place.store.list(PREFIX)]
+    def __init__(self, copy: PlainCopy, destination: Place) -> None:
+        self._copy, self._place = copy, destination
+        self._names = [blob.name for blob in destination.store.list(PREFIX)]
         self._cluster = Origin(name=copy.cluster)
         self._arrived = ""
 
@@ -119,29 +119,40 @@ class OpenPlainCopy:
     def _whole(self, now: datetime, at_most: int | None = None) -> Iterator[tuple[str, datetime, Whose]]:
         """The backups with a record, newest first, and whether they belong to this cluster. Backups from the future come last."""
         there = set(self._names)
-        parsed = [each for each in map(parse_name, there) if each is not None and not each.is_record]
-        found = [(each.backup, each.saved) for each in parsed if record_name(each.backup) in there]
-        for name, saved in sorted(found, key=lambda each: (each[1] <= now, *reversed(each)), reverse=True)[:at_most]:
+        parsed = [
+            plain_name for plain_name in map(parse_name, there) if plain_name is not None and not plain_name.is_record
+        ]
+        found = [
+            (plain_name.backup, plain_name.saved) for plain_name in parsed if record_name(plain_name.backup) in there
+        ]
+        for name, saved in sorted(found, key=lambda backup: (backup[1] <= now, *reversed(backup)), reverse=True)[
+            :at_most
+        ]:
             yield name, saved, self._cluster.whose(origin_at(self._place, name))
 
     def _read_back(self, now: datetime, last: datetime | None) -> Care:
         every = examine(self._place, self._cluster).backups
-        held = {each.file.name: each for each in every if each.file.whose is not Whose.ANOTHER}
+        held = {
+            held_backup.file.name: held_backup for held_backup in every if held_backup.file.whose is not Whose.ANOTHER
+        }
         half = self._copy.within / 2
         since = last if last is not None and last <= now else now - min(timedelta(days=1), half)
         # The time of the last reading is not stored. So a backup is read again each time its age has grown by half of
         # the promised time.
         chosen = [
-            each
-            for each in held.values()
-            if each.record is not None and (now - each.file.saved) // half > max((since - each.file.saved) // half, 0)
+            held_backup
+            for held_backup in held.values()
+            if held_backup.record is not None
+            and (now - held_backup.file.saved) // half > max((since - held_backup.file.saved) // half, 0)
         ]
         # A backup without a record is still arriving, or another program made it.
-        flaws = {name: each.flaw for name, each in held.items() if each.flaw and each.has_record}
-        for each in chosen:
-            assert each.record is not None
-            if flaw := flaw_of_bytes(self._place.store, each.record):
-                flaws[each.file.name] = flaw
+        flaws = {
+            name: held_backup.flaw for name, held_backup in held.items() if held_backup.flaw and held_backup.has_record
+        }
+        for backup in chosen:
+            assert backup.record is not None
+            if flaw := flaw_of_bytes(self._place.store, backup.record):
+                flaws[backup.file.name] = flaw
         # Another agent may have removed a backup meanwhile; that is not damage.
         there = {blob.name for blob in self._place.store.list(PREFIX)} if flaws else frozenset()
         found = [PLAIN_COPY_BAD.at(name, flaw) for name, flaw in flaws.items() if {name, record_name(name)} <= there]

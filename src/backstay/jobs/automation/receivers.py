@@ -58,7 +58,7 @@ def read_receiver(text: str) -> Receiver:
     if found is None:
         raise ValueError("the value is neither a mail address, nor https://..., nor the absolute path of a program")
     options = parse_qs(found["options"] or "")
-    if options.keys() - {"smtp"} or not all(_SERVER.fullmatch(each) for each in options.get("smtp", [])):
+    if options.keys() - {"smtp"} or not all(_SERVER.fullmatch(server) for server in options.get("smtp", [])):
         raise ValueError("only `?smtp=HOST:PORT` can follow a mail address")
     return Receiver(mail=found["address"], server=options.get("smtp", [""])[0])
 

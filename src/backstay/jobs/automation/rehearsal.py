@@ -28,9 +28,9 @@ _NAME = "test"
 
 def restore_as_test(source: ReadCluster, tools: Tools) -> RestoredPoint:
     """Back up `source`, verify the backup, and restore it to a file. Raises the errors of all these steps."""
-    place, operator, disk = source.scratch / _NAME, identity_of(tools.entropy(32)), LocalDisk()
-    (place / "repository").mkdir(parents=True)
-    store = LocalStore(place / "repository")
+    directory, operator, disk = source.scratch / _NAME, identity_of(tools.entropy(32)), LocalDisk()
+    (directory / "repository").mkdir(parents=True)
+    store = LocalStore(directory / "repository")
     made = found(
         store, FoundingWish(_NAME, ((_NAME, operator.public),)),
         clock=tools.clock, entropy=tools.entropy, random_source=random.Random(),
@@ -39,12 +39,12 @@ def restore_as_test(source: ReadCluster, tools: Tools) -> RestoredPoint:
     with open_file(source.path) as opened:
         report = backing_up.run(
             repository, opened, BackupWish(_NAME, source.described),
-            WriterState(place / "state", repository.id, disk, made.writer),
+            WriterState(directory / "state", repository.id, disk, made.writer),
             clock=tools.clock, entropy=tools.entropy, spill=source.scratch, progress=SilentProgress(),
             proven=source.saved.hash_kv, computing=source.computing,
         )  # fmt: skip
     point = PointReader(repository, report.point.manifest)
     return restore(
-        point, plan_restore(point, place / "restored.db"),
+        point, plan_restore(point, directory / "restored.db"),
         disk=disk, clock=tools.clock, entropy=tools.entropy, progress=SilentProgress(),
     )  # fmt: skip

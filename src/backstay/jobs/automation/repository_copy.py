@@ -145,15 +145,15 @@ class OpenRepositoryCopy:
         level = str(Level.INTACT)
         checked = _checked(points, facts, level)
         last_round = last if last is not None else _last_round(facts, level)
-        chosen = {each.id for each in checked if each.verified is None}
+        chosen = {point.id for point in checked if point.verified is None}
         chosen |= set(due(checked, now, within=self._copy.within, last_round=last_round))
         parts, learned = list[RepositoryVerification](), list[Fact]()
-        for part in _parts([each for each in points if each.id in chosen]):
+        for part in _parts([point for point in points if point.id in chosen]):
             parts.append(self._verify(catalogue, part, Level.INTACT, now))
             learned += self._fact(parts[-1], level, now)
         verified = RepositoryVerification(
-            tuple(each for part in parts for each in part.points),
-            tuple(dict.fromkeys(each for part in parts for each in part.findings)),
+            tuple(point for part in parts for point in part.points),
+            tuple(dict.fromkeys(finding for part in parts for finding in part.findings)),
         )
         care = self._care_of(verified, catalogue, points, [*facts, *learned], level, now)
         marked = self._marked(catalogue, self._state.signing_key(), now)
@@ -169,9 +169,9 @@ class OpenRepositoryCopy:
         end = Timeline(self._repository, points).archive_end()
         return replace(
             copy_state_of(Heads.of(points), facts, now), points=len(points), disputed=disputed, name_conflict=shared,
-            archived=end.time, archive_gap=end.problem, oldest=min((each.time for each in points), default=None),
+            archived=end.time, archive_gap=end.problem, oldest=min((point.time for point in points), default=None),
             store_keys=newest_store_keys(self._repository, points),
-            listed=tuple((each.id, each.time, best[each.id][1].level if each.id in best else "") for each in points),
+            listed=tuple((point.id, point.time, best[point.id][1].level if point.id in best else "") for point in points),
         )  # fmt: skip
 
     def maintain(self, now: datetime, *, rebuild: bool, within: timedelta) -> MaintenanceResult:
@@ -189,18 +189,22 @@ class OpenRepositoryCopy:
         level = str(Level.AUTHENTIC)
         checked = _checked(points, facts, level)
         chosen = set(due(checked, now, within=within, last_round=_last_round(facts[:-1] if rebuild else facts, level)))
-        verified = self._verify(catalogue, [each for each in points if each.id in chosen], Level.AUTHENTIC, now)
+        verified = self._verify(
+            catalogue, [manifest for manifest in points if manifest.id in chosen], Level.AUTHENTIC, now
+        )
         facts += self._fact(verified, level, now)
         care = self._care_of(verified, catalogue, points, facts, level, now)
         levels = dict(care.levels)
-        for each in rebuilt.points:
-            if rank(each.level) >= rank(REBUILT):
-                levels |= {name: now for name in (REBUILT, each.level)}
+        for point in rebuilt.points:
+            if rank(point.level) >= rank(REBUILT):
+                levels |= {name: now for name in (REBUILT, point.level)}
         care = replace(
             care,
             verified=care.verified + len(rebuilt.points),
             levels=levels,
-            rebuilt_seconds=next((each.seconds for each in rebuilt.points if each.milliseconds is not None), None),
+            rebuilt_seconds=next(
+                (verification.seconds for verification in rebuilt.points if verification.milliseconds is not None), None
+            ),
             findings=tuple(dict.fromkeys((*rebuilt.all_findings, *care.findings))),
         )
         locked = self._locked_longer(points, now)
@@ -250,14 +254,14 @@ class OpenRepositoryCopy:
         """The points that another repository has too. None if points may be deleted without another copy."""
         others = self._copy.others
         every = (*catalogue.points, *catalogue.expired, *catalogue.swept)
-        own = [each for each in every if each.cluster == self._copy.cluster]
+        own = [manifest for manifest in every if manifest.cluster == self._copy.cluster]
         return held_elsewhere(own, others, promised=self._copy.promised) if others else None
 
     def _locked_longer(self, points: Sequence[Manifest], now: datetime) -> tuple[Finding, ...]:
         return extend(self._repository, points, self._copy.retention, now=now) if self._copy.lock else ()
 
     def _points(self, catalogue: Catalogue) -> list[Manifest]:
-        return [each for each in catalogue.points if each.cluster == self._copy.cluster]
+        return [point for point in catalogue.points if point.cluster == self._copy.cluster]
 
     def _verify(
         self, catalogue: Catalogue, points: Sequence[Manifest], level: Level, now: datetime
@@ -272,15 +276,19 @@ class OpenRepositoryCopy:
         """Store the results as a fact if this host has a trusted key. Returns the stored facts."""
         if not verified.points or not self._state.has_signing_key():
             return []
-        servers = sorted({each.server for each in verified.points if each.server})
+        servers = sorted({point.server for point in verified.points if point.server})
         fact = Fact(
             now,
             ", ".join([f"backstay {__version__}", *servers]),
             tuple(
                 PointFact(
-                    each.manifest.lineage, each.manifest.sequence, each.level, each.tried(wanted), each.milliseconds
+                    point.manifest.lineage,
+                    point.manifest.sequence,
+                    point.level,
+                    point.tried(wanted),
+                    point.milliseconds,
                 )
-                for each in verified.points
+                for point in verified.points
             ),
         )
         put_fact(self._repository, fact, self._state.signing_key(), self._copy.tools.entropy)
@@ -299,8 +307,8 @@ class OpenRepositoryCopy:
         found = [POINTS_DISPUTED.at(self._copy.name, _some(disputed))] if disputed else []
         if shared := conflicting_clusters(self._repository, points):
             found.append(NAME_SHARED.at(self._copy.name, shared))
-        reached = {each.level for each in verified.points}
-        best = max((rank(each) for each in reached), default=-1)
+        reached = {point.level for point in verified.points}
+        best = max((rank(reached_level) for reached_level in reached), default=-1)
         return Care(
             verified=len(verified.points),
             findings=(*verified.all_findings, *found),
@@ -314,10 +322,10 @@ class OpenRepositoryCopy:
 def _parts(points: Sequence[Manifest]) -> Iterator[list[Manifest]]:
     """Divide the points into parts of about `_PART_BYTES`. Each part has its own stored result. There is at least one part."""
     part, seen, size = list[Manifest](), set[str](), 0
-    for each in points:
-        part.append(each)
-        size += sum(run.size for run in each.runs if run.name not in seen)
-        seen |= {run.name for run in each.runs}
+    for point in points:
+        part.append(point)
+        size += sum(run.size for run in point.runs if run.name not in seen)
+        seen |= {run.name for run in point.runs}
         if size >= _PART_BYTES:
             yield part
             part, seen, size = [], set(), 0
@@ -334,12 +342,12 @@ def _checked(points: Sequence[Manifest], facts: Sequence[Fact], level: str) -> l
     """The points with the time at which each last reached `level`."""
     last: dict[str, datetime] = {}
     for fact in facts:
-        for each in fact.points:
-            if rank(each.level) >= rank(level):
-                last[each.point] = fact.time
-    return [Checked(each.id, each.time, last.get(each.id)) for each in points]
+        for point in fact.points:
+            if rank(point.level) >= rank(level):
+                last[point.point] = fact.time
+    return [Checked(manifest.id, manifest.time, last.get(manifest.id)) for manifest in points]
 
 
 def _last_round(facts: Sequence[Fact], level: str) -> datetime | None:
-    rounds = [fact.time for fact in facts if any(rank(each.wanted) == rank(level) for each in fact.points)]
+    rounds = [fact.time for fact in facts if any(rank(point.wanted) == rank(level) for point in fact.points)]
     return max(rounds, default=None)

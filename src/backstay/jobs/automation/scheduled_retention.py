@@ -87,7 +87,7 @@ def mark(
     if plan.refused:
         waits = (
             f"backups that were not marked: {len(plan.decision.drop) + len(plan.fading)}; safety checks: "
-            f"{', '.join(each.value for each in plan.refused)}"
+            f"{', '.join(guard.value for guard in plan.refused)}"
         )
         return Done(findings=(RETENTION_WAITS.at(repository.store.location, waits),))
     if not plan.decision.drop and not plan.fading:

@@ -196,20 +196,22 @@ class ClusterStatus:
     def rebuilt(self) -> Verified | None:
         """The newest complete rebuild of a backup, with its duration."""
         found = [
-            each.state.rebuilt for each in self.copies if each.state is not None and each.state.rebuilt is not None
+            copy.state.rebuilt for copy in self.copies if copy.state is not None and copy.state.rebuilt is not None
         ]
-        return max(found, key=lambda each: each.time, default=None)
+        return max(found, key=lambda verified: verified.time, default=None)
 
     @property
     def exit_status(self) -> ExitStatus:
         """The status of the worst finding."""
-        codes = {each.code for each in self.findings}
-        if self.copies and all(each.state is None for each in self.copies) and COPY_TAMPERED.code not in codes:
+        codes = {finding.code for finding in self.findings}
+        if self.copies and all(copy.state is None for copy in self.copies) and COPY_TAMPERED.code not in codes:
             return ExitStatus.STORAGE
         for code, status in _STATUSES:
             if code in codes:
                 return status
-        return ExitStatus.WARNINGS if any(each.severity > Severity.NOTE for each in self.findings) else ExitStatus.OK
+        return (
+            ExitStatus.WARNINGS if any(finding.severity > Severity.NOTE for finding in self.findings) else ExitStatus.OK
+        )
 
 
 def judge(
@@ -222,12 +224,14 @@ def judge(
     """Compare the state of `copies` with the promise."""
     found: list[Finding] = []
     newest = _newest(copies)
-    for each in copies:
-        found += _of_copy(each, promised, newest, now)
-        found += [_of_attempts(each.name, each.attempts)] if each.attempts is not None else []
-    if newest is None and any(each.state is not None for each in copies):
+    for copy in copies:
+        found += _of_copy(copy, promised, newest, now)
+        found += [_of_attempts(copy.name, copy.attempts)] if copy.attempts is not None else []
+    if newest is None and any(copy_status.state is not None for copy_status in copies):
         found.append(
-            NOTHING_SAVED.at(cluster, f"storages that could be read: {sum(each.state is not None for each in copies)}")
+            NOTHING_SAVED.at(
+                cluster, f"storages that could be read: {sum(copy_status.state is not None for copy_status in copies)}"
+            )
         )
     wanted: tuple[str, ...] = ()
     if promised is not None:
@@ -235,7 +239,7 @@ def judge(
         found += _of_promise(status, promised)
         wanted = missing_now(promised, copies)
         if wanted:
-            is_safe = sum(_keeps_up(each, promised, newest) for each in copies) >= ENOUGH_COPIES
+            is_safe = sum(_keeps_up(copy_status, promised, newest) for copy_status in copies) >= ENOUGH_COPIES
             found.append(_graded(COPIES_MISSING.at(cluster, "; ".join(wanted)), is_advice=is_safe))
     return ClusterStatus(cluster, now, promised, tuple(copies), next_start, wanted, tuple(found))
 
@@ -258,11 +262,11 @@ def _graded(finding: Finding, *, is_advice: bool) -> Finding:
 def missing_now(promised: Promised, copies: Sequence[CopyStatus]) -> tuple[str, ...]:
     """The requirements of the 3-2-1 rule that the reachable, up-to-date copies do not meet."""
     newest = _newest(copies)
-    return missing(promised.site, [each.place for each in copies if _keeps_up(each, promised, newest)])
+    return missing(promised.site, [copy.place for copy in copies if _keeps_up(copy, promised, newest)])
 
 
 def _newest(copies: Sequence[CopyStatus]) -> datetime | None:
-    times = [each.state.newest for each in copies if each.state is not None and each.state.newest is not None]
+    times = [copy.state.newest for copy in copies if copy.state is not None and copy.state.newest is not None]
     return max(times, default=None)
 
 
@@ -333,8 +337,8 @@ def _of_promise(status: ClusterStatus, promised: Promised) -> list[Finding]:
         found.append(RPO_BREACHED.at(status.cluster, f"{what}; the tier allows {span_text(promised.rpo)}"))
     if rebuilt is None or rebuilt.seconds is None:
         if status.newest is not None:
-            states = [each.state for each in status.copies if each.state is not None]
-            first = min((each.oldest for each in states if each.oldest is not None), default=None)
+            states = [copy.state for copy in status.copies if copy.state is not None]
+            first = min((state.oldest for state in states if state.oldest is not None), default=None)
             is_new = first is not None and status.now - first <= promised.verified_within
             unmeasured = RTO_UNMEASURED.at(status.cluster, "no backup was ever restored as a test")
             found.append(_graded(unmeasured, is_advice=is_new and not promised.is_own_tier))

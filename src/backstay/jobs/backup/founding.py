@@ -80,25 +80,25 @@ def require_answer(recipient: TrustedRecipient, services: KeyServices, entropy: 
         )
 
 
-def planned_recipients(wish: FoundingWish, entropy: Entropy) -> tuple[list[TrustedRecipient], AgeIdentity | None]:
+def planned_recipients(options: FoundingWish, entropy: Entropy) -> tuple[list[TrustedRecipient], AgeIdentity | None]:
     """The recipients of a new repository, and the recovery identity if one must be made.
 
     Raises `RECIPIENT_INVALID`, and `USAGE` for an invalid label, including the label of this host.
     """
-    require_label(wish.writer_label)
-    if wish.plaintext:
+    require_label(options.writer_label)
+    if options.plaintext:
         return [], None
-    recipients = [new_recipient(label, public) for label, public in wish.recipients]
-    if wish.passphrase:
+    recipients = [new_recipient(label, public) for label, public in options.recipients]
+    if options.passphrase:
         rule = PassphraseRule(entropy(SALT_SIZE))
-        recipients.append(TrustedRecipient(rule.identity(wish.passphrase).public, "passphrase", passphrase=rule))
+        recipients.append(TrustedRecipient(rule.identity(options.passphrase).public, "passphrase", passphrase=rule))
     recovery = None
-    if wish.offline_recipients:
-        recipients += [new_recipient(label, public, offline=True) for label, public in wish.offline_recipients]
+    if options.offline_recipients:
+        recipients += [new_recipient(label, public, offline=True) for label, public in options.offline_recipients]
     else:
         recovery = identity_of(entropy(32))
         recipients.append(TrustedRecipient(recovery.public, RECOVERY_LABEL, offline=True))
-    if len({each.public for each in recipients}) < 2:
+    if len({recipient.public for recipient in recipients}) < 2:
         raise errors.RECIPIENTS_TOO_FEW.error(
             "the repository needs a second key: only the offline recovery key could decrypt the backups",
             next_step="create a key for daily use with --new-identity FILE, or specify an existing public key "
@@ -108,7 +108,7 @@ def planned_recipients(wish: FoundingWish, entropy: Entropy) -> tuple[list[Trust
 
 
 def require_usable(
-    store: BlobStore, wish: FoundingWish, clock: Clock, random_source: random.Random
+    store: BlobStore, options: FoundingWish, clock: Clock, random_source: random.Random
 ) -> tuple[Finding, ...]:
     """Test whether a repository can be created in `store`, and return what else the test found.
 
@@ -122,7 +122,7 @@ def require_usable(
             why=str(probed.findings[-1]) if probed.findings else "",
             next_step="use another storage for the repository; --single-writer does not solve this problem",
         )
-    if probed.features.create_refuses_existing is not Answer.YES and not wish.single_writer:
+    if probed.features.create_refuses_existing is not Answer.YES and not options.single_writer:
         raise errors.REPOSITORY_UNSAFE.error(
             "the storage does not prevent a program from overwriting existing objects", where=store.location
         )
@@ -132,7 +132,7 @@ def require_usable(
 
 def found(
     store: BlobStore,
-    wish: FoundingWish,
+    options: FoundingWish,
     *,
     clock: Clock,
     entropy: Entropy,
@@ -145,10 +145,10 @@ def found(
     Raises `RECIPIENTS_TOO_FEW`, `RECIPIENT_INVALID`, `REPOSITORY_UNSAFE`, `REPOSITORY_EXISTS`, and the errors of the storage and
     of key services.
     """
-    recipients, recovery = planned_recipients(wish, entropy)
+    recipients, recovery = planned_recipients(options, entropy)
     for recipient in recipients:
         require_answer(recipient, services or KeyServices({}), entropy)
-    findings = require_usable(store, wish, clock, random_source)
+    findings = require_usable(store, options, clock, random_source)
     writer, root = SigningKey(entropy(SEED_SIZE)), SigningKey(entropy(SEED_SIZE))
 
     def founded(repository: Repository) -> Founded:
@@ -157,11 +157,11 @@ def found(
     repository = create(
         store,
         Founding(
-            Encryption.PLAINTEXT if wish.plaintext else Encryption.SEALED,
+            Encryption.PLAINTEXT if options.plaintext else Encryption.SEALED,
             tuple(recipients),
-            (TrustedWriter(writer.public, wish.writer_label),),
+            (TrustedWriter(writer.public, options.writer_label),),
             root,
-            wish.single_writer,
+            options.single_writer,
         ),
         now=clock.now(),
         entropy=entropy,

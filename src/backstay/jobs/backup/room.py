@@ -35,6 +35,6 @@ def require_room_for_base(source: Buffer, size: int, scratch: Path, location: st
 
 def _packed_share(source: Buffer) -> float:
     """The estimated ratio of packed to unpacked bytes."""
-    places = range(0, len(source), max(len(source) // _SAMPLES, _SAMPLE_BYTES))
-    samples = [bytes(source[place : place + _SAMPLE_BYTES]) for place in places]
-    return sum(len(pack(each, BASE_LEVEL)) for each in samples) / max(1, sum(map(len, samples)))
+    offsets = range(0, len(source), max(len(source) // _SAMPLES, _SAMPLE_BYTES))
+    samples = [bytes(source[offset : offset + _SAMPLE_BYTES]) for offset in offsets]
+    return sum(len(pack(sample, BASE_LEVEL)) for sample in samples) / max(1, sum(map(len, samples)))

@@ -103,15 +103,17 @@ class BackupPlan:
     findings: tuple[Finding, ...]
 
 
-def plan(store: OpenedStore, wish: BackupWish, state: WriterState, *, clock: Clock, progress: Progress) -> BackupPlan:
+def plan(
+    store: OpenedStore, options: BackupWish, state: WriterState, *, clock: Clock, progress: Progress
+) -> BackupPlan:
     """Predict what `run` would do with this store; writes nothing. Raises `SOURCE_UNSOUND`, `STATE_UNUSABLE`."""
     inspection, found = examine(store, progress)
-    memory = state.memory(wish.cluster)
+    memory = state.memory(options.cluster)
     reason = "this host has no record of an earlier backup"
     if memory is not None:
-        reason = wish.rule.reason(memory, clock.now())
+        reason = options.rule.reason(memory, clock.now())
     return BackupPlan(
-        wish.cluster,
+        options.cluster,
         inspection.current_revision,
         inspection.compact_revision,
         inspection.records.live_key_count,
@@ -125,7 +127,7 @@ def plan(store: OpenedStore, wish: BackupWish, state: WriterState, *, clock: Clo
 def run(
     repository: Repository,
     store: OpenedStore,
-    wish: BackupWish,
+    options: BackupWish,
     state: WriterState,
     *,
     clock: Clock,
@@ -169,29 +171,31 @@ def run(
         classification, built = computing.of(store)
     hash_kv = HashFacts(proven.hash, proven.revision, proven.compact_revision)
     now = taken if taken is not None else clock.now()
-    archive = archive_directory(state.directory, wish.cluster)
-    memory = state.memory(wish.cluster)
-    if memory is None or wish.rule.reason(memory, now):
+    archive = archive_directory(state.directory, options.cluster)
+    memory = state.memory(options.cluster)
+    if memory is None or options.rule.reason(memory, now):
         require_room_for_base(store.database.buffer, built.size, spill, repository.store.location)
     committed = back_up(
         repository,
         store,
         classification,
         BackupDraft(
-            wish.cluster,
+            options.cluster,
             FileFacts(built.pages_sha256, built.size, built.page_size, built.hash),
             hash_kv,
-            with_store_keys(wish.source, _store_keys(store)),
-            wish.tags,
-            None if wish.companions is None else CompanionsDraft(wish.companions, state.companions(wish.cluster)),
+            with_store_keys(options.source, _store_keys(store)),
+            options.tags,
+            None
+            if options.companions is None
+            else CompanionsDraft(options.companions, state.companions(options.cluster)),
             differs=differs,
             archived=SpooledHistory(archive, repository, clock, PATIENCE_SECONDS if waits_for_archive else 0.0),
         ),
         memory,
-        Writer(key, state.epoch(repository, now, entropy), now, entropy, spill, progress, wish.rule),
+        Writer(key, state.epoch(repository, now, entropy), now, entropy, spill, progress, options.rule),
     )
     memory = None  # free the old memory before the new one is stored: with millions of records, each is large
-    forgotten = _remember(state, committed, wish, entropy)
+    forgotten = _remember(state, committed, options, entropy)
     _tell_archive(state, committed, store)
     findings = (*found, *_missing_slots(repository, committed.manifest), *forgotten)
     return BackupReport(committed, clock.monotonic() - began, findings)
@@ -203,15 +207,17 @@ def _store_keys(store: OpenedStore) -> tuple[str, ...]:
     return decode_sealing_note(note).names if note is not None else ()
 
 
-def _remember(state: WriterState, committed: CommittedPoint, wish: BackupWish, entropy: Entropy) -> tuple[Finding, ...]:
+def _remember(
+    state: WriterState, committed: CommittedPoint, options: BackupWish, entropy: Entropy
+) -> tuple[Finding, ...]:
     """Remember a point. A failure is only a finding: as an error, it would make the host repeat the backup again and again."""
     try:
         state.see(committed.manifest)
         state.remember(committed.memory)
         for run in committed.manifest.of_kind(ObjectClass.COMPANIONS):
-            if wish.companions is not None:
-                stored = StoredCompanions(wish.companions.digest, committed.memory.base.name, run)
-                state.remember_companions(wish.cluster, stored, entropy)
+            if options.companions is not None:
+                stored = StoredCompanions(options.companions.digest, committed.memory.base.name, run)
+                state.remember_companions(options.cluster, stored, entropy)
     except errors.BackstayError as problem:
         return (BACKUP_NOT_REMEMBERED.at(committed.manifest.id, str(problem)),)
     return ()
@@ -256,10 +262,10 @@ def _missing_slots(repository: Repository, manifest: Manifest) -> list[Finding]:
     return [
         SLOT_MISSING.at(
             manifest.id,
-            f"the key service of {each.label} did not answer; its public key is {each.public}",
+            f"the key service of {recipient.label} did not answer; its public key is {recipient.public}",
         )
-        for each in repository.trust.recipients
-        if manifest.slots and each.id not in there
+        for recipient in repository.trust.recipients
+        if manifest.slots and recipient.id not in there
     ]
 
 
@@ -275,10 +281,10 @@ def examine(
     inspection = inspect(store, with_hash_kv=CURRENT_RULE, classifies=classifies, progress=progress)
     level = Level.COHERENT
     found = tuple(
-        each for check in judge(inspection, level, opening=store.findings) for each in check.findings
-        if each.code not in _HARMLESS
+        finding for check in judge(inspection, level, opening=store.findings) for finding in check.findings
+        if finding.code not in _HARMLESS
     )  # fmt: skip
-    wrong = [each for each in found if each.severity is Severity.ERROR]
+    wrong = [finding for finding in found if finding.severity is Severity.ERROR]
     if inspection.trailer is Trailer.WRONG or wrong or inspection.nested_buckets or inspection.root_strays:
         first = str(wrong[0]) if wrong else "the file contains data that etcd never writes"
         raise errors.SOURCE_UNSOUND.error(

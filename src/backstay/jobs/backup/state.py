@@ -53,7 +53,7 @@ def furthest_point(state: Path, cluster: str) -> RememberedPoint | None:
     """The point of `cluster` with the highest revision that the state directory records, or None."""
     found: list[RememberedPoint] = []
     with contextlib.suppress(OSError, errors.BackstayError):
-        for directory in [each for each in state.iterdir() if re.fullmatch(names.REPOSITORY, each.name)]:
+        for directory in [path for path in state.iterdir() if re.fullmatch(names.REPOSITORY, path.name)]:
             found += WriterState(state, directory.name, LocalDisk()).remembered(cluster)
     return max(found, default=None)
 

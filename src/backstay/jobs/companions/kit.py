@@ -115,14 +115,14 @@ class Kit:
     @property
     def kinds(self) -> frozenset[str]:
         """The kinds of companions in the backup."""
-        return frozenset(each.kind for each in self.companions.files) if self.companions is not None else frozenset()
+        return frozenset(file.kind for file in self.companions.files) if self.companions is not None else frozenset()
 
 
 def slots_of_epoch(slot_names: Sequence[str], point: Manifest) -> frozenset[str]:
     """The recipients who have a slot for the key of `point`."""
     epochs = {names.slot_epoch(slot.name) for slot in point.slots}
     found = (names.slot_recipient(name) for name in slot_names if names.slot_epoch(name) in epochs)
-    return frozenset(each for each in found if each is not None)
+    return frozenset(key_name for key_name in found if key_name is not None)
 
 
 def encryption_providers(point: PointReader, progress: Progress) -> frozenset[str]:
@@ -171,7 +171,7 @@ def _judge_contents(kit: Kit) -> list[Finding]:
                 else "no certificates were stored with the backup",
             )
         )
-    store_keys = sorted(each for each in kit.providers or () if each.startswith(KEY_PREFIX))
+    store_keys = sorted(provider for provider in kit.providers or () if provider.startswith(KEY_PREFIX))
     if store_keys:
         found.append(KIT_STORE_KEY.at(where, f"names of the keys that encrypted the values: {', '.join(store_keys)}"))
     if providers := (kit.providers or frozenset()) - {*store_keys}:
@@ -180,7 +180,7 @@ def _judge_contents(kit: Kit) -> list[Finding]:
             found.append(KIT_ENCRYPTION_MISSING.at(where, f"values are encrypted by {text}"))
         if "kms" in providers:
             found.append(KIT_NEEDS_SERVICE.at(where, f"values are encrypted by {text}"))
-    for name in sorted(layouts & {each.name for each in LAYOUTS.values() if TOKEN in each.needed}):
+    for name in sorted(layouts & {layout.name for layout in LAYOUTS.values() if TOKEN in layout.needed}):
         if TOKEN not in kit.kinds:
             found.append(KIT_TOKEN_MISSING.at(where, f"no token of {name} was stored with the backup"))
     if not kit.release:

@@ -67,8 +67,8 @@ def restore_companions(
             if not file.listed.link:
                 os.chmod(target, file.listed.mode & 0o777)  # without setuid and setgid
             written.append(file.listed)
-        for each in sorted(made, reverse=True):
-            disk.sync_directory(each)
+        for folder in sorted(made, reverse=True):
+            disk.sync_directory(folder)
     return RestoredCompanions(directory, tuple(written), as_root)
 
 
@@ -78,6 +78,6 @@ def _make_parents(disk: Disk, top: Path, parent: Path, made: set[Path]) -> None:
     while parent not in made:
         missing.append(parent)
         parent = parent.parent
-    for each in reversed(missing):
-        disk.make_directory(each, _DIRECTORY_MODE)
-        made.add(each)
+    for directory in reversed(missing):
+        disk.make_directory(directory, _DIRECTORY_MODE)
+        made.add(directory)

@@ -49,7 +49,7 @@ class CopyPlan:
     @property
     def missing_bytes(self) -> int:
         """Bytes to copy."""
-        return sum(each.size for each in self.missing)
+        return sum(blob.size for blob in self.missing)
 
 
 def make_plan(repository: Repository, catalogue: Catalogue, target: BlobStore) -> CopyPlan:
@@ -72,7 +72,7 @@ def make_plan(repository: Repository, catalogue: Catalogue, target: BlobStore) -
             f"`{changed[0]}` has {there[changed[0]].size} bytes at the target, {here[changed[0]].size} at the source",
         )
     missing = tuple(here[name] for name in order if name not in there)
-    new = [each for each in catalogue.points if each.where not in there]
+    new = [point for point in catalogue.points if point.where not in there]
     return CopyPlan(
         repository.store.location,
         target.location,
@@ -98,7 +98,7 @@ def _runs_awaiting_sweep(catalogue: Catalogue, sizes: Mapping[str, int]) -> set[
 
     They are copied too, until a sweep has confirmed that they can be deleted.
     """
-    named = {each.where: each for each in chain(catalogue)}
+    named = {manifest.where: manifest for manifest in chain(catalogue)}
     found = set()
     for point in every_point(catalogue, sizes):
         found |= {run.name for run in as_stored(point, sizes).runs}
@@ -126,28 +126,28 @@ def _refuse_diverged(catalogue: Catalogue, target: BlobStore, there: Mapping[str
 
     A manifest that is `here` but not in the catalogue was made after the catalogue was read, and another process has copied it.
     """
-    known = {(each.lineage, each.sequence): each.sha256 for each in chain(catalogue)}
+    known = {(manifest.lineage, manifest.sequence): manifest.sha256 for manifest in chain(catalogue)}
     first: dict[str, int] = {}
     for lineage, sequence in known:
         first[lineage] = min(first.get(lineage, sequence), sequence)
     for name in sorted(there):
-        place = names.manifest_place(name)
-        if place is None or (place[0] in first and place[1] < first[place[0]]):
+        position = names.manifest_place(name)
+        if position is None or (position[0] in first and position[1] < first[position[0]]):
             continue
-        if place not in known:
+        if position not in known:
             if name in here:
                 continue
             raise _diverged(target, f"`{name}` exists only at the target: the source has no such manifest")
         # Each manifest holds the hash of its predecessor, so comparing the newest one of a lineage is enough.
-        following = names.manifest(place[0], place[1] + 1)
-        if following not in there and sha256_text(_content(target, name) or b"") != known[place]:
+        following = names.manifest(position[0], position[1] + 1)
+        if following not in there and sha256_text(_content(target, name) or b"") != known[position]:
             raise _diverged(target, f"`{name}` has other content at the target")
 
 
 def chain(catalogue: Catalogue) -> Iterator[Manifest]:
     """Every manifest, including those of revoked writers, in the order of each lineage."""
     for lineage in catalogue.lineages:
-        yield from sorted((*lineage.manifests, *lineage.ignored), key=lambda each: each.sequence)
+        yield from sorted((*lineage.manifests, *lineage.ignored), key=lambda manifest: manifest.sequence)
 
 
 def _order(here: Mapping[str, Blob], catalogue: Catalogue, needed: Set[str]) -> Iterator[str]:
@@ -158,7 +158,7 @@ def _order(here: Mapping[str, Blob], catalogue: Catalogue, needed: Set[str]) -> 
     yield from sorted(name for name in here if name.startswith(names.CONFIRMATIONS))
     yield from sorted(name for name in here if names.slot_kind(name) is not None)
     yield from sorted(name for name in here if name in needed)
-    yield from (each.where for each in chain(catalogue) if each.where in here)
+    yield from (manifest.where for manifest in chain(catalogue) if manifest.where in here)
     others = (names.TRUST, names.CONFIRMATIONS, names.KEYS, names.RUNS, names.MANIFESTS)
     yield from sorted(name for name in here if name.startswith(names.PREFIXES) and not name.startswith(others))
 

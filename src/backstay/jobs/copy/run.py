@@ -59,7 +59,7 @@ def copy_repository(
 
 def _documents(catalogue: Catalogue) -> dict[str, str]:
     """The SHA-256 of every manifest in the checked chains, by its name."""
-    return {each.where: each.sha256 for each in chain(catalogue)}
+    return {manifest.where: manifest.sha256 for manifest in chain(catalogue)}
 
 
 def _copy(source: BlobStore, target: BlobStore, name: str, size: int, sha256: str, progress: Progress) -> None:

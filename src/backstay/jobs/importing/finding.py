@@ -66,13 +66,15 @@ def find_candidates(sources: Sequence[Path]) -> list[Candidate]:
                 raise source_error(problem, source) from problem
         else:
             every = [_look(source, is_named=True)]
-        for each in every:
-            found.setdefault(each.path.resolve(), each)  # `latest.db` is often a link to another file in the folder
+        for candidate in every:
+            found.setdefault(
+                candidate.path.resolve(), candidate
+            )  # `latest.db` is often a link to another file in the folder
     return list(found.values())
 
 
 def _in_folder(folder: Path) -> Iterator[Candidate]:
-    entries = sorted(folder.iterdir(), key=lambda each: (each.is_symlink(), each.name))
+    entries = sorted(folder.iterdir(), key=lambda child: (child.is_symlink(), child.name))
     here = []
     for path in entries:
         if path.name.startswith(".") or path.name in (MEMBER, "lost+found") or is_unfinished(path.name):
@@ -84,7 +86,7 @@ def _in_folder(folder: Path) -> Iterator[Candidate]:
             here.append(_look(path, is_named=False))
     yield from here
     database = folder / MEMBER / SNAP / DATABASE
-    if database.is_file() and not any(each.kind is FileRole.BACKUP for each in here):
+    if database.is_file() and not any(candidate.kind is FileRole.BACKUP for candidate in here):
         status = database.stat()
         yield Candidate(folder, FileRole.BACKUP, status.st_size, status.st_mtime, DATA_DIRECTORY)
 
@@ -110,6 +112,6 @@ def _look(path: Path, *, is_named: bool) -> Candidate:
         return Candidate(path, FileRole.BAD, why=problem.strerror or str(problem))
     if seen.is_snapshot is not False:
         return Candidate(path, FileRole.BACKUP, status.st_size, status.st_mtime, seen.packed)
-    is_bad = is_named or is_increment(path.name) or _SNAPSHOT_SUFFIXES & {each.lower() for each in path.suffixes}
+    is_bad = is_named or is_increment(path.name) or _SNAPSHOT_SUFFIXES & {suffix.lower() for suffix in path.suffixes}
     kind = FileRole.BAD if is_bad else FileRole.BESIDE
     return Candidate(path, kind, status.st_size, status.st_mtime, seen.packed, f"it is {seen.what}")

@@ -66,8 +66,8 @@ _CLOCK = (
 
 _BETWEEN = r"[-_t., /]*(?:at[-_ ]?)?"
 _DATES = tuple(
-    re.compile(rf"(?<!\d){each}")
-    for each in (
+    re.compile(rf"(?<!\d){pattern}")
+    for pattern in (
         rf"{_YEAR}[-_./]?(?P<month>\d\d)[-_./]?(?P<day>\d\d)",
         rf"{_YEAR}[-_./](?P<month>\d\d?)[-_./](?P<day>\d\d?)(?!\d)",
         rf"{_YEAR}[-_. ]?{_MONTH}[-_. ]?(?P<day>\d\d?)(?!\d)",
@@ -135,7 +135,7 @@ def _read(text: str, changed: datetime, zone: tzinfo, order: DateOrder | None) -
                 return DatedName(time, TimeSource.NAME)
     for pattern in (*_DATES, _NUMBERS):
         for found in pattern.finditer(text):
-            candidates = [each for each in _days(found) if pattern is not _NUMBERS or each <= latest]
+            candidates = [candidate for candidate in _days(found) if pattern is not _NUMBERS or candidate <= latest]
             if not candidates:
                 continue
             day = _chosen(candidates, found[0], changed.astimezone(zone).date(), order)
@@ -157,7 +157,7 @@ def _read(text: str, changed: datetime, zone: tzinfo, order: DateOrder | None) -
 def _plain(text: str) -> str:
     """Convert to lower case, and restore colons and dashes that file systems, browsers and word processors have replaced."""
     text = unicodedata.normalize("NFKC", text.translate(_COLONS | _SIGNS)).translate(_DASHES).lower()
-    text = "".join(each for each in unicodedata.normalize("NFD", text) if not unicodedata.combining(each))
+    text = "".join(char for char in unicodedata.normalize("NFD", text) if not unicodedata.combining(char))
     return text.replace("%3a", ":").replace("%20", " ").replace("%2b", "+")
 
 
@@ -194,10 +194,10 @@ def _chosen(candidates: Sequence[date], text: str, changed: date, order: DateOrd
         return days[min(tuple(DateOrder).index(order), len(days) - 1)]
     if "." in text:  # nobody writes the month first with dots
         return days[0]
-    near = [each for each in days if abs(each - changed) <= timedelta(days=1)]
+    near = [day for day in days if abs(day - changed) <= timedelta(days=1)]
     if len(near) == 1:
         return near[0]
-    raise UnclearDate(f"`{text}` may be {' or '.join(each.isoformat() for each in days)}")
+    raise UnclearDate(f"`{text}` may be {' or '.join(day.isoformat() for day in days)}")
 
 
 def _moment(day: date, clock: re.Match[str], zone: tzinfo) -> datetime | None:

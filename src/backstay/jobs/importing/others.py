@@ -43,13 +43,13 @@ class OtherImports:
             )
 
     def _listed(self) -> set[tuple[str, int]]:
-        places = (names.manifest_place(each.name) for each in self._repository.store.list(names.MANIFESTS))
-        return {place for place in places if place is not None}
+        positions = (names.manifest_place(manifest.name) for manifest in self._repository.store.list(names.MANIFESTS))
+        return {position for position in positions if position is not None}
 
 
 def new_lineage(repository: Repository, catalogue: Catalogue, cluster: str, time: datetime) -> str:
     """The id of a new lineage. Imports that read the same catalogue and begin with the same time get the same id."""
-    taken = {each.id for each in catalogue.lineages}
+    taken = {lineage.id for lineage in catalogue.lineages}
     text = f"{repository.id} {cluster} {time.isoformat()}"
     while (found := hashlib.sha256(text.encode()).hexdigest()[:_LINEAGE_DIGITS]) in taken:
         text = found

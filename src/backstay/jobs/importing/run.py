@@ -73,7 +73,7 @@ class ImportReport:
 
     def count(self, fate: Fate) -> int:
         """How many files have this fate."""
-        return sum(each.fate is fate for each in self.files)
+        return sum(file.fate is fate for file in self.files)
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,29 +86,33 @@ class ImportOptions:
     order: DateOrder | None = None
 
 
-def make_plan(repository: Repository, wish: ImportOptions, *, now: datetime) -> ImportReport:
+def make_plan(repository: Repository, options: ImportOptions, *, now: datetime) -> ImportReport:
     """Plan an import. Raises `SOURCE_NOT_FOUND`, an error for a damaged catalogue, and the store's own errors."""
-    return _planned(read_catalogue(repository).require_sound(), wish, now)
+    return _planned(read_catalogue(repository).require_sound(), options, now)
 
 
-def _planned(catalogue: Catalogue, wish: ImportOptions, now: datetime) -> ImportReport:
-    there = {each.time: _MARKED for each in catalogue.expired if each.cluster == wish.cluster}
-    there |= {each.time: "" for each in catalogue.points if each.cluster == wish.cluster}
-    found = find_candidates(wish.sources)
-    looked_at = (_looked_at(each, wish.zone, wish.order, now) for each in found if each.kind is not FileRole.BESIDE)
+def _planned(catalogue: Catalogue, options: ImportOptions, now: datetime) -> ImportReport:
+    there = {manifest.time: _MARKED for manifest in catalogue.expired if manifest.cluster == options.cluster}
+    there |= {point.time: "" for point in catalogue.points if point.cluster == options.cluster}
+    found = find_candidates(options.sources)
+    looked_at = (
+        _looked_at(candidate, options.zone, options.order, now)
+        for candidate in found
+        if candidate.kind is not FileRole.BESIDE
+    )
     files: list[ImportFile] = []
     taken: set[datetime] = set()
-    for each in sorted(looked_at, key=lambda each: (each.time, each.path)):
-        if each.fate is not Fate.NEW:
-            files.append(each)
+    for file in sorted(looked_at, key=lambda import_file: (import_file.time, import_file.path)):
+        if file.fate is not Fate.NEW:
+            files.append(file)
             continue
-        time = each.time
+        time = file.time
         while time in taken:  # two files have the same time
             time += timedelta(seconds=1)
         taken.add(time)
         fate = Fate.PRESENT if time in there else Fate.NEW
-        files.append(replace(each, time=time, fate=fate, why=there.get(time, "")))
-    return ImportReport(tuple(files), tuple(each for each in found if each.kind is FileRole.BESIDE))
+        files.append(replace(file, time=time, fate=fate, why=there.get(time, "")))
+    return ImportReport(tuple(files), tuple(candidate for candidate in found if candidate.kind is FileRole.BESIDE))
 
 
 def _looked_at(candidate: Candidate, zone: tzinfo, order: DateOrder | None, now: datetime) -> ImportFile:
@@ -128,7 +132,7 @@ def _looked_at(candidate: Candidate, zone: tzinfo, order: DateOrder | None, now:
 
 def run(
     repository: Repository,
-    wish: ImportOptions,
+    options: ImportOptions,
     key: SigningKey,
     *,
     unpacking: Unpacking,
@@ -149,27 +153,27 @@ def run(
             where=repository.store.location,
             why=f"its public key is {key.public}",
         )
-    others = OtherImports(repository, wish.cluster)
+    others = OtherImports(repository, options.cluster)
     catalogue = read_catalogue(repository).require_sound()
-    planned = _planned(catalogue, wish, now)
+    planned = _planned(catalogue, options, now)
     epoch = new_epoch(now, entropy) if repository.is_sealed and planned.count(Fate.NEW) else None
     memory: WriterMemory | None = None
     files: list[ImportFile] = []
-    for each in planned.files:
-        if each.fate is not Fate.NEW:
-            files.append(each)
+    for file in planned.files:
+        if file.fate is not Fate.NEW:
+            files.append(file)
             continue
-        lineage = "" if memory is not None else _lineage(repository, catalogue, wish.cluster, each.time)
-        own = Writer(key, epoch, each.time, entropy, unpacking.directory, progress)
+        lineage = "" if memory is not None else _lineage(repository, catalogue, options.cluster, file.time)
+        own = Writer(key, epoch, file.time, entropy, unpacking.directory, progress)
         try:
-            committed = _import(repository, each, BackupPlace(wish.cluster, lineage, others), memory, own, unpacking)
+            committed = _import(repository, file, BackupPlace(options.cluster, lineage, others), memory, own, unpacking)
         except _BAD_FILE as problem:
-            files.append(replace(each, fate=Fate.REFUSED, why=str(problem)))
+            files.append(replace(file, fate=Fate.REFUSED, why=str(problem)))
             continue
         memory = committed.memory
         files.append(
             replace(
-                each,
+                file,
                 fate=Fate.IMPORTED,
                 point=committed.manifest,
                 revision=committed.facts.revision,
@@ -205,7 +209,7 @@ _BAD_FILE = (
 def _import(
     repository: Repository,
     file: ImportFile,
-    place: BackupPlace,
+    destination: BackupPlace,
     memory: WriterMemory | None,
     writer: Writer,
     unpacking: Unpacking,
@@ -223,12 +227,12 @@ def _import(
         progress.begin("computing the file", None)
         classification, built = compute(store, inspection.classification)
         draft = BackupDraft(
-            place.cluster,
+            destination.cluster,
             FileFacts(built.pages_sha256, built.size, built.page_size, built.hash),
             HashFacts(proven.hash, proven.revision, proven.compact_revision),
             {"kind": "import", "name": file.path.name, "time": file.time_source.value},
-            lineage=place.lineage,
-            confirm=partial(place.others.refuse, writer.now),
+            lineage=destination.lineage,
+            confirm=partial(destination.others.refuse, writer.now),
         )
         return back_up(repository, store, classification, draft, memory, writer)
 

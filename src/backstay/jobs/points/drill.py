@@ -61,7 +61,9 @@ def finding_of(report: DrillReport, subject: str) -> Finding | None:
     """The finding that explains why a point was not `drilled`; None if it was."""
     if not report.passed:
         differing = "; ".join(
-            f"{each.what}: {each.answered}, not {each.predicted}" for each in report.comparisons if not each.agrees
+            f"{comparison.what}: {comparison.answered}, not {comparison.predicted}"
+            for comparison in report.comparisons
+            if not comparison.agrees
         )
         return POINT_NOT_DRILLED.at(subject, differing)
     if report.level != "drilled":

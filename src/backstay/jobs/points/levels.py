@@ -112,7 +112,7 @@ class PointVerification:
 
     def tried(self, level: str) -> str:
         """The level that was tried when `level` was requested. Without an identity or an etcd, it is only the level reached."""
-        return level if any(each.severity is Severity.ERROR for each in self.findings) else self.level
+        return level if any(finding.severity is Severity.ERROR for finding in self.findings) else self.level
 
 
 class PointVerifier:
@@ -128,7 +128,7 @@ class PointVerifier:
     def verify(self, point: Manifest, wanted: Level) -> PointVerification | None:
         """Verify a point. Returns None if a sweep has deleted it. Objects that a sweep deletes meanwhile are not damage."""
         outcome = self._verify(as_stored(point, self.listed), wanted)
-        while any(each.severity is Severity.ERROR for each in outcome.findings):
+        while any(finding.severity is Severity.ERROR for finding in outcome.findings):
             now = self._stored()
             if self.listed.keys() <= now.keys():
                 break
@@ -173,7 +173,7 @@ class PointVerifier:
 
     def _slots(self, manifest: Manifest) -> list[SlotReference]:
         """The slots that must exist. Those of removed recipients may have been deleted."""
-        trusted = {each.id for each in self._repository.trust.recipients}
+        trusted = {recipient.id for recipient in self._repository.trust.recipients}
         return [slot for slot in manifest.slots if names.slot_recipient(slot.name) in trusted]
 
     def _check_intact(self, manifest: Manifest) -> list[Finding]:
@@ -263,5 +263,5 @@ def _as_swept(repository: Repository, point: Manifest) -> Manifest | None:
         if lineage.id == point.lineage and lineage.damage is None:
             states = lineage.states
             left = (*states.points, *states.expired)
-            return next((each for each in left if each.sequence == point.sequence), None)
+            return next((manifest for manifest in left if manifest.sequence == point.sequence), None)
     return point

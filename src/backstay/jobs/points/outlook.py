@@ -104,8 +104,8 @@ def look_ahead(objects: Objects) -> Outlook:
         if head.identity.namespace:
             namespaces[head.identity.namespace] += 1
     volumes = tuple(
-        _volume(each.json, each.identity.name, str(each.problem or ""))
-        for each in objects.objects(Choice(objects.find("persistentvolumes")))
+        _volume(obj.json, obj.identity.name, str(obj.problem or ""))
+        for obj in objects.objects(Choice(objects.find("persistentvolumes")))
     )
     return Outlook(
         str(objects.release),
@@ -146,7 +146,7 @@ def _one_line(value: object) -> str:
     if isinstance(value, list):
         return ",".join(map(str, value))
     if isinstance(value, dict):
-        return ",".join(f"{name}={each}" for name, each in value.items())
+        return ",".join(f"{name}={element}" for name, element in value.items())
     return "" if value is None else str(value)
 
 
@@ -154,10 +154,10 @@ def duration(manifest: Manifest, facts: PointFacts, known: Sequence[Fact]) -> Du
     """How long a restore of the point takes, from its last verification or that of the nearest point; otherwise an estimate."""
     best: tuple[int, datetime, float, str] | None = None
     for fact in known:
-        for each in fact.points:
-            if each.lineage != manifest.lineage or each.milliseconds is None or rank(each.level) < _REBUILT:
+        for point in fact.points:
+            if point.lineage != manifest.lineage or point.milliseconds is None or rank(point.level) < _REBUILT:
                 continue
-            found = (-abs(each.sequence - manifest.sequence), fact.time, each.milliseconds / 1000, each.level)
+            found = (-abs(point.sequence - manifest.sequence), fact.time, point.milliseconds / 1000, point.level)
             best = max(best, found) if best is not None else found
     if best is not None:
         return Duration(best[2], best[1], best[3])

@@ -167,13 +167,13 @@ def _with_leases(
 
     `granted` are the seconds that leases were granted for, as far as they are known.
     """
-    found = {(each.bucket, each.key): each for each in entries}
+    found = {(entry.bucket, entry.key): entry for entry in entries}
     found.setdefault((schema.LEASE, b""), BucketElement(schema.LEASE, b"", b""))
     for lease in attached - {0}:
         seconds = granted.get(lease, MISSING_LEASE_SECONDS)
         key, value = schema.encode_lease(schema.Lease(LeaseId(lease), seconds))
         found.setdefault((schema.LEASE, key), BucketElement(schema.LEASE, key, value))
-    return (found[each] for each in sorted(found))
+    return (found[name] for name in sorted(found))
 
 
 class _Survivors:

@@ -119,17 +119,17 @@ def restore(
     if plan.directory is None:
         rebuilt, sha256 = _write(point, plan, disk=disk, entropy=entropy, progress=progress)
         return RestoredPoint(plan, rebuilt, sha256.hex(), clock.monotonic() - began, compact)
-    wish = plan.directory
+    options = plan.directory
     with ExitStack() as stack:
-        place = wish.parent or plan.target
+        path = options.parent or plan.target
         # Use a directory inside a volume, and not beside it: the disk with the mount point may be small or read-only.
-        beside = stack.enter_context(scratch_directory(place)) if is_volume(place) else place.absolute().parent
+        beside = stack.enter_context(scratch_directory(path)) if is_volume(path) else path.absolute().parent
         private = open_private(point, beside, entropy=entropy, progress=progress, revision=plan.revision)
         store = stack.enter_context(private.store)
         facts = restoring.examine(store, skip_hash_check=False, progress=progress)
-        directory_plan = restoring.make_plan(facts, wish.changes, wish.cluster, wish.targets)
+        directory_plan = restoring.make_plan(facts, options.changes, options.cluster, options.targets)
         result = restoring.restore(
-            store, directory_plan, wish.cluster, wish.targets, disk=disk, progress=progress, parent=wish.parent
+            store, directory_plan, options.cluster, options.targets, disk=disk, progress=progress, parent=options.parent
         )
     seconds = clock.monotonic() - began
     return RestoredPoint(plan, private.rebuilt, private.sha256.hex(), seconds, compact, directory_plan, result)
@@ -143,11 +143,11 @@ def _require_room(plan: PointPlan, spilled: int) -> None:
     """
     if plan.is_of_history:
         return
-    size, wish = plan.written_bytes, plan.directory
-    place = plan.target if wish is None else wish.parent or plan.target
-    copies = 1 if wish is None or wish.changes != Changes() else 1 + len(wish.targets)
+    size, options = plan.written_bytes, plan.directory
+    path = plan.target if options is None else options.parent or plan.target
+    copies = 1 if options is None or options.changes != Changes() else 1 + len(options.targets)
     require_room(
-        place if is_volume(place) else place.absolute().parent,
+        path if is_volume(path) else path.absolute().parent,
         size + max(spilled, size * (copies - 1)),
         f"the restored backup {plan.manifest.id}",
         largest_file_bytes=size,

@@ -71,15 +71,15 @@ def verify(
             )
         )
     verified = []
-    for each in points:
+    for point in points:
         with contextlib.ExitStack() as pins:
             if clock is not None and level >= Level.REBUILT:
                 try:
-                    pins.enter_context(pinned(repository, each, clock=clock, entropy=entropy))
+                    pins.enter_context(pinned(repository, point, clock=clock, entropy=entropy))
                 except errors.PointNotFound:
                     continue
             began = clock.monotonic() if clock is not None else 0.0
-            outcome = verifier.verify(each, level)
+            outcome = verifier.verify(point, level)
             if outcome is None:
                 continue
             if drill is not None:

@@ -85,7 +85,7 @@ def what_remains(plan: HostPlan) -> tuple[str, ...]:
 
 def _other_hosts(plan: HostPlan) -> Iterable[str]:
     if isinstance(plan, RecoverPlan):
-        return [each.url for each in plan.others if each.url]
+        return [host.url for host in plan.others if host.url]
     return plan.endpoints if isinstance(plan, JoinPlan) else ()
 
 
@@ -105,6 +105,6 @@ def _members_at(url: str, plan: HostPlan, clock: Clock) -> set[str] | None:
         return None
     try:
         with Client(with_short_deadline([url], plan.credentials), clock=clock) as client:
-            return {hex_id(each.member_id) for each in client.cluster.members(linearizable=False).members}
+            return {hex_id(member.member_id) for member in client.cluster.members(linearizable=False).members}
     except BackstayError:
         return None

@@ -172,13 +172,13 @@ def exclusive(host: Host, disk: Disk) -> Iterator[Path]:
 
 def create(directory: Path, plan: HostPlan, disk: Disk, clock: Clock, task: str = _FIRST_TASK) -> RecoveryJournal:
     """Create the journal of a new recovery. Raises `TARGET_EXISTS` if another recovery has begun in the same second."""
-    place = directory / plan.id
-    with translated(place):
-        make_directories(disk, place, _MODE)
+    plan_dir = directory / plan.id
+    with translated(plan_dir):
+        make_directories(disk, plan_dir, _MODE)
     named = {} if task == _FIRST_TASK else {"task": task}
     line = {"kind": "plan", "at": clock.now().isoformat(), **named, "plan": plan_to_json(plan)}
-    write_durable(disk, place / NAME, _encoded(line))
-    return RecoveryJournal(place / NAME, [line], disk, clock)
+    write_durable(disk, plan_dir / NAME, _encoded(line))
+    return RecoveryJournal(plan_dir / NAME, [line], disk, clock)
 
 
 def newest(directory: Path, disk: Disk, clock: Clock) -> RecoveryJournal | None:

@@ -58,15 +58,15 @@ def plan_leave(facts: HostFacts, name: str, clock: Clock) -> LeavePlan:
             f"`{suggest('sudo backstay recover --stand-by --for {}', facts.cluster_name)}`, then "
             f"`{suggest('sudo backstay recover --from {} --gone {}', facts.data_directory, name)}`",
         ) from problem
-    leaving = next((each for each in members if name in (each.name, hex_id(each.member_id))), None)
+    leaving = next((member for member in members if name in (member.name, hex_id(member.member_id))), None)
     if leaving is None:
-        known = ", ".join(each.name or hex_id(each.member_id) for each in members)
+        known = ", ".join(member.name or hex_id(member.member_id) for member in members)
         raise errors.USAGE.error(f"the cluster has no member `{name}`", where="--leave", why=f"its members are {known}")
-    others = [each for each in members if each is not leaving]
+    others = [member for member in members if member is not leaving]
     serving = _serving(others, credentials, clock)
-    voters = [each for each in others if not each.is_learner]
-    if len([each for each in serving if not each.is_learner]) <= len(voters) // 2:
-        silent = ", ".join(each.name or hex_id(each.member_id) for each in voters if each not in serving)
+    voters = [member for member in others if not member.is_learner]
+    if len([member for member in serving if not member.is_learner]) <= len(voters) // 2:
+        silent = ", ".join(voter.name or hex_id(voter.member_id) for voter in voters if voter not in serving)
         raise errors.LEAVE_REFUSED.error(
             f"cannot remove {name}: the healthy members would not be a majority"
             if voters
@@ -83,8 +83,8 @@ def plan_leave(facts: HostFacts, name: str, clock: Clock) -> LeavePlan:
         member=hex_id(leaving.member_id),
         name=leaving.name or hex_id(leaving.member_id),
         is_here=leaving.name == facts.cluster_name,
-        endpoints=tuple(each.client_urls[0] for each in serving),
-        remaining=tuple(each.name for each in others),
+        endpoints=tuple(member.client_urls[0] for member in serving),
+        remaining=tuple(member.name for member in others),
         notices=tuple(_notices(leaving, len(voters))),
     )
 
@@ -104,10 +104,10 @@ def remove(member: str, name: str, endpoints: tuple[str, ...], credentials: Cred
 
 
 def _serving(members: list[Member], credentials: Credentials, clock: Clock) -> list[Member]:
-    started = [each for each in members if each.client_urls]
+    started = [member for member in members if member.client_urls]
     if not started:
         return []
-    healths = check_health(with_short_deadline([each.client_urls[0] for each in started], credentials), clock=clock)
+    healths = check_health(with_short_deadline([member.client_urls[0] for member in started], credentials), clock=clock)
     return [member for member, health in zip(started, healths, strict=True) if health.problem is None]
 
 

@@ -74,7 +74,7 @@ def distribution_of(found: EtcdHost) -> Distribution | None:
     """The distribution of this host; None if etcd does not belong to one of these distributions."""
     if found.server is not None and found.server.has_etcd:
         return Distribution(found.server.program)
-    is_openshift = any(each.kind is InstallationKind.OPENSHIFT for each in found.found)
+    is_openshift = any(installation.kind is InstallationKind.OPENSHIFT for installation in found.found)
     return Distribution.OPENSHIFT if is_openshift or (found.manifests / OPENSHIFT_MANIFEST).exists() else None
 
 
@@ -128,9 +128,11 @@ def prepare(
         keys = 0
         if writes:
             with scratch_directory(target.parent) as scratch:
-                place = Target(cluster.members[0].name, scratch / "data")
-                keys = restoring.restore(store, plan, cluster, (place,), disk=disk, progress=progress).live_key_count
-                _with_digest(place.directory / "member" / "snap" / "db", target, disk)
+                member_target = Target(cluster.members[0].name, scratch / "data")
+                keys = restoring.restore(
+                    store, plan, cluster, (member_target,), disk=disk, progress=progress
+                ).live_key_count
+                _with_digest(member_target.directory / "member" / "snap" / "db", target, disk)
     steps = (
         _talos(hosts, target)
         if distribution is Distribution.TALOS
@@ -208,7 +210,7 @@ def _hosts(members: Sequence[Member], here: str) -> list[tuple[str, str]]:
     """The name and address of each member in the source, this host first; placeholders if the source lists no members."""
     found = []
     own = re.compile(rf"{re.escape(here)}(-[0-9a-f]{{8}})?")  # k3s and RKE2 append eight digits to the name of the host
-    for member in sorted(members, key=lambda each: (own.fullmatch(each.name) is None, each.name)):
+    for member in sorted(members, key=lambda candidate: (own.fullmatch(candidate.name) is None, candidate.name)):
         host = next((host for url in (*member.client_urls, *member.peer_urls) if (host := urlsplit(url).hostname)), "")
         found.append((member.name or host, host))
     return found or [("the first host", "IP1"), ("each other host", "IP2")]

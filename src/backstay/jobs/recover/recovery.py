@@ -248,8 +248,8 @@ class Recovery:
             journal.add("rolled-back")
             return RollbackReport(
                 id=plan.id,
-                restored=tuple(str(each.live) for each in plan.exchanges if each.live.exists()),
-                kept=tuple(str(each.rejected) for each in plan.exchanges if each.rejected.exists()),
+                restored=tuple(str(exchange.live) for exchange in plan.exchanges if exchange.live.exists()),
+                kept=tuple(str(exchange.rejected) for exchange in plan.exchanges if exchange.rejected.exists()),
                 started=started,
                 journal=str(journal.path),
                 notes=what_remains(plan),

@@ -71,7 +71,7 @@ def plan_stand_by(
     `recovered` is the id of the recovery that has made this host a member, "" for none. `founder` and `is_founding` mean the same
     as in `StandByPlan`.
     """
-    host, names = of_host(facts, began, host_root, aside), ", ".join(each.name for each in facts.components)
+    host, names = of_host(facts, began, host_root, aside), ", ".join(component.name for component in facts.components)
     return StandByPlan(
         **host,
         cluster_name=facts.cluster_name,
@@ -95,8 +95,8 @@ def plan_stand_by(
 
 
 def _copies_in(aside: Path, facts: HostFacts) -> tuple[str, ...]:
-    own = {Path(each.place).name for each in facts.components}
-    return tuple(sorted(each.name for each in aside.iterdir() if each.name not in own)) if aside.is_dir() else ()
+    own = {Path(component.place).name for component in facts.components}
+    return tuple(sorted(path.name for path in aside.iterdir() if path.name not in own)) if aside.is_dir() else ()
 
 
 def _ways_back(recovered: str, founder: str) -> str:
@@ -126,12 +126,12 @@ def later_than(seen: Iterable[Survivor], began: datetime) -> datetime:
 
     So the new plan counts as the newest, even if the hosts' clocks differ.
     """
-    return max([began, *(datetime.fromtimestamp(seconds_of(each.at) + 1, UTC) for each in seen if each.at)])
+    return max([began, *(datetime.fromtimestamp(seconds_of(survivor.at) + 1, UTC) for survivor in seen if survivor.at)])
 
 
 def refuse_unknown_founder(founder: str, facts: HostFacts) -> None:
     """Raise `USAGE` if `founder` is not among the members that the files of this host name."""
-    names = {name_of(each) for each in known_members(facts.etcd, stored(facts.data_directory).members)}
+    names = {name_of(member) for member in known_members(facts.etcd, stored(facts.data_directory).members)}
     names.add(facts.cluster_name)
     if len(names) > 1 and founder not in names:
         raise errors.USAGE.error(

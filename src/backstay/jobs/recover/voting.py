@@ -74,9 +74,14 @@ def votes_of(survivors: Iterable[Survivor], known: Mapping[str, MemberId]) -> tu
     this host.
     """
     return tuple(
-        Vote(each.name, each.founder, seconds_of(each.at) if each.at else RELEASED, _has_founded(each, known))
-        for each in survivors
-        if each.stands_by or (each.at and each.founder == each.name)
+        Vote(
+            survivor.name,
+            survivor.founder,
+            seconds_of(survivor.at) if survivor.at else RELEASED,
+            _has_founded(survivor, known),
+        )
+        for survivor in survivors
+        if survivor.stands_by or (survivor.at and survivor.founder == survivor.name)
     )
 
 

@@ -46,27 +46,27 @@ def apply(repository: Repository, plan: Plan, key: SigningKey, *, now: datetime)
         raise errors.RETENTION_REFUSED.error(
             "the retention plan was refused, so no backup was marked for deletion",
             where=repository.store.location,
-            why="these safety checks failed: " + ", ".join(each.value for each in plan.refused),
+            why="these safety checks failed: " + ", ".join(guard.value for guard in plan.refused),
             next_step="read the plan with `backstay retention plan REPO`; if the plan is correct, repeat the "
-            "command with " + " ".join(f"--allow {each.value}" for each in plan.refused),
+            "command with " + " ".join(f"--allow {guard.value}" for guard in plan.refused),
         )
     require_maintainer(repository, key)
     reason = policy_text(plan.policy)[:LONGEST_REASON]
     drop, fading = plan.decision.drop, plan.fading
     manifests: list[Manifest] = []
-    for lineage in sorted({each.lineage for each in (*drop, *fading)}):
+    for lineage in sorted({point.lineage for point in (*drop, *fading)}):
         since = plan.heads[lineage]
         for kind, points, promised in ((Expiry, drop, plan.policy.window), (Fade, fading, plan.policy.all_within)):
-            own = [each for each in points if each.lineage == lineage]
+            own = [point for point in points if point.lineage == lineage]
             if own:
-                numbers = tuple(sorted(each.sequence for each in own))
+                numbers = tuple(sorted(point.sequence for point in own))
                 change = kind(numbers, plan.hash, reason, int(promised.total_seconds()))
                 made = commit_change(
                     repository, change, key, lineage=lineage, cluster=own[0].cluster, since=since, now=now
                 )
                 manifests.append(made)
                 since = made.sequence
-    return Applied(tuple(each.id for each in drop), tuple(manifests), tuple(each.id for each in fading))
+    return Applied(tuple(point.id for point in drop), tuple(manifests), tuple(point.id for point in fading))
 
 
 def undelete(
@@ -85,28 +85,28 @@ def undelete(
     if a running sweep might delete one of the points, and the errors of `apply`.
     """
     require_maintainer(repository, key)
-    doomed = {each.id for lineage in catalogue.lineages for each in lineage.states.swept}
+    doomed = {manifest.id for lineage in catalogue.lineages for manifest in lineage.states.swept}
     doomed |= {f"{lineage.id}-{number}" for lineage in catalogue.lineages for number in lineage.states.history_swept}
     with contextlib.ExitStack() as stack:
-        if not doomed.isdisjoint(each.id for each in points):
+        if not doomed.isdisjoint(manifest.id for manifest in points):
             stack.enter_context(maintaining(repository.store, clock or SystemClock()))
         sizes = stored_runs(repository)
-        changed = {each.id for each in recallable(catalogue, sizes)}
-        for each in points:
-            if each.id not in changed:
+        changed = {manifest.id for manifest in recallable(catalogue, sizes)}
+        for point in points:
+            if point.id not in changed:
                 raise errors.POINT_NOT_EXPIRED.error(
-                    f"the backup {each.id} is not marked for deletion, so it cannot be brought back",
+                    f"the backup {point.id} is not marked for deletion, so it cannot be brought back",
                     where=repository.store.location,
                 )
         manifests = []
         for lineage in catalogue.lineages:
-            own = [each for each in points if each.lineage == lineage.id]
-            named = {each.sequence: each for each in lineage.manifests}
-            bare = [each for each in own if not has_history(named[each.sequence], sizes)]
+            own = [manifest for manifest in points if manifest.lineage == lineage.id]
+            named = {manifest.sequence: manifest for manifest in lineage.manifests}
+            bare = [manifest for manifest in own if not has_history(named[manifest.sequence], sizes)]
             since = lineage.last
             for kind, chosen in ((Recall, own), (Fade, bare)):
                 if chosen:
-                    numbers = tuple(sorted(each.sequence for each in chosen))
+                    numbers = tuple(sorted(manifest.sequence for manifest in chosen))
                     shortened = reason[:LONGEST_REASON]
                     change = Recall(numbers, shortened) if kind is Recall else Fade(numbers, "", shortened, 0)
                     made = commit_change(
@@ -114,7 +114,7 @@ def undelete(
                     )
                     manifests.append(made)
                     since = made.sequence
-    return Applied(tuple(each.id for each in points), tuple(manifests))
+    return Applied(tuple(manifest.id for manifest in points), tuple(manifests))
 
 
 def recallable(catalogue: Catalogue, sizes: Mapping[str, int]) -> tuple[Manifest, ...]:
@@ -122,8 +122,8 @@ def recallable(catalogue: Catalogue, sizes: Mapping[str, int]) -> tuple[Manifest
 
     `sizes` has the size of each stored run.
     """
-    named = {each.id: each for lineage in catalogue.lineages for each in lineage.manifests}
-    faded = (each for each in catalogue.points if each.is_state_only and has_history(named[each.id], sizes))
+    named = {manifest.id: manifest for lineage in catalogue.lineages for manifest in lineage.manifests}
+    faded = (point for point in catalogue.points if point.is_state_only and has_history(named[point.id], sizes))
     return (*leaving(catalogue, sizes), *faded)
 
 
@@ -186,7 +186,9 @@ def require_maintainer(repository: Repository, key: SigningKey) -> None:
             why=f"its public key is {key.public}",
         )
     if not writer.maintains:
-        maintainers = ", ".join(each.label for each in repository.trust.writers if each.maintains)
+        maintainers = ", ".join(
+            trusted_writer.label for trusted_writer in repository.trust.writers if trusted_writer.maintains
+        )
         raise errors.SIGNING_KEY_INVALID.error(
             f"the key of {writer.label} may add backups, but not mark or delete backups",
             where=repository.store.location,

@@ -109,9 +109,9 @@ class Circumstances:
 def plan_lineage(lineage: Lineage, around: Circumstances) -> LineageSweep:
     """The deletable objects of `lineage`, which must be sound."""
     states = lineage.states
-    by_number = {each.sequence: each for each in (*lineage.manifests, *lineage.ignored)}
+    by_number = {manifest.sequence: manifest for manifest in (*lineage.manifests, *lineage.ignored)}
     undeleted = still_readable(states, around.sizes)
-    swept = {each.sequence for each in undeleted}
+    swept = {manifest.sequence for manifest in undeleted}
     going: list[Manifest] = []
     waiting: list[tuple[Manifest, str]] = []
     for point in (*states.expired, *undeleted):
@@ -120,9 +120,13 @@ def plan_lineage(lineage: Lineage, around: Circumstances) -> LineageSweep:
         else:
             going.append(point)
     staying = (*states.points, *(point for point, _ in waiting))
-    losing = [each for each in staying if each.is_state_only and _may_fade(each, states.fades[each.sequence], around)]
+    losing = [
+        manifest
+        for manifest in staying
+        if manifest.is_state_only and _may_fade(manifest, states.fades[manifest.sequence], around)
+    ]
     needed = _needed(lineage, staying, losing, by_number, around)
-    named = {run.name for each in by_number.values() for run in each.runs} | states.swept_runs
+    named = {run.name for manifest in by_number.values() for run in manifest.runs} | states.swept_runs
     stored = around.of_lineage.get(lineage.id, ())
     own = [blob for blob in stored if names.is_run(blob.name) and blob.name not in around.batches]
     unneeded = (
@@ -132,19 +136,21 @@ def plan_lineage(lineage: Lineage, around: Circumstances) -> LineageSweep:
     )
     runs = tuple(itertools.islice(unneeded, MOST_RUNS))
     ending = {blob.name for blob in runs}
-    fading = tuple(each for each in losing if not ending.isdisjoint(_history(by_number[each.sequence])))
-    wanted = {each.sequence for each in staying} | {row.sequence for row in states.rows if row.run.name in needed}
+    fading = tuple(manifest for manifest in losing if not ending.isdisjoint(_history(by_number[manifest.sequence])))
+    wanted = {manifest.sequence for manifest in staying} | {
+        row.sequence for row in states.rows if row.run.name in needed
+    }
     # The first manifest that names a run also lists the run's key slots. Without this list, nobody would notice a damaged slot.
     wanted |= set(_first_named(needed, by_number).values())
     floor, is_new, above = _floor(lineage, min(wanted, default=lineage.last), by_number, around)
     numbers = ((blob.name, names.manifest_place(blob.name)) for blob in stored)
-    below = sorted(name for name, place in numbers if place is not None and place[1] < above)
+    below = sorted(name for name, position in numbers if position is not None and position[1] < above)
     return LineageSweep(
         lineage.id,
-        next((each.cluster for each in reversed(lineage.manifests)), ""),
+        next((manifest.cluster for manifest in reversed(lineage.manifests)), ""),
         lineage.last,
-        tuple(each for each in going if each.sequence not in swept),
-        tuple(each for each in going if each.sequence in swept),
+        tuple(manifest for manifest in going if manifest.sequence not in swept),
+        tuple(manifest for manifest in going if manifest.sequence in swept),
         runs,
         tuple(sorted(ending - states.swept_runs)),
         floor,
@@ -170,7 +176,7 @@ def _why_it_waits(point: Manifest, mark: Manifest, around: Circumstances) -> str
 def _may_fade(point: Manifest, fade: Manifest, around: Circumstances) -> bool:
     """Whether a point that is state-only can lose the runs of its history now."""
     kept = (around.held, around.pinned, around.protected_history)
-    return around.age(fade) >= around.grace and not any(point.id in each for each in kept)
+    return around.age(fade) >= around.grace and not any(point.id in ids for ids in kept)
 
 
 def _first_named(needed: Collection[str], by_number: Mapping[int, Manifest]) -> dict[str, int]:
@@ -195,11 +201,11 @@ def _needed(
     around: Circumstances,
 ) -> set[str]:
     """The runs that must stay. Points in `losing` do not need the runs of their history."""
-    bare, sizes = {each.sequence for each in losing}, around.sizes
+    bare, sizes = {manifest.sequence for manifest in losing}, around.sizes
 
-    settled = {each.id for each in lineage.states.rows if around.age(by_number[each.sequence]) >= around.grace}
+    settled = {row.id for row in lineage.states.rows if around.age(by_number[row.sequence]) >= around.grace}
     settled &= set(around.proven)
-    needed = {run.name for each in lineage.ignored for run in each.runs}
+    needed = {run.name for manifest in lineage.ignored for run in manifest.runs}
     for point in staying:
         # A commit may have dropped the history of a point without a good reason. The point's own manifest still names this history.
         named = by_number[point.sequence]
@@ -221,9 +227,9 @@ def _floor(
     first = min(by_number)
     begins = max(number for number in by_number if number - 1 not in by_number)
     current = None
-    for each in reversed(lineage.manifests):
-        if isinstance(each.change, Sweep):
-            current = each.change.floor if around.writer in ("", each.writer) else None
+    for manifest in reversed(lineage.manifests):
+        if isinstance(manifest.change, Sweep):
+            current = manifest.change.floor if around.writer in ("", manifest.writer) else None
             break
     if current is not None and (
         current.sequence not in by_number or by_number[current.sequence].sha256 != current.sha256

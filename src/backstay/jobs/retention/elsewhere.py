@@ -26,12 +26,12 @@ def held_by(points: Iterable[Manifest], other: Repository) -> frozenset[str]:
     """The ids of those `points` that the repository `other` has too, if they were verified in `other` to `intact` or better."""
     verified = newest_by_point(read_facts(other))
     held = [
-        each
-        for each in read_catalogue(other).require_sound().points
-        if each.id in verified and rank(verified[each.id][1].level) >= rank(ENOUGH)
+        point
+        for point in read_catalogue(other).require_sound().points
+        if point.id in verified and rank(verified[point.id][1].level) >= rank(ENOUGH)
     ]
-    ids, readings = {each.id for each in held}, {(each.cluster, each.time) for each in held}
-    return frozenset(each.id for each in points if each.id in ids or (each.cluster, each.time) in readings)
+    ids, readings = {manifest.id for manifest in held}, {(manifest.cluster, manifest.time) for manifest in held}
+    return frozenset(point.id for point in points if point.id in ids or (point.cluster, point.time) in readings)
 
 
 def held_elsewhere(points: Sequence[Manifest], others: Iterable[Opened], *, promised: timedelta) -> frozenset[str]:
@@ -40,8 +40,8 @@ def held_elsewhere(points: Sequence[Manifest], others: Iterable[Opened], *, prom
     A point needs no copy if it is older than the newest point by more than `promised`. A repository that cannot be read counts as
     empty.
     """
-    newest = max((each.time for each in points), default=None)
-    found = {each.id for each in points if newest is not None and newest - each.time > promised}
+    newest = max((point.time for point in points), default=None)
+    found = {point.id for point in points if newest is not None and newest - point.time > promised}
     for opened in others:
         try:
             with opened() as repository:

@@ -42,7 +42,10 @@ def every_point(catalogue: Catalogue, sizes: Mapping[str, int]) -> tuple[Manifes
 def leaving(catalogue: Catalogue, sizes: Mapping[str, int]) -> tuple[Manifest, ...]:
     """The marked points, and those that a sweep has named but not deleted."""
     undeleted = (
-        each for lineage in catalogue.lineages if lineage.states.swept for each in still_readable(lineage.states, sizes)
+        manifest
+        for lineage in catalogue.lineages
+        if lineage.states.swept
+        for manifest in still_readable(lineage.states, sizes)
     )
     return (*catalogue.expired, *undeleted)
 
@@ -65,33 +68,33 @@ def judge(
     """Apply `policy` to the points of `cluster` (empty for all). Points of other clusters stay."""
     levels = {name: rank(point.level) for name, (_, point) in newest_by_point(facts).items()}
     points = [
-        point_of(each, stored.get(each.where), levels.get(each.id, -1))
-        for each in every
-        if cluster in ("", each.cluster)
+        point_of(manifest, stored.get(manifest.where), levels.get(manifest.id, -1))
+        for manifest in every
+        if cluster in ("", manifest.cluster)
     ]
     decision = decide(points, now, policy, kept)
-    faded = {each.id for each in fading_points(decision)}
+    faded = {point.id for point in fading_points(decision)}
     reasons = decision.reasons
     wanted = {
-        each.id: f"the policy keeps it: {reasons[each.id][0]}"
-        if each.id in reasons
+        manifest.id: f"the policy keeps it: {reasons[manifest.id][0]}"
+        if manifest.id in reasons
         else "it belongs to another cluster"
-        for each in every
-        if reasons.get(each.id, ("",))
+        for manifest in every
+        if reasons.get(manifest.id, ("",))
     }
-    return Judgement(wanted, {each.id for each in every if each.id not in faded})
+    return Judgement(wanted, {manifest.id for manifest in every if manifest.id not in faded})
 
 
 def disputed_points(
     repository: Repository, catalogue: Catalogue, facts: Sequence[Fact], policy: Policy, now: datetime, *, cluster: str
 ) -> tuple[Manifest, ...]:
     """The points of `cluster` that are marked, or that a sweep has named, although `policy` keeps them."""
-    going = [each for each in leaving_points(repository, catalogue) if each.cluster == cluster]
+    going = [point for point in leaving_points(repository, catalogue) if point.cluster == cluster]
     if not going:
         return ()
     stored = {blob.name: blob for blob in repository.store.list(names.MANIFESTS)}
     judged = judge((*catalogue.points, *going), stored, facts, policy, now, cluster=cluster)
-    return tuple(each for each in going if each.id in judged.wanted)
+    return tuple(manifest for manifest in going if manifest.id in judged.wanted)
 
 
 def notice(repository: Repository, catalogue: Catalogue) -> str:
@@ -105,10 +108,10 @@ def notice(repository: Repository, catalogue: Catalogue) -> str:
     going = leaving_points(repository, catalogue)
     total = len(catalogue.points) + len(going)
     marks = {lineage.id: lineage.states.marks for lineage in catalogue.lineages}
-    unmarked = [each for each in going if isinstance(marks[each.lineage][each.sequence].change, Sweep)]
+    unmarked = [manifest for manifest in going if isinstance(marks[manifest.lineage][manifest.sequence].change, Sweep)]
     if len(going) <= LARGEST_SHARE * total and not unmarked:
         return ""
-    last = max((marks[each.lineage][each.sequence] for each in going), key=lambda mark: mark.time)
+    last = max((marks[manifest.lineage][manifest.sequence] for manifest in going), key=lambda mark: mark.time)
     writer = repository.trust.writer(last.writer)
     return (
         f"{len(going)} of {total} backups are marked for deletion, or listed as deleted although they still exist; "

@@ -38,8 +38,8 @@ def find_leftovers(
     now: datetime,
 ) -> tuple[str, ...]:
     """The names of the objects that are useless after `sweeps`."""
-    going = {point.id for each in sweeps for point in each.going}
-    there = {each.id for each in (*catalogue.points, *catalogue.expired)} - going
+    going = {point.id for sweep in sweeps for point in sweep.going}
+    there = {point.id for point in (*catalogue.points, *catalogue.expired)} - going
     return (
         *_slots(repository, catalogue, sweeps, stored, now),
         *_facts(repository, there, now),
@@ -56,14 +56,14 @@ def _slots(
     now: datetime,
 ) -> Iterator[str]:
     slots = [(name, epoch) for name in stored if (epoch := names.slot_epoch(name)) is not None]
-    below = {name for each in sweeps for name in each.manifests}
+    below = {name for sweep in sweeps for name in sweep.manifests}
     staying = [
-        each
+        manifest
         for lineage in catalogue.lineages
-        for each in (*lineage.manifests, *lineage.ignored)
-        if each.where not in below
+        for manifest in (*lineage.manifests, *lineage.ignored)
+        if manifest.where not in below
     ]
-    named = {names.slot_epoch(slot.name) for each in staying for slot in each.slots}
+    named = {names.slot_epoch(slot.name) for manifest in staying for slot in manifest.slots}
     limit = now - EPOCH_AGE
     changed: dict[EpochId, datetime] = {}
     for name, epoch in slots:
@@ -72,7 +72,7 @@ def _slots(
     old = {epoch for epoch, time in changed.items() if epoch not in named and epoch.day < day and time < limit}
     if not old:
         return
-    removed = {blob.name for each in sweeps for blob in each.runs}
+    removed = {blob.name for sweep in sweeps for blob in sweep.runs}
     for name in stored:
         if names.is_run(name) and name not in removed:
             old.discard(_epoch_of(repository, name, old))
@@ -95,11 +95,11 @@ def _facts(repository: Repository, there: set[str], now: datetime) -> Iterator[s
     best = {id(fact) for fact, _ in fact_documents.newest_by_point([fact for _, fact in found]).values()}
     newest: dict[str, int] = {}
     for _, fact in found:
-        for each in fact.points:
-            newest[each.point] = id(fact)
+        for point in fact.points:
+            newest[point.point] = id(fact)
     for name, fact in found:
-        wanted = any(each.point in there for each in fact.points)
-        is_last_word = id(fact) in best or id(fact) in {newest[each.point] for each in fact.points}
+        wanted = any(point_fact.point in there for point_fact in fact.points)
+        is_last_word = id(fact) in best or id(fact) in {newest[point_fact.point] for point_fact in fact.points}
         if now - fact.time >= DOCUMENT_AGE and not (wanted and is_last_word):
             yield name
 
@@ -108,9 +108,9 @@ def _proofs(repository: Repository, now: datetime) -> Iterator[str]:
     found = proof_documents.read_named_proofs(repository)
     newest: dict[str, str] = {}
     for name, proof in found:
-        for each in proof.recipients:
-            if each.is_whole:
-                newest[each.recipient] = name
+        for recipient in proof.recipients:
+            if recipient.is_whole:
+                newest[recipient.recipient] = name
     wanted = set(newest.values())
     yield from (name for name, proof in found if name not in wanted and now - proof.time >= DOCUMENT_AGE)
 

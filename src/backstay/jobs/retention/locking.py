@@ -61,7 +61,7 @@ def lock_point(
     If `new_runs` is given, only these runs are locked. Runs of earlier points are locked already, and `extend_locks` extends their
     locks before they end.
     """
-    documents = (names.DESCRIPTION, *(names.trust(each) for each in range(1, repository.trust.number + 1)))
+    documents = (names.DESCRIPTION, *(names.trust(number) for number in range(1, repository.trust.number + 1)))
     wanted = dict.fromkeys(documents, lock_until("manifest", point.time, policy))
     for name, span in _spans([point], policy).items():
         if new_runs is None or name in new_runs or not name.startswith(names.RUNS):
@@ -99,7 +99,10 @@ def _spans(points: Iterable[Manifest], policy: Policy) -> dict[str, _Span]:
     """How long each object of `points` must be locked."""
     found: dict[str, _Span] = {}
     for point in points:
-        objects = [(each.name, each.kind.label if isinstance(each, RunReference) else "slot") for each in point.objects]
+        objects = [
+            (reference.name, reference.kind.label if isinstance(reference, RunReference) else "slot")
+            for reference in point.objects
+        ]
         for name, kind in (*objects, (point.where, "manifest")):
             until = lock_until(kind, point.time, policy)
             known = found.get(name, _Span(point.time, until, until))

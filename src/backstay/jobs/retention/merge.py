@@ -84,8 +84,8 @@ def plan_merge(
     found = {}
     for lineage in lineages:
         states = lineage.states
-        doubtful = set() if merges is None else {each.run.name for each in states.rows if each.id in merges.doubtful}
-        points = [each for each in states.points if cluster in ("", each.cluster)]
+        doubtful = set() if merges is None else {row.run.name for row in states.rows if row.id in merges.doubtful}
+        points = [point for point in states.points if cluster in ("", point.cluster)]
         by_name = {run.name: run for point in points for run in point.runs}
         rows = thinning.merges(tuple(run.name for run in point.of_kind(*_CHAIN)) for point in points)
         pieces = [piece for row in rows for piece in _pieces([by_name[name] for name in row], largest, doubtful)]
@@ -100,7 +100,7 @@ def _pieces(
     """Split the row so that no merged run is too large for the store. Leaves out `doubtful` runs."""
     piece: list[RunReference] = []
     for run in row:
-        is_too_large = largest is not None and sum(each.size for each in piece) + run.size > largest
+        is_too_large = largest is not None and sum(earlier.size for earlier in piece) + run.size > largest
         if piece and (is_too_large or run.name in doubtful):
             if len(piece) > 1:
                 yield tuple(piece)
@@ -198,37 +198,39 @@ def _merge_lineage(
             found.append(ROW_BROKEN.at(f"{lineage.id}, {len(runs)} runs", str(problem)))
             continue
         before += runs
-        merged.append(MergedRow(Row(run.name, tuple(each.name for each in runs)), run, lineage.last + 1, writer.now))
-        progress.advance(sum(each.size for each in runs))
+        merged.append(
+            MergedRow(Row(run.name, tuple(original.name for original in runs)), run, lineage.last + 1, writer.now)
+        )
+        progress.advance(sum(original.size for original in runs))
     if not merged:
         return Merged(merges=Proven(frozenset(), findings=tuple(found)))
-    require_runs(repository.store, tuple(each.run for each in merged))
+    require_runs(repository.store, tuple(row.run for row in merged))
     _require_coherent(repository, states.points, merged, progress)
     lease.check()
     commit_change(
         repository,
-        Merge(tuple(each.row for each in merged)),
+        Merge(tuple(row.row for row in merged)),
         key,
         lineage=lineage.id,
         cluster=lineage.manifests[-1].cluster,
         since=lineage.last,
         now=clock.now(),
-        runs=tuple(each.run for each in merged),
+        runs=tuple(row.run for row in merged),
         slots=slots,
     )
     return Merged(
         len(merged),
         len(before),
         sum(run.size for run in before),
-        sum(each.run.size for each in merged),
-        Proven(frozenset(each.id for each in merged), findings=tuple(found)),
+        sum(row.run.size for row in merged),
+        Proven(frozenset(row.id for row in merged), findings=tuple(found)),
     )
 
 
 def _points_with(points: Sequence[Manifest], runs: Sequence[RunReference]) -> list[Manifest]:
     """The points that contain all of `runs` in this order, with no other run in between."""
     names_of = [run.name for run in runs]
-    return [each for each in points if place_of(names_of, each.runs) is not None]
+    return [point for point in points if place_of(names_of, point.runs) is not None]
 
 
 def _require_coherent(
@@ -241,7 +243,7 @@ def _require_coherent(
     """
     beginning = rows_by_first_run(merged)
     changed = [
-        (each, replace(each, runs=runs)) for each in points if (runs := resolve(each.runs, beginning)) != each.runs
+        (point, replace(point, runs=runs)) for point in points if (runs := resolve(point.runs, beginning)) != point.runs
     ]
     progress.begin("proving", None)
     for pairs in (changed, changed[::-1]):

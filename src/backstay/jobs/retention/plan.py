@@ -74,8 +74,8 @@ class Plan:
         content = {
             "repository": self.repository,
             "policy": policy_text(self.policy),
-            "drop": sorted(each.id for each in self.decision.drop),
-            "fade": sorted(each.id for each in self.fading),
+            "drop": sorted(point.id for point in self.decision.drop),
+            "fade": sorted(point.id for point in self.fading),
             "frees": sorted(run.name for run in self.frees),
         }
         return hashlib.sha256(json.dumps(content, sort_keys=True).encode()).hexdigest()
@@ -113,9 +113,14 @@ def make_plan(
     levels = {name: rank(point.level) for name, (_, point) in verified.items()}
     heads = _two_newest(manifests)
     points = [
-        point_of(each, stored.get(each.where), levels.get(each.id, -1), readable(each) if each.id in heads else None)
-        for each in manifests
-        if cluster in ("", each.cluster)
+        point_of(
+            manifest,
+            stored.get(manifest.where),
+            levels.get(manifest.id, -1),
+            readable(manifest) if manifest.id in heads else None,
+        )
+        for manifest in manifests
+        if cluster in ("", manifest.cluster)
     ]
     held = {point for hold in holds if hold.is_active(now) for point in hold.points}
     decision = decide(points, now, policy, Kept(held, pinned, copied))
@@ -130,9 +135,9 @@ def make_plan(
     if gradual and refusing(guards, allowed) == (Guard.MANY_POINTS,):
         decision = only_oldest(decision, int(LARGEST_SHARE * len(decision.points)))
         guards = judged(decision)
-    merging = merges(tuple(run.name for run in _chain(each)) for each in _remaining(manifests, decision))
-    linking = {name for each in merging for name in each}
-    links = {run.name: run for each in manifests for run in _chain(each) if run.name in linking}
+    merging = merges(tuple(run.name for run in _chain(manifest)) for manifest in _remaining(manifests, decision))
+    linking = {name for run_names in merging for name in run_names}
+    links = {run.name: run for manifest in manifests for run in _chain(manifest) if run.name in linking}
     return Plan(
         repository.id,
         policy,
@@ -142,7 +147,7 @@ def make_plan(
         len(merging),
         guards,
         refusing(guards, allowed),
-        {each.id: each.last for each in catalogue.lineages},
+        {lineage.id: lineage.last for lineage in catalogue.lineages},
         fading,
     )
 
@@ -152,10 +157,10 @@ def promised_before(catalogue: Catalogue, cluster: str = "") -> Reach:
 
     def newest(kind: type[Expiry | Fade]) -> timedelta:
         marks = [
-            (each.time, each.change.window)
+            (manifest.time, manifest.change.window)
             for lineage in catalogue.lineages
-            for each in lineage.manifests
-            if isinstance(each.change, kind) and cluster in ("", each.cluster)
+            for manifest in lineage.manifests
+            if isinstance(manifest.change, kind) and cluster in ("", manifest.cluster)
         ]
         return timedelta(seconds=max(marks)[1]) if marks else timedelta(0)
 
@@ -187,15 +192,15 @@ def point_of(manifest: Manifest, stored: Blob | None, level: int, facts: PointFa
 def _two_newest(manifests: Sequence[Manifest]) -> set[str]:
     """The ids of the last two points of each cluster. Only these are decrypted, to compare their numbers of keys."""
     clusters: dict[str, list[Manifest]] = {}
-    for each in manifests:
-        clusters.setdefault(each.cluster, []).append(each)
-    return {each.id for own in clusters.values() for each in own[-2:]}
+    for manifest in manifests:
+        clusters.setdefault(manifest.cluster, []).append(manifest)
+    return {point.id for own in clusters.values() for point in own[-2:]}
 
 
 def _remaining(manifests: Sequence[Manifest], decision: Decision) -> tuple[Manifest, ...]:
     """The points that stay, including those that the decision does not cover."""
-    gone = {each.id for each in decision.drop}
-    return tuple(each for each in manifests if each.id not in gone)
+    gone = {point.id for point in decision.drop}
+    return tuple(manifest for manifest in manifests if manifest.id not in gone)
 
 
 def _chain(manifest: Manifest) -> tuple[RunReference, ...]:
@@ -210,20 +215,22 @@ def _fading(
     policy: Policy,
 ) -> tuple[Point, ...]:
     """The points whose history can be dropped. A cluster is left out until its oldest history has been expired for `together`."""
-    having = {each.id: each for each in manifests if each.of_kind(ObjectClass.HISTORY)}
-    found = [each for each in fading_points(decision) if each.id in having]
+    having = {manifest.id: manifest for manifest in manifests if manifest.of_kind(ObjectClass.HISTORY)}
+    found = [point for point in fading_points(decision) if point.id in having]
     if copied is not None:
-        found = [each for each in found if each.id in copied]
-    newest = {each.cluster: decision.times[each.id] for each in decision.points}
+        found = [point for point in found if point.id in copied]
+    newest = {point.cluster: decision.times[point.id] for point in decision.points}
     waited = {
-        each.cluster: newest[each.cluster] - policy.all_within - decision.times[each.id] for each in reversed(found)
+        point.cluster: newest[point.cluster] - policy.all_within - decision.times[point.id] for point in reversed(found)
     }
-    return tuple(each for each in found if waited[each.cluster] >= together)
+    return tuple(point for point in found if waited[point.cluster] >= together)
 
 
 def _freed(manifests: Sequence[Manifest], decision: Decision, fading: Sequence[Point]) -> tuple[RunReference, ...]:
-    bare = {each.id for each in fading}
-    kept = (without_history(each) if each.id in bare else each for each in _remaining(manifests, decision))
-    needed = {run.name for each in kept for run in each.runs}
-    freed = {run.name: run for each in manifests for run in each.runs if run.name not in needed}
+    bare = {point.id for point in fading}
+    kept = (
+        without_history(manifest) if manifest.id in bare else manifest for manifest in _remaining(manifests, decision)
+    )
+    needed = {run.name for manifest in kept for run in manifest.runs}
+    freed = {run.name: run for manifest in manifests for run in manifest.runs if run.name not in needed}
     return tuple(freed[name] for name in sorted(freed))

@@ -65,11 +65,11 @@ def prove_rows(
             # A merged run can replace earlier merged runs. As long as an earlier merged run is not proven, the runs that it has
             # replaced are compared instead.
             points = reading.get(row.run.name, ())
-            resting = [(each, runs) for each in points if (runs := replaced_by(row, each, sizes, proven))]
+            resting = [(point, runs) for point in points if (runs := replaced_by(row, point, sizes, proven))]
             if not resting:
                 continue
             try:
-                floor = compactions.lowest([each for each, _ in resting])
+                floor = compactions.lowest([manifest for manifest, _ in resting])
                 for originals in dict.fromkeys(runs for _, runs in resting):
                     prove_row(repository, lineage.id, originals, row.run, floor)
                     _require_recipients(repository, row.run, originals)
@@ -97,12 +97,12 @@ class Compactions:
 
     def __init__(self, repository: Repository, lineage: Lineage, sizes: Mapping[str, int]) -> None:
         self._repository, self._sizes = repository, sizes
-        self._named = {each.sequence: each for each in lineage.manifests}
+        self._named = {manifest.sequence: manifest for manifest in lineage.manifests}
         self._known: dict[int, int] = {}
 
     def lowest(self, points: Sequence[Manifest]) -> int:
         """The lowest compact revision of `points`. Raises `KEY_UNAVAILABLE`."""
-        return min(self._of(each) for each in points)
+        return min(self._of(point) for point in points)
 
     def _of(self, point: Manifest) -> int:
         if point.sequence not in self._known:
@@ -117,14 +117,14 @@ def _require_recipients(repository: Repository, run: RunReference, originals: Se
     """Raise `POINT_UNPROVEN` if a recipient can open all originals, but has no slot for the merged run."""
     if not repository.is_sealed:
         return
-    trusted = {each.id for each in repository.trust.recipients}
+    trusted = {recipient.id for recipient in repository.trust.recipients}
 
     def readers(of: RunReference) -> set[str]:
         header = b"".join(repository.store.get(of.name, length=HEADER_SIZE))
         slots = repository.store.list(f"{names.KEYS}{decode_header(header, of.name).epoch}/")
         return trusted & {names.slot_recipient(slot.name) for slot in slots}
 
-    lost = set.intersection(*(readers(each) for each in originals)) - readers(run)
+    lost = set.intersection(*(readers(original) for original in originals)) - readers(run)
     if lost:
         raise errors.POINT_UNPROVEN.error(
             f"some recipients cannot decrypt the merged file; number of these recipients: {len(lost)}",

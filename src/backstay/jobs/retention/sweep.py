@@ -66,7 +66,11 @@ class SweepPlan:
     @property
     def freed_bytes(self) -> int:
         """The size of all runs and batches to delete."""
-        return sum(blob.size for blobs in (self.batches, *(each.runs for each in self.lineages)) for blob in blobs)
+        return sum(
+            blob.size
+            for blobs in (self.batches, *(lineage_sweep.runs for lineage_sweep in self.lineages))
+            for blob in blobs
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,9 +111,9 @@ def plan_sweep(
         judged = judge(every, around.stored, read_facts(repository), policy, now, cluster=cluster, kept=kept)
         around = replace(around, protected=judged.wanted, protected_history=judged.with_history)
     merges = prove_rows(repository, catalogue.lineages, around.sizes, proven)
-    batches = frozenset(each.name for each in batches_in(around.stored.values(), catalogue.named_runs))
+    batches = frozenset(batch.name for batch in batches_in(around.stored.values(), catalogue.named_runs))
     around = replace(around, proven=merges.rows, batches=batches)
-    lineages = tuple(plan_lineage(each, around) for each in catalogue.lineages if each.last)
+    lineages = tuple(plan_lineage(lineage, around) for lineage in catalogue.lineages if lineage.last)
     return SweepPlan(
         lineages,
         tuple(_orphans(catalogue, around)),
@@ -169,17 +173,19 @@ def sweep(
 
 
 def _commit(repository: Repository, plan: SweepPlan, key: SigningKey, lease: MaintenanceLease, clock: Clock) -> None:
-    for each in plan.lineages:
-        if each.needs_commit:
+    for lineage_sweep in plan.lineages:
+        if lineage_sweep.needs_commit:
             lease.check()
-            change = Sweep(tuple(point.sequence for point in each.going), each.undeclared, each.floor)
+            change = Sweep(
+                tuple(point.sequence for point in lineage_sweep.going), lineage_sweep.undeclared, lineage_sweep.floor
+            )
             commit_change(
                 repository,
                 change,
                 key,
-                lineage=each.lineage,
-                cluster=each.cluster,
-                since=each.last,
+                lineage=lineage_sweep.lineage,
+                cluster=lineage_sweep.cluster,
+                since=lineage_sweep.last,
                 now=clock.now(),
                 only_after_backups=False,
             )
@@ -200,24 +206,26 @@ class _Deleting:
         pinned = pinned_points(self._repository.store, self._lease.now())
         spared, manifests, points = self._spared(pinned), 0, tuple[str, ...]()
         read = {
-            each.lineage for each in plan.lineages if any(point.id in pinned for point in (*each.going, *each.again))
+            planned.lineage
+            for planned in plan.lineages
+            if any(point.id in pinned for point in (*planned.going, *planned.again))
         }
         self._progress.begin("deleting", plan.freed_bytes)
-        for each in plan.lineages:
-            undeclared = set(each.undeclared) if self._only_declared else set()
-            runs = [blob for blob in each.runs if blob.name not in spared and blob.name not in undeclared]
+        for swept in plan.lineages:
+            undeclared = set(swept.undeclared) if self._only_declared else set()
+            runs = [blob for blob in swept.runs if blob.name not in spared and blob.name not in undeclared]
             self._delete([(blob.name, blob.size) for blob in runs])
             # Delete the oldest manifests first, and stop at the first locked one, so that the remaining chain has no gap.
-            if each.lineage not in read and not (self._only_declared and each.is_floor_new):
+            if swept.lineage not in read and not (self._only_declared and swept.is_floor_new):
                 before = self._removed
-                self._delete([(name, 0) for name in each.manifests], stop_at_locked=True)
+                self._delete([(name, 0) for name in swept.manifests], stop_at_locked=True)
                 manifests += self._removed - before
         self._delete([(blob.name, blob.size) for blob in plan.batches])
         if not self._only_declared:
             # If a reader has just pinned a point, the reader needs the key slots too.
             self._delete([(name, 0) for name in (*plan.orphans, *(() if read else plan.leftovers))])
             remove_stale_pins(self._repository.store, self._lease.now())
-            points = tuple(point.id for each in plan.lineages for point in each.going)
+            points = tuple(point.id for planned in plan.lineages for point in planned.going)
         return Swept(points, self._removed, self._freed_bytes, tuple(self._locked), manifests)
 
     def _spared(self, pinned: Collection[str]) -> set[str]:
@@ -249,8 +257,8 @@ class _Deleting:
 
 
 def _refuse_many(repository: Repository, plan: SweepPlan) -> None:
-    going = sum(len(each.going) + len(each.again) for each in plan.lineages)
-    fading = sum(len(each.fading) for each in plan.lineages)
+    going = sum(len(lineage_sweep.going) + len(lineage_sweep.again) for lineage_sweep in plan.lineages)
+    fading = sum(len(lineage_sweep.fading) for lineage_sweep in plan.lineages)
     if fading > LARGEST_SHARE * plan.points:
         raise errors.RETENTION_REFUSED.error(
             f"{fading} of {plan.points} backups would lose their older revisions",
@@ -278,7 +286,7 @@ def _circumstances(repository: Repository, now: datetime, grace: timedelta) -> C
 
 def _orphans(catalogue: Catalogue, around: Circumstances) -> Iterator[str]:
     """Old runs of lineages without a manifest. No commit can name them before they are deleted, so they must be very old."""
-    known = {each.id for each in catalogue.lineages if each.last}
+    known = {lineage.id for lineage in catalogue.lineages if lineage.last}
     for name, blob in around.stored.items():
         if around.now - blob.modified >= FOREIGN_AGE and names.is_run(name) and name.split("/")[1] not in known:
             yield name

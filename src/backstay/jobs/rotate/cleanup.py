@@ -39,7 +39,7 @@ class Cleanup:
 
 
 def clean(
-    place: Place,
+    destination: Place,
     now: datetime,
     retention: Retention,
     cluster: Origin = ANY,
@@ -53,23 +53,23 @@ def clean(
     earlier time replaces `now`. Errors of the store are raised only before the first removal.
     """
     if arrived:
-        now = _earlier(now, place.store.stat(arrived).modified)
-    holdings = examine(place, cluster)
+        now = _earlier(now, destination.store.stat(arrived).modified)
+    holdings = examine(destination, cluster)
     backups = {held.file.name: held for held in holdings.backups}
-    decision = _proven_decision(place, backups, now, retention)
+    decision = _proven_decision(destination, backups, now, retention)
     flaws = {name: held.flaw for name, held in backups.items() if held.flaw}
     if dry_run:
         return Cleanup(decision, flaws, ())
     removed: list[str] = []
     try:
         for name in reversed(decision.remove):  # the oldest first
-            place.store.delete(name)
+            destination.store.delete(name)
             removed.append(name)
-            place.store.delete(record_name(name))
+            destination.store.delete(record_name(name))
         for orphan in holdings.orphans:
             parsed = parse_name(orphan)
             if parsed is not None and now - parsed.saved > max(retention.keep, _LONGEST_UPLOAD):
-                place.store.delete(orphan)
+                destination.store.delete(orphan)
     except errors.BackstayError as problem:
         return Cleanup(decision, flaws, tuple(removed), problem)
     return Cleanup(decision, flaws, tuple(removed))
@@ -80,7 +80,7 @@ def _earlier(now: datetime, storage: datetime) -> datetime:
     return storage if now - storage > _CLOCKS_AGREE else now
 
 
-def _proven_decision(place: Place, backups: dict[str, Held], now: datetime, retention: Retention) -> Decision:
+def _proven_decision(destination: Place, backups: dict[str, Held], now: datetime, retention: Retention) -> Decision:
     """Decide what to remove, after verifying each backup that justifies a removal. Marks bad backups in `backups`."""
     proven: set[str] = set()
     while True:
@@ -91,7 +91,7 @@ def _proven_decision(place: Place, backups: dict[str, Held], now: datetime, rete
         for name in decision.relied_on:
             record = backups[name].record
             # A backup without a record was verified a moment ago, in `examine`.
-            flaw = "" if name in proven or record is None else flaw_of_bytes(place.store, record)
+            flaw = "" if name in proven or record is None else flaw_of_bytes(destination.store, record)
             proven.add(name)
             if flaw:
                 held, bad = backups[name], True

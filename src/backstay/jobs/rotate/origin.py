@@ -36,11 +36,11 @@ class Origin:
         """
         if self.cluster:
             return self
-        own = [each for each in recorded if self.name in ("", each.name)]
-        ids = {each.cluster for each in own if each.cluster}
+        own = [origin for origin in recorded if self.name in ("", origin.name)]
+        ids = {origin.cluster for origin in own if origin.cluster}
         if len(ids) > 1:
             return self
-        return replace(self, cluster="".join(ids), members=self.members.union(*(each.members for each in own)))
+        return replace(self, cluster="".join(ids), members=self.members.union(*(origin.members for origin in own)))
 
 
 ANY = Origin()

@@ -50,36 +50,36 @@ class Holdings:
     orphans: tuple[str, ...]
 
 
-def examine(place: Place, cluster: Origin = ANY) -> Holdings:
-    """List the backups at `place`. Raises the errors of the store.
+def examine(destination: Place, cluster: Origin = ANY) -> Holdings:
+    """List the backups at `destination`. Raises the errors of the store.
 
     Each backup is compared with its record. The result also shows whether the backup belongs to `cluster`.
     """
-    blobs = {blob.name: blob for blob in place.store.list(PREFIX)}
+    blobs = {blob.name: blob for blob in destination.store.list(PREFIX)}
     backups, orphans = [], []
     for name, blob in blobs.items():
         parsed = parse_name(name)
         if parsed is None:
             continue
         if parsed.is_record:
-            if parsed.backup not in blobs and is_about(_fetched(place, name), parsed.backup):
+            if parsed.backup not in blobs and is_about(_fetched(destination, name), parsed.backup):
                 orphans.append(name)
         else:
-            backups.append(_held(place, blob, has_record=record_name(name) in blobs))
-    own = cluster.completed([each.origin for each in backups])
-    judged = (replace(each, file=replace(each.file, whose=own.whose(each.origin))) for each in backups)
+            backups.append(_held(destination, blob, has_record=record_name(name) in blobs))
+    own = cluster.completed([backup.origin for backup in backups])
+    judged = (replace(backup, file=replace(backup.file, whose=own.whose(backup.origin))) for backup in backups)
     return Holdings(tuple(judged), tuple(orphans))
 
 
-def _held(place: Place, blob: Blob, *, has_record: bool) -> Held:
+def _held(destination: Place, blob: Blob, *, has_record: bool) -> Held:
     parsed = parse_name(blob.name)
     assert parsed is not None
     if not has_record:
-        if place.directory is None or not parsed.is_bare:
+        if destination.directory is None or not parsed.is_bare:
             return Held(BackupFile(blob.name, parsed.saved, good=False, ours=False), None, "it has no .json", False)
-        found = _verified(place.directory / blob.name, BackupFile(blob.name, parsed.saved, good=True, ours=False))
+        found = _verified(destination.directory / blob.name, BackupFile(blob.name, parsed.saved, good=True, ours=False))
         return replace(found, has_record=False)
-    content = _fetched(place, record_name(blob.name))
+    content = _fetched(destination, record_name(blob.name))
     record, origin = decode_record(content), origin_of(content)
     flaw = record if isinstance(record, str) else _misfit(record, blob)
     if isinstance(record, str) or flaw:
@@ -88,15 +88,15 @@ def _held(place: Place, blob: Blob, *, has_record: bool) -> Held:
     return Held(BackupFile(blob.name, parsed.saved, good=True, revision=record.revision), record, origin=origin)
 
 
-def origin_at(place: Place, backup: str) -> Origin:
+def origin_at(destination: Place, backup: str) -> Origin:
     """The cluster that the record of `backup` names. Raises the errors of the store."""
-    return origin_of(_fetched(place, record_name(backup)))
+    return origin_of(_fetched(destination, record_name(backup)))
 
 
-def _fetched(place: Place, name: str) -> bytes:
+def _fetched(destination: Place, name: str) -> bytes:
     """The bytes of a record; empty if it was deleted, or is too large for a record."""
     try:
-        return read_all(place.store, name, limit_bytes=LONGEST_BYTES)
+        return read_all(destination.store, name, limit_bytes=LONGEST_BYTES)
     except (errors.BlobNotFound, errors.BlobTooLarge):
         return b""
 
@@ -136,14 +136,16 @@ def flaw_of_bytes(store: BlobStore, record: BackupRecord) -> str:
     return "" if digest.hexdigest() == record.sha256 else "its SHA-256 differs from that in its .json"
 
 
-def deliver(place: Place, record: BackupRecord, content: Content, record_bytes: bytes, *, reads_back: bool) -> None:
+def deliver(
+    destination: Place, record: BackupRecord, content: Content, record_bytes: bytes, *, reads_back: bool
+) -> None:
     """Store the record of a backup, then the backup, and check that it is complete.
 
     If the process is killed in between, only a record is left, and a cleanup removes it later. Raises the errors of the store. If
     the stored backup differs from what was sent, removes it and raises `STORAGE_BROKEN_OFF`. A backup that cannot be read back at
     the moment stays, because it may be the last good one.
     """
-    store, beside = place.store, record_name(record.file)
+    store, beside = destination.store, record_name(record.file)
     limit = store.features().create_limit_bytes
     store.put(beside, record_bytes)
     try:

@@ -69,7 +69,7 @@ def encode_record(
             "endpoint": report.endpoint,
             "member": hex_id(report.member_id),
             "etcd_version": report.etcd_version,
-            "members_compared": sum(each.verdict is Verdict.SAME for each in report.comparisons),
+            "members_compared": sum(comparison.verdict is Verdict.SAME for comparison in report.comparisons),
         },
     }
     return json.dumps(value, indent=1).encode() + b"\n"

@@ -55,9 +55,9 @@ class Rotation:
 
 
 def rotate(
-    places: tuple[Place, ...],
+    destinations: tuple[Place, ...],
     source: SnapshotSource,
-    wish: RotateOptions,
+    options: RotateOptions,
     *,
     staging_parent: Path,
     disk: Disk,
@@ -71,44 +71,44 @@ def rotate(
     """
     unreachable: dict[int, errors.BackstayError] = {}
     taken: list[str] = []
-    for number, place in enumerate(places):
+    for number, destination in enumerate(destinations):
         try:
-            taken += [blob.name for blob in place.store.list(PREFIX)]
+            taken += [blob.name for blob in destination.store.list(PREFIX)]
         except errors.BackstayError as problem:
             unreachable[number] = problem
-    if len(unreachable) == len(places):
+    if len(unreachable) == len(destinations):
         raise unreachable[0]
     saved_at = free_time(clock.now(), taken)
     with (
         scratch_directory(staging_parent) as directory,
         saved_without_name(directory, source, disk=disk, clock=clock, progress=progress) as report,
     ):
-        if report.size < wish.min_size:
-            why = f"the snapshot has {report.size} bytes, and --min-size requires {wish.min_size} bytes"
+        if report.size < options.min_size:
+            why = f"the snapshot has {report.size} bytes, and --min-size requires {options.min_size} bytes"
             raise errors.SNAPSHOT_INVALID.error(
                 "the snapshot is too small, so backstay did not keep it",
                 where=report.endpoint,
                 why=why,
                 next_step="check that --endpoints names the right cluster; if the cluster has so little data, lower --min-size",
             )
-        parcel = pack(report, directory / "sealed", saved_at, wish.sealing, disk=disk, progress=progress)
+        parcel = pack(report, directory / "sealed", saved_at, options.sealing, disk=disk, progress=progress)
         arrivals = tuple(
-            Arrival(place.store.location, failure=unreachable[number])
+            Arrival(storage.store.location, failure=unreachable[number])
             if number in unreachable
-            else _brought(place, parcel, wish, clock)
-            for number, place in enumerate(places)
+            else _brought(storage, parcel, options, clock)
+            for number, storage in enumerate(destinations)
         )
     return Rotation(parcel.record, report, arrivals)
 
 
-def _brought(place: Place, parcel: Parcel, wish: RotateOptions, clock: Clock) -> Arrival:
-    location = place.store.location
+def _brought(destination: Place, parcel: Parcel, options: RotateOptions, clock: Clock) -> Arrival:
+    location = destination.store.location
     try:
-        bring(place, parcel, clock.now(), wish.retention, verify_copy=wish.verify_copies)
+        bring(destination, parcel, clock.now(), options.retention, verify_copy=options.verify_copies)
     except errors.BackstayError as problem:
         return Arrival(location, failure=problem)
     try:
-        cleanup = clean(place, clock.now(), wish.retention, parcel.cluster, arrived=parcel.record.file)
+        cleanup = clean(destination, clock.now(), options.retention, parcel.cluster, arrived=parcel.record.file)
     except errors.BackstayError as problem:
         return Arrival(location, cleanup_failure=problem)
     return Arrival(location, cleanup=cleanup, cleanup_failure=cleanup.failure)

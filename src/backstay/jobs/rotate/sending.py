@@ -56,22 +56,24 @@ def pack(
     size, sha256 = digest_of(path)
     name = make_name(time, compressed=sealing.compress, encryption=sealing.encryption)
     own = hex_id(saved.member_id)
-    members = frozenset({own, *(hex_id(each.member_id) for each in saved.comparisons)})
+    members = frozenset({own, *(hex_id(comparison.member_id) for comparison in saved.comparisons)})
     cluster = Origin("" if saved.cluster_id is None else hex_id(saved.cluster_id), members, cluster_name)
     record = BackupRecord(name, time, size, sha256, saved.revision, replace(cluster, members=frozenset({own})))
     labels = sealing.recipients.labels if sealing.recipients is not None else ()
     return Parcel(path, record, encode_record(record, saved, compressed=sealing.compress, encrypted_to=labels), cluster)
 
 
-def bring(place: Place, parcel: Parcel, now: datetime, retention: Retention, *, verify_copy: bool = False) -> None:
-    """Store the packed backup at `place`. Raises as `deliver` does."""
+def bring(
+    destination: Place, parcel: Parcel, now: datetime, retention: Retention, *, verify_copy: bool = False
+) -> None:
+    """Store the packed backup at `destination`. Raises as `deliver` does."""
     record = parcel.record
-    reads_back = verify_copy or place.directory is not None or record.size <= READ_BACK_BYTES
+    reads_back = verify_copy or destination.directory is not None or record.size <= READ_BACK_BYTES
     content = file_content(parcel.path)
     try:
-        deliver(place, record, content, parcel.record_bytes, reads_back=reads_back)
+        deliver(destination, record, content, parcel.record_bytes, reads_back=reads_back)
     except errors.StorageFull:
         # Expired backups can be removed before the new one is stored, because the newest good backup always stays.
-        if not clean(place, now, retention, parcel.cluster).removed:
+        if not clean(destination, now, retention, parcel.cluster).removed:
             raise
-        deliver(place, record, content, parcel.record_bytes, reads_back=reads_back)
+        deliver(destination, record, content, parcel.record_bytes, reads_back=reads_back)

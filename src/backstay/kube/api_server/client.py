@@ -148,8 +148,8 @@ class ApiServer(Closing):
 
     def close(self) -> None:
         """Close the connections of all threads."""
-        for each in self._opened:
-            each.close()
+        for httpconnection in self._opened:
+            httpconnection.close()
 
     def _exchange(
         self, method: str, path: str, content: bytes | None, headers: Mapping[str, str], number: int,

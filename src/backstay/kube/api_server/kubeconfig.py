@@ -58,13 +58,13 @@ class Access:
 def read_access(environment: Mapping[str, str], *, file: Path | None = None, context: str = "") -> Access:
     """The server and the credentials of `context`, or of the current context if `context` is empty. Raises `API_UNREACHABLE`."""
     files = [file] if file is not None else list(_usual_files(environment))
-    entries: dict[str, dict[str, Any]] = {each: {} for each in _LISTS}
+    entries: dict[str, dict[str, Any]] = {section: {} for section in _LISTS}
     current = context
-    for each in files:
-        document = _read(each)
+    for path in files:
+        document = _read(path)
         for name in _LISTS:
             for entry in _listed(document.get(name)):
-                entries[name].setdefault(str(entry.get("name")), _absolute(entry.get(name[:-1]), each.parent))
+                entries[name].setdefault(str(entry.get("name")), _absolute(entry.get(name[:-1]), path.parent))
         current = current or str(document.get("current-context") or "")
     if not current:
         raise _unusable("no context is chosen", files, next_step="choose a context with --context")
@@ -87,7 +87,7 @@ def read_access(environment: Mapping[str, str], *, file: Path | None = None, con
                 why=why,
                 next_step="correct the name in the kubeconfig",
             )
-    cluster, user = (entries[f"{each}s"].get(str(chosen.get(each)), {}) for each in ("cluster", "user"))
+    cluster, user = (entries[f"{section}s"].get(str(chosen.get(section)), {}) for section in ("cluster", "user"))
     try:
         return _access(current, cluster, user)
     except (OSError, ValueError) as problem:
@@ -100,13 +100,13 @@ def read_access(environment: Mapping[str, str], *, file: Path | None = None, con
 
 
 def _usual_files(environment: Mapping[str, str]) -> Iterator[Path]:
-    named = [Path(each) for each in environment.get("KUBECONFIG", "").split(os.pathsep) if each]
-    for each in named or [Path(environment.get("HOME") or "~").expanduser() / _USUAL]:
-        if each.exists():
-            yield each
+    named = [Path(entry) for entry in environment.get("KUBECONFIG", "").split(os.pathsep) if entry]
+    for path in named or [Path(environment.get("HOME") or "~").expanduser() / _USUAL]:
+        if path.exists():
+            yield path
             continue
         if not named:
-            raise errors.API_UNREACHABLE.error(f"there is no kubeconfig: {each} does not exist")
+            raise errors.API_UNREACHABLE.error(f"there is no kubeconfig: {path} does not exist")
 
 
 def _read(file: Path) -> dict[str, Any]:
@@ -121,7 +121,7 @@ def _read(file: Path) -> dict[str, Any]:
 
 
 def _listed(value: object) -> list[dict[str, Any]]:
-    return [each for each in value if isinstance(each, dict)] if isinstance(value, list) else []
+    return [element for element in value if isinstance(element, dict)] if isinstance(value, list) else []
 
 
 def _absolute(entry: object, directory: Path) -> dict[str, Any]:
@@ -145,7 +145,7 @@ def _access(context: str, cluster: Mapping[str, Any], user: Mapping[str, Any]) -
             raise ValueError(f"backstay does not support `{name}` in a kubeconfig")
     authority = _pem(cluster, "certificate-authority")
     headers = [("Impersonate-User", str(user["as"]))] if user.get("as") else []
-    headers += [("Impersonate-Group", str(each)) for each in user.get("as-groups") or ()]
+    headers += [("Impersonate-Group", str(group)) for group in user.get("as-groups") or ()]
     return Access(
         server.rstrip("/"),
         context,
@@ -182,13 +182,13 @@ def _plugin(entry: object, server: str, authority: str, cluster: Mapping[str, An
     return Plugin(
         str(entry.get("apiVersion") or ""),
         str(entry.get("command") or ""),
-        tuple(str(each) for each in entry.get("args") or ()),
-        tuple((str(each.get("name")), str(each.get("value"))) for each in _listed(entry.get("env"))),
+        tuple(str(argument) for argument in entry.get("args") or ()),
+        tuple((str(variable.get("name")), str(variable.get("value"))) for variable in _listed(entry.get("env"))),
         told,
         str(entry.get("installHint") or ""),
     )
 
 
 def _unusable(what: str, files: list[Path], *, why: str = "", next_step: str = "") -> errors.BackstayError:
-    where = ", ".join(str(each) for each in files)
+    where = ", ".join(str(file) for file in files)
     return errors.API_UNREACHABLE.error(what, where=where, why=why, next_step=next_step)

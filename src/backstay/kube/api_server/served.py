@@ -32,8 +32,8 @@ class Endpoint(NamedTuple):
     def path(self, namespace: str = "", name: str = "") -> str:
         """The path of one object, of all objects in one namespace, or of all objects in the cluster."""
         base = f"/apis/{self.api_version}" if "/" in self.api_version else f"/api/{self.api_version}"
-        place = f"/namespaces/{quote(namespace, safe='')}" if self.namespaced and namespace else ""
-        return f"{base}{place}/{self.resource}" + (f"/{quote(name, safe='')}" if name else "")
+        scope = f"/namespaces/{quote(namespace, safe='')}" if self.namespaced and namespace else ""
+        return f"{base}{scope}/{self.resource}" + (f"/{quote(name, safe='')}" if name else "")
 
 
 class Served:
@@ -59,12 +59,12 @@ class Served:
 
     def in_any_version(self, group: str, kind: str) -> Endpoint | None:
         """The endpoint of a type in the version that the server prefers."""
-        return next((found for each in self._versions_of(group) if (found := self.find(each, kind))), None)
+        return next((found for version in self._versions_of(group) if (found := self.find(version, kind))), None)
 
     def of_resource(self, group: str, resource: str) -> Endpoint | None:
         """The endpoint of a resource (`deployments`) in the version that the server prefers."""
-        types = (each for version in self._versions_of(group) for each in self._types(version).values())
-        return next((each for each in types if each.resource == resource), None)
+        types = (endpoint for version in self._versions_of(group) for endpoint in self._types(version).values())
+        return next((endpoint for endpoint in types if endpoint.resource == resource), None)
 
     def forget(self) -> None:
         """Forget all types that are known, so that the next call asks the server again."""
@@ -85,16 +85,18 @@ class Served:
         if group not in self._versions:
             listed = self._api.get(f"/apis/{group}") or {}
             versions = [listed.get("preferredVersion") or {}, *(listed.get("versions") or ())]
-            names = (str(each["groupVersion"]) for each in versions if each.get("groupVersion"))
+            names = (str(version["groupVersion"]) for version in versions if version.get("groupVersion"))
             self._versions[group] = tuple(dict.fromkeys(names))
         return self._versions[group]
 
 
 def _endpoints(listed: dict[str, Any] | None, api_version: str) -> dict[str, Endpoint]:
     resources = (listed or {}).get("resources") or []
-    with_status = {each["name"].partition("/")[0] for each in resources if each["name"].endswith("/status")}
+    with_status = {resource["name"].partition("/")[0] for resource in resources if resource["name"].endswith("/status")}
     return {
-        each["kind"]: Endpoint(api_version, each["name"], bool(each.get("namespaced")), each["name"] in with_status)
-        for each in resources
-        if "/" not in each["name"]
+        resource["kind"]: Endpoint(
+            api_version, resource["name"], bool(resource.get("namespaced")), resource["name"] in with_status
+        )
+        for resource in resources
+        if "/" not in resource["name"]
     }

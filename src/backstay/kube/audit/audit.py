@@ -40,10 +40,10 @@ class Audit:
             CertificateAudit(terms.now),
         )
 
-    def add(self, each: KubernetesObject) -> None:
+    def add(self, obj: KubernetesObject) -> None:
         """Check an object of the newest revision."""
         for check in self._checks:
-            check.add(each)
+            check.add(obj)
 
     def needs_past(self, resource: str) -> bool:
         """Whether `add_past` needs the older revisions of a resource too."""

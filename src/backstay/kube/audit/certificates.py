@@ -38,11 +38,11 @@ class CertificateAudit:
         self._now = now
         self._found: list[Finding] = []
 
-    def add(self, each: KubernetesObject) -> None:
+    def add(self, obj: KubernetesObject) -> None:
         """Check the certificates of a Secret."""
-        if each.json is None or not is_secret(each.identity, each.json):
+        if obj.json is None or not is_secret(obj.identity, obj.json):
             return
-        data = each.json.get("data")
+        data = obj.json.get("data")
         for field, value in data.items() if isinstance(data, dict) else ():
             if not isinstance(value, str) or not value.startswith("LS0tLS"):  # "-----"
                 continue
@@ -50,7 +50,7 @@ class CertificateAudit:
                 if until < self._now + SOON:
                     kind = EXPIRED if until < self._now else EXPIRES
                     self._found.append(
-                        kind.at(f"{each.identity}, {field}", f"{subject}, valid until {until:%Y-%m-%d %H:%M} UTC")
+                        kind.at(f"{obj.identity}, {field}", f"{subject}, valid until {until:%Y-%m-%d %H:%M} UTC")
                     )
 
     def findings(self) -> Iterator[Finding]:

@@ -86,25 +86,25 @@ class EncryptionAudit:
         self._plain, self._unwritten, self._stale = Tallies(), Tallies(), Tallies()
         self._unreadable, self._sensitive, self._past = Tallies(), Tallies(), Tallies()
 
-    def add(self, each: KubernetesObject) -> None:
+    def add(self, obj: KubernetesObject) -> None:
         """Check an object of the newest revision."""
-        resource, name = each.identity.group_resource, _name(each.identity)
+        resource, name = obj.identity.group_resource, _name(obj.identity)
         writers = self._writing(resource)
         if resource == _SECRETS or writers:
-            self._newest[each.key] = int(each.mod_revision)
+            self._newest[obj.key] = int(obj.mod_revision)
             self._totals[resource] = self._totals.get(resource, 0) + 1
-        self._encrypted = self._encrypted or bool(each.encrypted)
-        if not each.encrypted:
+        self._encrypted = self._encrypted or bool(obj.encrypted)
+        if not obj.encrypted:
             if writers and writers[0] != _IDENTITY:
                 self._unwritten.add(resource, name)
             elif resource == _SECRETS:
                 self._plain.add(resource, name)
-            elif each.identity.resource in _SENSITIVE_KINDS and _is_sensitive(each):
+            elif obj.identity.resource in _SENSITIVE_KINDS and _is_sensitive(obj):
                 self._sensitive.add(resource, name)
-        elif _stays_closed(each, writers):
-            self._unreadable.add(f"{resource} ({each.encrypted})", name)
-        elif self._decryption is not None and not _is_written_by(writers, each.encrypted):
-            self._stale.add(f"{resource} ({each.encrypted})", name)
+        elif _stays_closed(obj, writers):
+            self._unreadable.add(f"{resource} ({obj.encrypted})", name)
+        elif self._decryption is not None and not _is_written_by(writers, obj.encrypted):
+            self._stale.add(f"{resource} ({obj.encrypted})", name)
 
     def needs_past(self, resource: str) -> bool:
         """Whether the older revisions of a resource are checked."""
@@ -163,10 +163,10 @@ def rewrite_command(resource: str) -> str:
     return suggest("kubectl get {} --all-namespaces -o json | kubectl replace -f -", resource)
 
 
-def _stays_closed(each: KubernetesObject, writers: tuple[str, ...]) -> bool:
+def _stays_closed(obj: KubernetesObject, writers: tuple[str, ...]) -> bool:
     """Whether the API server cannot decrypt the object. If only a KMS plugin has the key, the object counts as readable."""
-    code = each.problem.code if each.problem is not None else ""
-    return code == "decryption-failed" or (code == "key-missing" and each.encrypted not in writers)
+    code = obj.problem.code if obj.problem is not None else ""
+    return code == "decryption-failed" or (code == "key-missing" and obj.encrypted not in writers)
 
 
 def _is_written_by(writers: tuple[str, ...], label: str) -> bool:
@@ -174,8 +174,8 @@ def _is_written_by(writers: tuple[str, ...], label: str) -> bool:
     return bool(writers) and writers[0] == label
 
 
-def _is_sensitive(each: KubernetesObject) -> bool:
-    json = each.json
+def _is_sensitive(obj: KubernetesObject) -> bool:
+    json = obj.json
     data = json.get("data") if json is not None else None
     if not isinstance(data, dict):
         return False

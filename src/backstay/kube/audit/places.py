@@ -50,18 +50,18 @@ class Places:
         self._outside, self._names, self._damaged = Tallies(), Tallies(), Tallies()
         self._bootstrap: list[str] = []
 
-    def add(self, each: KubernetesObject) -> None:
+    def add(self, obj: KubernetesObject) -> None:
         """Check a key and its value."""
-        identity = each.identity
-        shown = each.key.decode("utf-8", "backslashreplace")
-        if _BOOTSTRAP.match(each.key):
+        identity = obj.identity
+        shown = obj.key.decode("utf-8", "backslashreplace")
+        if _BOOTSTRAP.match(obj.key):
             self._bootstrap.append(shown)
-        elif not identity.name and each.key != COMPACTION_KEY and not _KNOWN.match(each.key):
+        elif not identity.name and obj.key != COMPACTION_KEY and not _KNOWN.match(obj.key):
             self._outside.add(shown.lstrip("/").partition("/")[0] or "/", shown)
-        if each.problem is not None and each.problem.code in ("damaged", "no-object") and identity.name:
-            self._damaged.add(identity.group_resource, f"{shown} ({each.problem.text})")
-        elif each.json is not None and identity.name and identity.resource not in SPECIAL:
-            metadata = each.json.get("metadata")
+        if obj.problem is not None and obj.problem.code in ("damaged", "no-object") and identity.name:
+            self._damaged.add(identity.group_resource, f"{shown} ({obj.problem.text})")
+        elif obj.json is not None and identity.name and identity.resource not in SPECIAL:
+            metadata = obj.json.get("metadata")
             name, namespace = text(metadata, "name"), text(metadata, "namespace")
             if (name, namespace) != (identity.name, identity.namespace):
                 self._names.add(identity.group_resource, f"{shown} is named {namespace}/{name}")

@@ -74,9 +74,9 @@ class _Uids:
 
     def missing(self, uids: Collection[str]) -> set[str]:
         """Those of `uids` that were never added."""
-        wanted = {_bytes_of(each) or each: each for each in uids if each not in self._others}
-        for place in range(0, len(self._usual), _UID_BYTES):
-            wanted.pop(bytes(self._usual[place : place + _UID_BYTES]), None)
+        wanted = {_bytes_of(uid) or uid: uid for uid in uids if uid not in self._others}
+        for offset in range(0, len(self._usual), _UID_BYTES):
+            wanted.pop(bytes(self._usual[offset : offset + _UID_BYTES]), None)
         return set(wanted.values())
 
 
@@ -108,9 +108,9 @@ class Relations:
         self._claim_uids: dict[str, str] = {}
         self._ending = Tallies()
 
-    def add(self, each: KubernetesObject) -> None:
+    def add(self, obj: KubernetesObject) -> None:
         """Record an object and its references."""
-        identity, json = each.identity, each.json
+        identity, json = obj.identity, obj.json
         if not identity.resource or json is None:
             return
         metadata = mapping(json, "metadata")

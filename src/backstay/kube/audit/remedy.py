@@ -53,18 +53,24 @@ def encryption_remedy(
     first: dict[str, Any] = {provider: {"keys": [key]}}
     entries = []
     for entry in _entries(present):
-        older = [each for each in entry["providers"] if "identity" not in each]
+        older = [existing for existing in entry["providers"] if "identity" not in existing]
         entries.append({"resources": entry["resources"], "providers": [first, *older, {"identity": {}}]})
     covered = {name.removesuffix(".") if name != "*." else name for entry in entries for name in entry["resources"]}
-    left = [each for each in dict.fromkeys(resources) if not covered & {each, f"*.{each.partition('.')[2]}", "*.*"}]
+    left = [
+        resource
+        for resource in dict.fromkeys(resources)
+        if not covered & {resource, f"*.{resource.partition('.')[2]}", "*.*"}
+    ]
     # The first entry that matches a resource counts, so entries for whole groups come last, and `*.*` after them.
-    single = [each for each in left if not each.startswith("*.")]
-    groups = sorted((each for each in left if each.startswith("*.")), key=lambda each: each == "*.*")
+    single = [resource for resource in left if not resource.startswith("*.")]
+    groups = sorted(
+        (resource for resource in left if resource.startswith("*.")), key=lambda resource: resource == "*.*"
+    )
     new_providers = [first, {"identity": {}}]
     entries = [
         *([{"resources": single, "providers": new_providers}] if single else []),
         *entries,
-        *({"resources": [each], "providers": new_providers} for each in groups),
+        *({"resources": [group], "providers": new_providers} for group in groups),
     ]
     document = {
         "apiVersion": "apiserver.config.k8s.io/v1",
@@ -100,12 +106,16 @@ def _steps(resources: Sequence[str]) -> list[str]:
         "With several API servers: first roll out the new provider in second place, so that all can decrypt; then this file.",
         f"Set the flag {flag} of kube-apiserver and mount the file (kubeadm: /etc/kubernetes/manifests/kube-apiserver.yaml), "
         "one node after the other; wait for `kubectl get --raw /readyz` each time.",
-        *(f"Write the stored objects again: {rewrite_command(each)}" for each in resources if "*" not in each),
         *(
-            f"Write every resource that {each} matches again, in the same way: kubectl get RESOURCE --all-namespaces -o json | "
+            f"Write the stored objects again: {rewrite_command(resource)}"
+            for resource in resources
+            if "*" not in resource
+        ),
+        *(
+            f"Write every resource that {resource} matches again, in the same way: kubectl get RESOURCE --all-namespaces -o json | "
             "kubectl replace -f -"
-            for each in resources
-            if "*" in each
+            for resource in resources
+            if "*" in resource
         ),
         "Remove the old revisions from etcd: "
         "backstay ctl compaction $(backstay ctl endpoint status -w fields | awk '/\"Revision\"/ {print $3; exit}') && "

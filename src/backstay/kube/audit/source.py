@@ -28,9 +28,9 @@ def audited(
     try:
         progress.begin("reading objects", None)
         read = 0
-        for each in objects.objects():
-            audit.add(each)
-            read += each.size
+        for obj in objects.objects():
+            audit.add(obj)
+            read += obj.size
             if read >= _PROGRESS_BYTES:
                 progress.advance(read)
                 read = 0

@@ -57,13 +57,13 @@ class Versions:
         self._defined: dict[tuple[str, str], tuple[set[str], set[str]]] = {}
         self._custom: dict[tuple[str, str, str], int] = {}
 
-    def add(self, each: KubernetesObject) -> None:
+    def add(self, obj: KubernetesObject) -> None:
         """Check the stored version of an object."""
-        identity, stored = each.identity, each.stored_api_version
-        if not stored or each.encoding in (Encoding.TEXT, Encoding.BINARY):
+        identity, stored = obj.identity, obj.stored_api_version
+        if not stored or obj.encoding in (Encoding.TEXT, Encoding.BINARY):
             return
         if identity.resource in _STORED_AS_BEFORE:
-            self._define(each.json or {})
+            self._define(obj.json or {})
             return
         group, _, version = stored.rpartition("/")
         if not is_of_kubernetes(group):
@@ -107,7 +107,7 @@ class Versions:
     def _define(self, definition: JsonObject) -> None:
         spec = mapping(definition, "spec")
         group, plural = text(spec, "group"), text(spec, "names", "plural")
-        versions = {text(each, "name") for each in mappings(spec, "versions")}
+        versions = {text(version, "name") for version in mappings(spec, "versions")}
         stored = mapping(definition, "status").get("storedVersions")
-        kept = {each for each in stored if isinstance(each, str)} if isinstance(stored, list) else set()
+        kept = {version for version in stored if isinstance(version, str)} if isinstance(stored, list) else set()
         self._defined[group, plural] = versions, kept

@@ -38,14 +38,14 @@ def changes(
     objects of both states are compared in the form in which the newer release returns them. Raises the errors of reading the
     sources.
     """
-    for each in (before, after):
-        each.learn(resources)  # a resource that only one side defines gets its name on the other side too
+    for side in (before, after):
+        side.learn(resources)  # a resource that only one side defines gets its name on the other side too
     pairs = differing(before, after, _selection(before, after, resources))
     if resources or namespace is not None:
-        wanted = {(each.group, each.resource) for each in resources}
+        wanted = {(resource.group, resource.resource) for resource in resources}
         pairs = (pair for pair in pairs if _fits(after, pair.key, wanted, namespace))
     release = max(before.release, after.release)
-    old, new = (each if each.release == release else each.as_in(release) for each in (before, after))
+    old, new = (objects if objects.release == release else objects.as_in(release) for objects in (before, after))
     return compare_stored(pairs, old.decode, new.decode, noise=noise)
 
 
@@ -54,14 +54,14 @@ def differing(before: Objects, after: Objects, selection: Selection) -> Iterator
     at, at_after = before.settings.at, after.settings.at
     if isinstance(before.source, StoredSource) and isinstance(after.source, StoredSource):
         found = before.source.differing_items(selection, at, after.source, at_after)
-        return (Pair(*each) for each in found)
+        return (Pair(*row) for row in found)
     if selection == Selection() and not isinstance(before.source, StoredSource):
         from backstay.sources.repository.source import RepositorySource  # most sources are files
 
         if isinstance(before.source, RepositorySource) and isinstance(after.source, RepositorySource):
             shared = before.source.differing_items(at, after.source, at_after)
             if shared is not None:
-                return (Pair(*each) for each in shared)
+                return (Pair(*row) for row in shared)
     return _merged(before.source, at, after.source, at_after, selection)
 
 

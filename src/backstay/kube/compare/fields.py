@@ -168,19 +168,19 @@ def _exact(before: Any, after: Any) -> bool:
 
 def _unmatched(before: list[Any], after: list[Any]) -> tuple[list[int], list[int]]:
     """For each list, the positions of the elements that the other list does not have, or has less often."""
-    mine, other = ([json.dumps(each, sort_keys=True) for each in side] for side in (before, after))
+    mine, other = ([json.dumps(element, sort_keys=True) for element in side] for side in (before, after))
     return _left_over(mine, Counter(other)), _left_over(other, Counter(mine))
 
 
 def _left_over(texts: list[str], matches: Counter[str]) -> list[int]:
     found = []
-    for index, each in enumerate(texts):
-        if matches[each] > 0:
-            matches[each] -= 1
+    for index, text in enumerate(texts):
+        if matches[text] > 0:
+            matches[text] -= 1
         else:
             found.append(index)
     return found
 
 
 def _are_plain(elements: list[Any]) -> bool:
-    return not any(isinstance(each, dict | list) for each in elements)
+    return not any(isinstance(element, dict | list) for element in elements)

@@ -56,12 +56,12 @@ def by_names(field: str, before: list[Any], after: list[Any]) -> tuple[tuple[str
 
 def _named(fields: tuple[str, ...], elements: list[Any]) -> Names | None:
     found: Names = {}
-    for each in elements:
-        if not isinstance(each, dict):
+    for element in elements:
+        if not isinstance(element, dict):
             return None
         name = []
         for field in fields:
-            value = each.get(field)
+            value = element.get(field)
             if isinstance(value, bool) or not isinstance(value, str | int):
                 if field not in _OPTIONAL or value is not None:
                     return None
@@ -69,7 +69,7 @@ def _named(fields: tuple[str, ...], elements: list[Any]) -> Names | None:
             name.append(value if isinstance(value, str) else _short(value))
         if tuple(name) in found:
             return None
-        found[tuple(name)] = each
+        found[tuple(name)] = element
     return found
 
 

@@ -30,10 +30,10 @@ class Noise:
             return path[0] == "status"
         return len(path) == 2 and path[0] == "metadata" and path[1] in _METADATA
 
-    def leaves_out_object(self, each: KubernetesObject) -> bool:
+    def leaves_out_object(self, obj: KubernetesObject) -> bool:
         """Whether objects of this kind are left out altogether."""
-        identity = each.identity
-        return (identity.resource in _TRANSIENT and identity.group in _SYSTEM_GROUPS) or each.key == COMPACTION_KEY
+        identity = obj.identity
+        return (identity.resource in _TRANSIENT and identity.group in _SYSTEM_GROUPS) or obj.key == COMPACTION_KEY
 
 
 STANDARD: Final = Noise()

@@ -103,5 +103,5 @@ def uid_of(json: JsonObject | None) -> str:
     return uid if isinstance(uid, str) else ""
 
 
-def _what(each: KubernetesObject) -> str:
-    return str(each.problem) if each.json is None and each.problem is not None else each.encoding.value
+def _what(obj: KubernetesObject) -> str:
+    return str(obj.problem) if obj.json is None and obj.problem is not None else obj.encoding.value

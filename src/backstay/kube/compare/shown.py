@@ -20,34 +20,32 @@ _ANNOTATIONS = "metadata.annotations"
 
 def shown(change: ObjectChange) -> ObjectChange:
     """`change` with the values of Secrets redacted; other objects stay as they are."""
-    states = [each for each in (change.before, change.after) if each is not None]
-    if not any(is_secret(each.identity, each.json) for each in states):
+    states = [obj for obj in (change.before, change.after) if obj is not None]
+    if not any(is_secret(state.identity, state.json) for state in states):
         return change
-    values = SecretValues(*(each.json for each in states))
+    values = SecretValues(*(state.json for state in states))
     return replace(
         change,
         before=_hidden(change.before),
         after=_hidden(change.after),
-        fields=tuple(hidden_field(each, values) for each in change.fields),
+        fields=tuple(hidden_field(field, values) for field in change.fields),
     )
 
 
-def _hidden(each: KubernetesObject | None) -> KubernetesObject | None:
-    if each is None:
+def _hidden(obj: KubernetesObject | None) -> KubernetesObject | None:
+    if obj is None:
         return None
-    if is_secret(each.identity, each.json):
-        return redact(each)
+    if is_secret(obj.identity, obj.json):
+        return redact(obj)
     # The other state is a Secret, so this one may hold the same secret values.
-    return replace(
-        each, json=redacted(each.json) if each.json is not None else None, text=REDACTED if each.text else ""
-    )
+    return replace(obj, json=redacted(obj.json) if obj.json is not None else None, text=REDACTED if obj.text else "")
 
 
 def hidden_field(field: FieldChange, values: SecretValues) -> FieldChange:
     """A difference of a Secret with its values redacted; `values` holds the values of both states."""
     name = field.path.partition(".")[0].partition("[")[0]
     is_copy = field.path.startswith(_ANNOTATIONS) and (
-        "[" not in field.path or any(holds_copy(field.path, each, values) for each in (field.before, field.after))
+        "[" not in field.path or any(holds_copy(field.path, value, values) for value in (field.before, field.after))
     )
     if name in _PLAIN and not (is_copy or field.path == "metadata"):
         return field

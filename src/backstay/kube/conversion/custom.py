@@ -22,13 +22,15 @@ class CustomType:
         self._group = text(spec, "group")
         self._needs_webhook = text(spec, "conversion", "strategy") == "Webhook"
         versions = mappings(spec, "versions")
-        self._served = [text(each, "name") for each in versions if is_true(each, "served")]
-        stored = [text(each, "name") for each in versions if is_true(each, "served") and is_true(each, "storage")]
+        self._served = [text(version, "name") for version in versions if is_true(version, "served")]
+        stored = [
+            text(version, "name") for version in versions if is_true(version, "served") and is_true(version, "storage")
+        ]
         self._preferred = (stored or self._served or [""])[0]
         self._schemas = {
-            text(each, "name"): schema
-            for each in versions
-            if _has_default(schema := mapping(each, "schema", "openAPIV3Schema"))
+            text(version, "name"): schema
+            for version in versions
+            if _has_default(schema := mapping(version, "schema", "openAPIV3Schema"))
         }
 
     def served(self, json: JsonObject) -> tuple[JsonObject, str]:
@@ -59,8 +61,8 @@ def _fill(value: Any, schema: Mapping[str, Any]) -> None:
     """Fill in the defaults of `schema`, from the outside to the inside, as the API server does."""
     if isinstance(value, list):
         items = mapping(schema, "items")
-        for each in value if items else ():
-            _fill(each, items)
+        for element in value if items else ():
+            _fill(element, items)
     if not isinstance(value, dict):
         return
     properties = mapping(schema, "properties")
@@ -72,6 +74,6 @@ def _fill(value: Any, schema: Mapping[str, Any]) -> None:
         if name in value:
             _fill(value[name], part)
     others = mapping(schema, "additionalProperties")
-    for name, each in value.items() if others else ():
+    for name, element in value.items() if others else ():
         if name not in properties:
-            _fill(each, others)
+            _fill(element, others)

@@ -66,9 +66,9 @@ class _Filler:
             if isinstance(part, dict):
                 filler.fill(part, release)
             elif isinstance(part, list):
-                for each in part:
-                    if isinstance(each, dict):
-                        filler.fill(each, release)
+                for element in part:
+                    if isinstance(element, dict):
+                        filler.fill(element, release)
         if self.adapt is not None:
             self.adapt(value, release)
 
@@ -97,20 +97,22 @@ class Defaults:
             return None
         self._fillers[name] = None  # types that contain themselves have no defaults
         made, general = _Filler(), _VERSION.sub(".", name)
-        fields = [each for each in message.fields(self._release) if each.is_known]
-        known = {each.json: each.is_pointer for each in fields}
+        fields = [field for field in message.fields(self._release) if field.is_known]
+        known = {field.json: field.is_pointer for field in fields}
         made.constants = tuple(
             _Constant(field, value, known[field])
             for field, (value, since) in _constants().get(general, {}).items()
             if field in known and since <= self._release
         )
         made.adapt = _ADAPTED.get(general)
-        parts = ((each, self._find(each.type)) for each in fields if "." in each.type and not each.is_map)
+        parts = ((field, self._find(field.type)) for field in fields if "." in field.type and not field.is_map)
         made.parts = tuple(
             _Part(
-                "" if each.is_inline else each.json, part, not (each.is_pointer or each.is_repeated or each.is_inline)
+                "" if field.is_inline else field.json,
+                part,
+                not (field.is_pointer or field.is_repeated or field.is_inline),
             )
-            for each, part in parts
+            for field, part in parts
             if part is not None
         )
         if made.constants or made.parts or made.adapt is not None:
@@ -142,13 +144,13 @@ def _pod(pod: JsonObject, release: Release) -> None:
         spec["enableServiceLinks"] = True
     if release < (1, 37):
         return
-    for container in (each for field in _CONTAINERS for each in mappings(spec, field)):
-        handlers = [mapping(container, each) for each in _PROBES] + [
-            mapping(container, "lifecycle", each) for each in ("postStart", "preStop")
+    for container in (entry for field in _CONTAINERS for entry in mappings(spec, field)):
+        handlers = [mapping(container, probe) for probe in _PROBES] + [
+            mapping(container, "lifecycle", hook) for hook in ("postStart", "preStop")
         ]
-        for each in handlers:
-            if isinstance(each.get("httpGet"), dict):
-                each["httpGet"].setdefault("protocol", "HTTP1")
+        for handler in handlers:
+            if isinstance(handler.get("httpGet"), dict):
+                handler["httpGet"].setdefault("protocol", "HTTP1")
 
 
 def _pod_spec(spec: JsonObject, release: Release) -> None:
@@ -172,9 +174,9 @@ def _namespace(namespace: JsonObject, release: Release) -> None:
 
 
 def _claim_template(spec: JsonObject, release: Release) -> None:
-    for each in mappings(spec, "volumeClaimTemplates"):
-        each.setdefault("apiVersion", "v1")
-        each.setdefault("kind", "PersistentVolumeClaim")
+    for template in mappings(spec, "volumeClaimTemplates"):
+        template.setdefault("apiVersion", "v1")
+        template.setdefault("kind", "PersistentVolumeClaim")
 
 
 def _service(service: JsonObject, release: Release) -> None:

@@ -71,16 +71,24 @@ def _has_every_field(message: str, value: Any, release: Release) -> bool:
     found = shipped_table().find(message) if message not in CONVERTED else None
     if found is None or not isinstance(value, dict):
         return True
-    fields = {each.json: each for each in found.fields(release) if each.is_known and not each.is_inline}
-    inline = [each.type for each in found.fields(release) if each.is_inline]
-    for name, each in value.items():
+    fields = {
+        descriptor.json: descriptor
+        for descriptor in found.fields(release)
+        if descriptor.is_known and not descriptor.is_inline
+    }
+    inline = [descriptor.type for descriptor in found.fields(release) if descriptor.is_inline]
+    for name, element in value.items():
         field = fields.get(name)
         if field is None:
-            if not any(_has_every_field(kind, {name: each}, release) for kind in inline):
+            if not any(_has_every_field(kind, {name: element}, release) for kind in inline):
                 return False
             continue
         parts = (
-            each.values() if field.is_map and isinstance(each, dict) else each if isinstance(each, list) else (each,)
+            element.values()
+            if field.is_map and isinstance(element, dict)
+            else element
+            if isinstance(element, list)
+            else (element,)
         )
         if not all(_has_every_field(field.type, part, release) for part in parts):
             return False
@@ -89,9 +97,9 @@ def _has_every_field(message: str, value: Any, release: Release) -> bool:
 
 def _endpoint_slice(json: JsonObject) -> JsonObject:
     endpoints = []
-    for each in mappings(json, "endpoints"):
-        made = {name: value for name, value in each.items() if name != "topology"}
-        others = dict(mapping(each, "topology"))
+    for endpoint in mappings(json, "endpoints"):
+        made = {name: value for name, value in endpoint.items() if name != "topology"}
+        others = dict(mapping(endpoint, "topology"))
         if _ZONE in others:
             made["zone"] = others.pop(_ZONE)
         if others.get(_HOST) == made.get("nodeName"):

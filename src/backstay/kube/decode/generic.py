@@ -67,7 +67,7 @@ def _text(value: bytes) -> str | None:
         text = value.decode("utf-8")
     except UnicodeDecodeError:
         return None
-    return text if all(each.isprintable() or each in "\n\r\t" for each in text) else None
+    return text if all(char.isprintable() or char in "\n\r\t" for char in text) else None
 
 
 def _begins_like_a_message(value: bytes) -> bool:

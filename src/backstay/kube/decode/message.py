@@ -143,8 +143,8 @@ class MessageReader:
             raise FormatError(f"{plan.message} is longer than its announced size", offset=end)
         for name, struct_plan, is_inline in plan.structs:
             if is_inline:
-                for each, value in self.read(struct_plan, b"", 0, 0, depth + 1).items():
-                    out.setdefault(each, value)
+                for key, value in self.read(struct_plan, b"", 0, 0, depth + 1).items():
+                    out.setdefault(key, value)
             elif name not in out:
                 out[name] = self.read(struct_plan, b"", 0, 0, depth + 1)
         return out if plan.finish is None else plan.finish(out)

@@ -41,11 +41,11 @@ def _is_too_deep(value: Any) -> bool:
     level = [value]
     for _ in range(MAX_DEPTH):
         below: list[Any] = []
-        for each in level:
-            if isinstance(each, dict):
-                below += (inner for inner in each.values() if isinstance(inner, dict | list))
-            elif isinstance(each, list):
-                below += (inner for inner in each if isinstance(inner, dict | list))
+        for node in level:
+            if isinstance(node, dict):
+                below += (inner for inner in node.values() if isinstance(inner, dict | list))
+            elif isinstance(node, list):
+                below += (inner for inner in node if isinstance(inner, dict | list))
         if not below:
             return False
         level = below
@@ -68,7 +68,7 @@ def _replaced(value: Any) -> Any:
     if isinstance(value, str):
         return _SURROGATE.sub("\ufffd", value)
     if isinstance(value, list):
-        return [_replaced(each) for each in value]
+        return [_replaced(element) for element in value]
     if isinstance(value, dict):
-        return {_replaced(name): _replaced(each) for name, each in value.items()}
+        return {_replaced(name): _replaced(element) for name, element in value.items()}
     return value

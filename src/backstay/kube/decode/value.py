@@ -90,10 +90,10 @@ class ValueDecoder:
             problem_found = Problem("unknown-type", f"content encoding {envelope.content_encoding!r}")
         else:
             try:
-                place = plan, envelope.data, envelope.start, envelope.end
-                json = self._native.read(*place) if self._native is not None else None
+                span = plan, envelope.data, envelope.start, envelope.end
+                json = self._native.read(*span) if self._native is not None else None
                 if json is None:
-                    json = reader.read(*place)
+                    json = reader.read(*span)
             except (FormatError, RecursionError) as problem:
                 return _damaged(
                     Encoding.PROTOBUF, envelope.api_version, envelope.kind, self._generic(envelope), problem
@@ -127,10 +127,10 @@ class ValueDecoder:
     def _metadata(self, envelope: Envelope) -> JsonObject | None:
         plan = self._plans.find(_METADATA)
         try:
-            place = _first_message(envelope.data, envelope.start, envelope.end)
-            if plan is None or place is None:
+            span = _first_message(envelope.data, envelope.start, envelope.end)
+            if plan is None or span is None:
                 return None
-            metadata: JsonObject = MessageReader().read(plan, envelope.data, *place)
+            metadata: JsonObject = MessageReader().read(plan, envelope.data, *span)
             return metadata
         except (FormatError, RecursionError):
             return None

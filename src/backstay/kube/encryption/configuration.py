@@ -85,8 +85,8 @@ class _Reader:
             entry = self._fields(entry, where, ("resources", "providers"))
             named = self._resources(entry.get("resources"), f"{where}.resources")
             made = [
-                self._provider(each, f"{where}.providers[{number}]")
-                for number, each in enumerate(self._list(entry.get("providers"), f"{where}.providers"))
+                self._provider(provider, f"{where}.providers[{number}]")
+                for number, provider in enumerate(self._list(entry.get("providers"), f"{where}.providers"))
             ]
             for name in named:
                 self._refuse_masked(name, providers, f"{where}.resources")
@@ -192,7 +192,7 @@ class _Reader:
             self._refuse(f"`{where}` must be a mapping" if value is not None else f"`{where}` is empty", where)
         for name in value:
             if name not in known:
-                meant = next((each for each in known if each.lower() == name.lower()), "")
+                meant = next((candidate for candidate in known if candidate.lower() == name.lower()), "")
                 step = f"write `{meant}`" if meant else f"write {' or '.join(known)}" if known else "write `{}`"
                 self._refuse(f"`{name}` is not a known field", f"{where}.{name}".lstrip("."), step)
         return value
@@ -211,10 +211,10 @@ class _Reader:
         self._refuse(f"{what} is missing or empty" if not value else f"{what} must be a string", where)
 
     def _refuse(self, why: str, where: str, next_step: str = "") -> NoReturn:
-        place = f"{self._where}:{self._document.line(where)}"
+        position = f"{self._where}:{self._document.line(where)}"
         raise errors.ENCRYPTION_CONFIG_INVALID.error(
             "the encryption configuration cannot be used",
-            where=f"{place}, {where}" if where else place,
+            where=f"{position}, {where}" if where else position,
             why=why,
             next_step=next_step,
         )

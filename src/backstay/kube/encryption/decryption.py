@@ -50,7 +50,7 @@ class Decryption:
     """The providers of each resource, as an EncryptionConfiguration gives them."""
 
     def __init__(self, providers: Mapping[str, Sequence[Provider]]) -> None:
-        self._providers = {name: tuple(each) for name, each in providers.items()}
+        self._providers = {name: tuple(provider) for name, provider in providers.items()}
 
     def resources(self) -> Iterable[tuple[str, tuple[Provider, ...]]]:
         """The entries of the configuration: `secrets`, `*.apps`, `*.*`, with their providers."""

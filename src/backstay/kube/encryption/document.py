@@ -71,8 +71,8 @@ def plain(value: Any) -> Any:
     if isinstance(value, Unquoted):
         return yaml.safe_load(value.text)
     if isinstance(value, dict):
-        return {name: plain(each) for name, each in value.items()}
-    return [plain(each) for each in value] if isinstance(value, list) else value
+        return {name: plain(element) for name, element in value.items()}
+    return [plain(element) for element in value] if isinstance(value, list) else value
 
 
 def _refuse(text: str, why: str, line: int) -> NoReturn:
@@ -119,7 +119,7 @@ class _Reading:
             return self._made[id(node)]
         self._made[id(node)] = None
         if isinstance(node, yaml.SequenceNode):
-            made: Any = [self.value(each, f"{path}[{index}]") for index, each in enumerate(node.value)]
+            made: Any = [self.value(child, f"{path}[{index}]") for index, child in enumerate(node.value)]
         else:
             made = self._mapping(node, path)
         self._made[id(node)] = made
@@ -131,8 +131,8 @@ class _Reading:
         for key, content in node.value:
             if key.tag == f"{_TAG}merge":
                 found = self.value(content, f"{path}.<<")
-                for each in found if isinstance(found, list) else [found]:
-                    merged |= {name: value for name, value in each.items() if name not in merged}
+                for element in found if isinstance(found, list) else [found]:
+                    merged |= {name: value for name, value in element.items() if name not in merged}
                 continue
             name = str(key.value)
             if name in made:

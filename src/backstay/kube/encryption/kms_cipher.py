@@ -89,7 +89,11 @@ class KmsCipher:
 
     def _new_writer(self) -> ValueCipher:
         """A cipher with a new info. It uses a known seed if the plugin still has the key that wrapped the seed, else a new seed."""
-        tails = (each for each in self._seeds if read_encrypted_object(each).wrapped.key_id == self.key_id)
+        tails = (
+            stored_seed
+            for stored_seed in self._seeds
+            if read_encrypted_object(stored_seed).wrapped.key_id == self.key_id
+        )
         tail = next(tails, b"")
         if not tail:
             seed = os.urandom(_SEED_SIZE)

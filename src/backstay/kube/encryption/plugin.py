@@ -79,7 +79,7 @@ def _plain(response: bytes, endpoint: str) -> bytes:
 
 def _fields(response: bytes, endpoint: str) -> list[tuple[int, bytes]]:
     try:
-        return [(number, each) for number, _, each in protowire.read_fields(response) if isinstance(each, bytes)]
+        return [(number, value) for number, _, value in protowire.read_fields(response) if isinstance(value, bytes)]
     except FormatError as problem:
         raise errors.KMS_PLUGIN_FAILED.error(
             "the answer of the key-management (KMS) plugin is malformed",

@@ -104,19 +104,19 @@ def read_sealing(text: str, where: str) -> Sealing:
     for _, providers in decryption.resources():
         for provider in providers:
             ciphers.of(provider)
-    plugins = [each for each in writers.values() if isinstance(each, KmsCipher)]
+    plugins = [cipher for cipher in writers.values() if isinstance(cipher, KmsCipher)]
 
     def ask_plugins() -> None:
-        for each in dict.fromkeys(plugins):
-            each.ask()
+        for plugin in dict.fromkeys(plugins):
+            plugin.ask()
 
     return Sealing(
         list(ciphers.all.values()),
-        list(dict.fromkeys(each for each in writers.values() if each is not None)),
+        list(dict.fromkeys(cipher for cipher in writers.values() if cipher is not None)),
         _chooser(decryption, ciphers),
         rule=_rule(writers.items()),
         wraps=False,
-        is_outdated=lambda value: any(each.is_outdated(value) for each in plugins),
+        is_outdated=lambda value: any(plugin.is_outdated(value) for plugin in plugins),
         ask_plugins=ask_plugins if plugins else None,
         source=text,
         reader=f"{__name__}:read_sealing",

@@ -25,10 +25,10 @@ def as_accepted(json: JsonObject) -> JsonObject:
     """`json` in a form that a current API server accepts; unchanged if it is already accepted."""
     if json.get("kind") == "CustomResourceDefinition":
         return _definition(json)
-    if json.get("kind") in _WEBHOOKS and any(has_unknown_effects(each) for each in mappings(json, "webhooks")):
+    if json.get("kind") in _WEBHOOKS and any(has_unknown_effects(webhook) for webhook in mappings(json, "webhooks")):
         webhooks = [
-            {**each, "sideEffects": _SIDE_EFFECTS[1]} if has_unknown_effects(each) else each
-            for each in mappings(json, "webhooks")
+            {**webhook, "sideEffects": _SIDE_EFFECTS[1]} if has_unknown_effects(webhook) else webhook
+            for webhook in mappings(json, "webhooks")
         ]
         return {**json, "webhooks": webhooks}
     return json
@@ -43,13 +43,13 @@ def _definition(json: JsonObject) -> JsonObject:
     spec = mapping(json, "spec")
     keeps_all = bool(spec.get("preserveUnknownFields"))
     versions = []
-    for each in mappings(spec, "versions"):
-        schema = mapping(each, "schema", "openAPIV3Schema")
+    for version in mappings(spec, "versions"):
+        schema = mapping(version, "schema", "openAPIV3Schema")
         if not schema:
-            each = {**each, "schema": {"openAPIV3Schema": _OPEN}}
+            version = {**version, "schema": {"openAPIV3Schema": _OPEN}}
         elif keeps_all:
-            each = {**each, "schema": {"openAPIV3Schema": _root(schema)}}
-        versions.append(each)
+            version = {**version, "schema": {"openAPIV3Schema": _root(schema)}}
+        versions.append(version)
     if versions == spec.get("versions") and not keeps_all:
         return json
     kept = {name: value for name, value in spec.items() if name != "preserveUnknownFields"}

@@ -32,17 +32,17 @@ _NODE_PORTS = ("nodePort", "healthCheckNodePort")
 _ADDRESSES = ("clusterIP", *_NODE_PORTS)
 
 
-def _namespace(made: JsonObject, json: JsonObject, surroundings: Surroundings) -> None:
+def _namespace(made: JsonObject, json: JsonObject, context: Surroundings) -> None:
     spec = {name: value for name, value in mapping(json, "spec").items() if name != "finalizers"}
     made.pop("spec", None)
     if spec:
         made["spec"] = spec
 
 
-def _service(made: JsonObject, json: JsonObject, surroundings: Surroundings) -> None:
+def _service(made: JsonObject, json: JsonObject, context: Surroundings) -> None:
     spec = dict(mapping(json, "spec"))
     made["spec"] = spec
-    if surroundings.keeps_addresses:
+    if context.keeps_addresses:
         return
     if spec.get("clusterIP") != "None":
         spec.pop("clusterIP", None)
@@ -54,7 +54,7 @@ def _service(made: JsonObject, json: JsonObject, surroundings: Surroundings) -> 
         spec.pop("healthCheckNodePort", None)
     ports = spec.get("ports")
     if isinstance(ports, list) and "nodePort" not in asked:
-        spec["ports"] = [_without(each, "nodePort") for each in ports]
+        spec["ports"] = [_without(port, "nodePort") for port in ports]
 
 
 def requested_addresses(json: JsonObject) -> set[str]:
@@ -81,16 +81,16 @@ def has_unknown_origin(json: JsonObject) -> bool:
     return not has_owners and not text(json, "metadata", "annotations", LAST_APPLIED)
 
 
-def _claim(made: JsonObject, json: JsonObject, surroundings: Surroundings) -> None:
+def _claim(made: JsonObject, json: JsonObject, context: Surroundings) -> None:
     _drop_annotations(made, _BINDING)
     spec = dict(mapping(json, "spec"))
     claim = text(json, "metadata", "namespace"), text(json, "metadata", "name")
-    if not surroundings.has_volume(text(spec, "volumeName"), *claim):
+    if not context.has_volume(text(spec, "volumeName"), *claim):
         spec.pop("volumeName", None)
     made["spec"] = spec
 
 
-def _volume(made: JsonObject, json: JsonObject, surroundings: Surroundings) -> None:
+def _volume(made: JsonObject, json: JsonObject, context: Surroundings) -> None:
     spec = dict(mapping(json, "spec"))
     claim = spec.get("claimRef")
     if isinstance(claim, dict):
@@ -99,32 +99,35 @@ def _volume(made: JsonObject, json: JsonObject, surroundings: Surroundings) -> N
     _drop_annotations(made, frozenset({"pv.kubernetes.io/bound-by-controller"}))
 
 
-def _pod(made: JsonObject, json: JsonObject, surroundings: Surroundings) -> None:
+def _pod(made: JsonObject, json: JsonObject, context: Surroundings) -> None:
     gone = ("nodeName", "priority", "ephemeralContainers", "serviceAccount")
     spec = {name: value for name, value in mapping(json, "spec").items() if name not in gone}
     if "serviceAccountName" not in spec and text(json, "spec", "serviceAccount"):
         spec["serviceAccountName"] = text(json, "spec", "serviceAccount")
     account = text(spec, "serviceAccountName") or "default"
     tokens = {
-        text(each, "name")
-        for each in mappings(spec, "volumes")
-        if (is_made_token(text(each, "name"), account) and text(each, "secret", "secretName") == text(each, "name"))
-        or (_API_ACCESS.fullmatch(text(each, "name")) and mapping(each, "projected"))
+        text(volume, "name")
+        for volume in mappings(spec, "volumes")
+        if (
+            is_made_token(text(volume, "name"), account)
+            and text(volume, "secret", "secretName") == text(volume, "name")
+        )
+        or (_API_ACCESS.fullmatch(text(volume, "name")) and mapping(volume, "projected"))
     }
     if tokens:
-        spec["volumes"] = [each for each in mappings(spec, "volumes") if text(each, "name") not in tokens]
+        spec["volumes"] = [volume for volume in mappings(spec, "volumes") if text(volume, "name") not in tokens]
         for field in ("containers", "initContainers"):
             if isinstance(spec.get(field), list):
-                spec[field] = [_without_mounts(each, tokens) for each in mappings(spec, field)]
+                spec[field] = [_without_mounts(container, tokens) for container in mappings(spec, field)]
     made["spec"] = spec
 
 
 def _without_mounts(container: JsonObject, names: set[str]) -> JsonObject:
-    mounts = [each for each in mappings(container, "volumeMounts") if text(each, "name") not in names]
+    mounts = [mount for mount in mappings(container, "volumeMounts") if text(mount, "name") not in names]
     return {**_without(container, "volumeMounts"), **({"volumeMounts": mounts} if mounts else {})}
 
 
-def _job(made: JsonObject, json: JsonObject, surroundings: Surroundings) -> None:
+def _job(made: JsonObject, json: JsonObject, context: Surroundings) -> None:
     spec = dict(mapping(json, "spec"))
     if not is_true(spec, "manualSelector"):
         spec.pop("selector", None)
@@ -140,22 +143,24 @@ def _job(made: JsonObject, json: JsonObject, surroundings: Surroundings) -> None
     made["spec"] = spec
 
 
-def _stateful_set(made: JsonObject, json: JsonObject, surroundings: Surroundings) -> None:
+def _stateful_set(made: JsonObject, json: JsonObject, context: Surroundings) -> None:
     spec = dict(mapping(json, "spec"))
     if isinstance(spec.get("volumeClaimTemplates"), list):
-        spec["volumeClaimTemplates"] = [_without(each, "status") for each in mappings(spec, "volumeClaimTemplates")]
+        spec["volumeClaimTemplates"] = [
+            _without(template, "status") for template in mappings(spec, "volumeClaimTemplates")
+        ]
     made["spec"] = spec
 
 
-def _service_account(made: JsonObject, json: JsonObject, surroundings: Surroundings) -> None:
+def _service_account(made: JsonObject, json: JsonObject, context: Surroundings) -> None:
     account = text(json, "metadata", "name")
-    kept = [each for each in mappings(json, "secrets") if not is_made_token(text(each, "name"), account)]
+    kept = [secret for secret in mappings(json, "secrets") if not is_made_token(text(secret, "name"), account)]
     made.pop("secrets", None)
     if kept:
         made["secrets"] = kept
 
 
-def _secret(made: JsonObject, json: JsonObject, surroundings: Surroundings) -> None:
+def _secret(made: JsonObject, json: JsonObject, context: Surroundings) -> None:
     if text(json, "type") != "kubernetes.io/service-account-token":
         return
     _drop_annotations(made, frozenset({"kubernetes.io/service-account.uid"}))
@@ -166,20 +171,20 @@ def _secret(made: JsonObject, json: JsonObject, surroundings: Surroundings) -> N
         made["data"] = data
 
 
-def _cluster_role(made: JsonObject, json: JsonObject, surroundings: Surroundings) -> None:
+def _cluster_role(made: JsonObject, json: JsonObject, context: Surroundings) -> None:
     if mapping(json, "aggregationRule"):
         made.pop("rules", None)
 
 
-def _endpoint_slice(made: JsonObject, json: JsonObject, surroundings: Surroundings) -> None:
+def _endpoint_slice(made: JsonObject, json: JsonObject, context: Surroundings) -> None:
     """Remove `deprecatedTopology`, which a server returns but does not accept. Its node name moves to `nodeName`."""
     if not isinstance(json.get("endpoints"), list):
         return
     made["endpoints"] = [
-        {"nodeName": node, **_without(each, "deprecatedTopology")}
-        if (node := text(each, "deprecatedTopology", "kubernetes.io/hostname"))
-        else _without(each, "deprecatedTopology")
-        for each in mappings(json, "endpoints")
+        {"nodeName": node, **_without(endpoint, "deprecatedTopology")}
+        if (node := text(endpoint, "deprecatedTopology", "kubernetes.io/hostname"))
+        else _without(endpoint, "deprecatedTopology")
+        for endpoint in mappings(json, "endpoints")
     ]
 
 
@@ -191,7 +196,7 @@ def _drop_annotations(made: JsonObject, names: frozenset[str]) -> None:
 
 
 def _without(value: Any, name: str) -> Any:
-    return {key: each for key, each in value.items() if key != name} if isinstance(value, dict) else value
+    return {key: element for key, element in value.items() if key != name} if isinstance(value, dict) else value
 
 
 RULES: dict[tuple[str, str], Rule] = {

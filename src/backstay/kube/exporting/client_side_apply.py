@@ -20,5 +20,5 @@ def holds_null(value: object) -> bool:
 def is_too_large(json: JsonObject) -> bool:
     """Whether the annotation that `kubectl apply` adds would make the annotations too large for a server."""
     annotations = mapping(json, "metadata", "annotations")
-    there = sum(len(str(part).encode("utf-8", "replace")) for each in annotations.items() for part in each)
+    there = sum(len(str(part).encode("utf-8", "replace")) for annotation in annotations.items() for part in annotation)
     return there + len(_LAST_APPLIED) + len(compact_json(json).encode("utf-8", "replace")) + 1 > _ANNOTATION_BYTES

@@ -66,7 +66,7 @@ class Export:
         self.remarks: dict[Remark, list[str]] = {}
         self._keys = keys
         self._objects = objects
-        self._wanted = {(each.group, each.resource) for each in resources}
+        self._wanted = {(resource.group, resource.resource) for resource in resources}
         self._namespace = namespace
         self._missing_in = missing_in
         self._source = Names(objects)
@@ -83,24 +83,24 @@ class Export:
         # An undefined resource can still be applied if it is stored as JSON.
         self._objects.learn(self._objects.undefined)
         self._survey()
-        surroundings = self._surroundings()
+        context = self._surroundings()
         only = self._missing if self._missing_in is not None else self._keys or None
         for resource in self._in_order():
-            for each in self._objects.objects(self._choice(resource), only=only):
-                why = self._left_out(each, surroundings)
+            for obj in self._objects.objects(self._choice(resource), only=only):
+                why = self._left_out(obj, context)
                 if why is not None:
                     self.left[why] += 1
                     if len(names := self.names.setdefault(why, [])) < _MOST_NAMED:
-                        names.append(str(each.identity))
+                        names.append(str(obj.identity))
                     continue
-                if each.notes:
-                    self.partial[str(each.identity)] = each.notes[0]
-                json = applicable(each.identity, each.json or {}, surroundings)
+                if obj.notes:
+                    self.partial[str(obj.identity)] = obj.notes[0]
+                json = applicable(obj.identity, obj.json or {}, context)
                 volume = self._former_volume(text(json, "spec", "volumeName"))
-                if (said := remark(each.identity, each.json or {}, json, volume)) is not None:
+                if (said := remark(obj.identity, obj.json or {}, json, volume)) is not None:
                     self.remarks.setdefault(said[0], []).append(said[1])
-                self._note_needs(each.identity, json)
-                yield Ready(each.identity, json, stage_of(each.identity))
+                self._note_needs(obj.identity, json)
+                yield Ready(obj.identity, json, stage_of(obj.identity))
 
     def _note_needs(self, identity: Identity, json: JsonObject) -> None:
         """Record the objects that this exported object refers to, if the target does not have them.
@@ -112,23 +112,25 @@ class Export:
         is_part = bool(self._keys or self._wanted)
         if not identity.namespace or identity.kind == "Role" or is_part:  # only these objects can be in `_needed`
             self._exported.add(Reference.to(identity))
-        used = (each for each in uses(identity, json) if self._source.has(*each)) if is_part else ()
-        for each in (*needs(identity, json), *used):
-            if each not in self._needed and not self._there.has(*each):
-                self._needed[each] = str(identity)
+        used = (reference for reference in uses(identity, json) if self._source.has(*reference)) if is_part else ()
+        for need in (*needs(identity, json), *used):
+            if need not in self._needed and not self._there.has(*need):
+                self._needed[need] = str(identity)
 
     @property
     def lacking(self) -> dict[Reference, str]:
         """Objects that neither the target nor the export has, each with an exported object that needs it."""
-        return {each: needed_by for each, needed_by in self._needed.items() if each not in self._exported}
+        return {
+            reference: needed_by for reference, needed_by in self._needed.items() if reference not in self._exported
+        }
 
-    def _left_out(self, each: KubernetesObject, surroundings: Surroundings) -> Left | None:
-        if each.problem is not None and each.problem.code == "unknown-type":
+    def _left_out(self, obj: KubernetesObject, context: Surroundings) -> Left | None:
+        if obj.problem is not None and obj.problem.code == "unknown-type":
             return Left.UNKNOWN
-        why = left_out(each.identity, each.json, surroundings)
+        why = left_out(obj.identity, obj.json, context)
         if why is not Left.NOT_READ and self._keys:
             why = None  # the user named it, so it is exported
-        if why is None and not self._with_secrets and is_secret(each.identity, each.json):
+        if why is None and not self._with_secrets and is_secret(obj.identity, obj.json):
             return Left.SECRET
         return why
 
@@ -148,12 +150,14 @@ class Export:
             self._kinds[kind] += self._namespace is None or identity.namespace == self._namespace
 
     def _in_order(self) -> list[Resource]:
-        known = [each for each in self._objects.resources if (each.group, each.resource) in self._kinds]
+        known = [resource for resource in self._objects.resources if (resource.group, resource.resource) in self._kinds]
         if self._wanted:
-            known = [each for each in known if (each.group, each.resource) in self._wanted]
+            known = [resource for resource in known if (resource.group, resource.resource) in self._wanted]
         elif self._namespace is not None:
-            known = [each for each in known if each.namespaced or each.resource == "namespaces"]
-        return sorted(known, key=lambda each: sort_key(Identity(each.group, "", each.resource, each.kind, "", "")))
+            known = [resource for resource in known if resource.namespaced or resource.resource == "namespaces"]
+        return sorted(
+            known, key=lambda resource: sort_key(Identity(resource.group, "", resource.resource, resource.kind, "", ""))
+        )
 
     def _choice(self, resource: Resource) -> Choice:
         if self._namespace is not None and resource.resource == "namespaces" and not resource.group:
@@ -163,7 +167,8 @@ class Export:
     def _surroundings(self) -> Surroundings:
         takes_volumes = self._namespace is None and (not self._wanted or ("", "persistentvolumes") in self._wanted)
         has_custom = any(
-            each.is_custom and (each.group, each.resource) in self._kinds for each in self._objects.resources
+            resource.is_custom and (resource.group, resource.resource) in self._kinds
+            for resource in self._objects.resources
         )
         return Surroundings(
             exists=self._source.has,

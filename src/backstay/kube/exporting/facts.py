@@ -11,9 +11,9 @@ from backstay.kube.reading import mapping, mappings, text
 def status_is_data(objects: Objects) -> frozenset[str]:
     """The custom resources of a source whose status is part of the object, by their names (`widgets.example.com`)."""
     return frozenset(
-        f"{text(each.json, 'spec', 'names', 'plural')}.{text(each.json, 'spec', 'group')}"
-        for each in objects.objects(Choice(objects.find("customresourcedefinitions")))
-        if not any("status" in mapping(version, "subresources") for version in mappings(each.json, "spec", "versions"))
+        f"{text(obj.json, 'spec', 'names', 'plural')}.{text(obj.json, 'spec', 'group')}"
+        for obj in objects.objects(Choice(objects.find("customresourcedefinitions")))
+        if not any("status" in mapping(version, "subresources") for version in mappings(obj.json, "spec", "versions"))
     )
 
 

@@ -99,7 +99,7 @@ def left_out(identity: Identity, json: JsonObject | None, surroundings: Surround
     return _by_kind(identity, json)
 
 
-def _is_made(identity: Identity, json: JsonObject, surroundings: Surroundings) -> bool:
+def _is_made(identity: Identity, json: JsonObject, context: Surroundings) -> bool:
     resource, metadata = identity.resource, mapping(json, "metadata")
     if resource in _MADE or (resource, identity.namespace, identity.name) in _SERVERS_OWN:
         return True
@@ -109,7 +109,7 @@ def _is_made(identity: Identity, json: JsonObject, surroundings: Surroundings) -
     if resource == "endpoints":
         if _TRIGGER in annotations or text(labels, _MANAGED_ENDPOINTS):
             return True
-        return surroundings.has_selector(identity.namespace, identity.name)
+        return context.has_selector(identity.namespace, identity.name)
     if resource == "configmaps":
         return identity.name == "kube-root-ca.crt"
     if resource == "serviceaccounts":
@@ -128,7 +128,7 @@ def _is_made(identity: Identity, json: JsonObject, surroundings: Surroundings) -
     return is_default and text(annotations, "rbac.authorization.kubernetes.io/autoupdate") != _OURS
 
 
-def _is_owned(identity: Identity, json: JsonObject, surroundings: Surroundings) -> bool:
+def _is_owned(identity: Identity, json: JsonObject, context: Surroundings) -> bool:
     """Whether a controller that exists, or will exist again, creates the object."""
     for owner in mappings(json, "metadata", "ownerReferences"):
         kind, name, group = text(owner, "kind"), text(owner, "name"), group_of(text(owner, "apiVersion"))
@@ -136,7 +136,7 @@ def _is_owned(identity: Identity, json: JsonObject, surroundings: Surroundings) 
             continue
         if identity.resource in _DATA and not identity.group and _makes_another(group, kind):
             continue
-        if any(surroundings.exists(group, kind, place, name) for place in {identity.namespace, ""}):
+        if any(context.exists(group, kind, scope, name) for scope in {identity.namespace, ""}):
             return True
     return False
 

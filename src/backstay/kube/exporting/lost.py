@@ -70,7 +70,7 @@ def lost(before: Objects, after: Objects, *, resources: Sequence[Resource] = (),
     """The changes from `before` to `after`, without objects that came back or will come back."""
     answer = Lost(iter(()))
     found = changes(before, after, resources=resources, namespace=namespace, noise=STANDARD)
-    is_listed = not resources and all(isinstance(each.source, StoredSource) for each in (before, after))
+    is_listed = not resources and all(isinstance(objects.source, StoredSource) for objects in (before, after))
     answer.changes = _judged(answer, found, before, after, by_key=is_listed)
     return answer
 
@@ -79,7 +79,7 @@ def _judged(
     answer: Lost, found: Iterator[ObjectChange], before: Objects, after: Objects, *, by_key: bool
 ) -> Iterator[ObjectChange]:
     release = max(before.release, after.release)
-    at_first, at_last = (_surroundings(each, release, by_key=by_key) for each in (before, after))
+    at_first, at_last = (_surroundings(objects, release, by_key=by_key) for objects in (before, after))
     for change in found:
         _note_volume(answer, change, before, after)
         if change.change is Change.DELETED:
@@ -105,8 +105,8 @@ def _surroundings(objects: Objects, release: Release, *, by_key: bool) -> Surrou
     return Surroundings(exists=Names(objects, by_key=by_key).has, has_selector=selects_pods(objects), release=release)
 
 
-def _comes_by_itself(each: KubernetesObject | None, surroundings: Surroundings) -> bool:
-    return each is not None and left_out(each.identity, each.json, surroundings) in _BY_ITSELF
+def _comes_by_itself(obj: KubernetesObject | None, context: Surroundings) -> bool:
+    return obj is not None and left_out(obj.identity, obj.json, context) in _BY_ITSELF
 
 
 def _written_fields(change: ObjectChange, at_first: Surroundings, at_last: Surroundings) -> tuple[FieldChange, ...]:
@@ -128,7 +128,7 @@ def _note_volume(answer: Lost, change: ObjectChange, before: Objects, after: Obj
     elif identity.resource == "persistentvolumes":
         name = identity.name
     is_bound_again = change.after is not None and text(change.after.json, "spec", "volumeName") == name
-    if not name or is_bound_again or any(each.name == name for each in answer.volumes):
+    if not name or is_bound_again or any(other.name == name for other in answer.volumes):
         return
     resource = before.find("persistentvolumes")
     volume = before.get(resource, name)

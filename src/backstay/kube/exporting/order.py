@@ -68,8 +68,8 @@ _STAGES: tuple[tuple[Stage, tuple[str, ...]], ...] = (
     (
         Stage(99, "admission"),
         tuple(
-            f"{each}.admissionregistration.k8s.io"
-            for each in (
+            f"{plural}.admissionregistration.k8s.io"
+            for plural in (
                 "validatingadmissionpolicies", "validatingadmissionpolicybindings", "mutatingadmissionpolicies",
                 "mutatingadmissionpolicybindings", "validatingwebhookconfigurations", "mutatingwebhookconfigurations",
             )
@@ -77,7 +77,7 @@ _STAGES: tuple[tuple[Stage, tuple[str, ...]], ...] = (
     ),
 )  # fmt: skip
 _OTHERS = Stage(90, "others")
-_PLACES = {name: (stage, place) for stage, names in _STAGES for place, name in enumerate(names)}
+_PLACES = {name: (stage, position) for stage, names in _STAGES for position, name in enumerate(names)}
 
 
 def stage_of(identity: Identity) -> Stage:
@@ -88,5 +88,5 @@ def stage_of(identity: Identity) -> Stage:
 
 def sort_key(identity: Identity) -> tuple[int, int, str, str, str]:
     """The sort key for the order in which objects are applied."""
-    stage, place = _PLACES.get(identity.group_resource, (_OTHERS, 0))
-    return stage.number, place, identity.group_resource, identity.namespace, identity.name
+    stage, position = _PLACES.get(identity.group_resource, (_OTHERS, 0))
+    return stage.number, position, identity.group_resource, identity.namespace, identity.name

@@ -60,14 +60,14 @@ def uses(identity: Identity, json: JsonObject) -> Iterator[Reference]:
     """The objects in the same namespace that a workload names: its ServiceAccount, claims, Secrets and ConfigMaps."""
     pod, namespace = pod_of(identity, json), identity.namespace
     found: list[tuple[str, str]] = [("ServiceAccount", text(pod, "serviceAccountName"))]
-    found += [("Secret", text(each, "name")) for each in mappings(pod, "imagePullSecrets")]
+    found += [("Secret", text(secret, "name")) for secret in mappings(pod, "imagePullSecrets")]
     for volume in mappings(pod, "volumes"):
         found.append(("PersistentVolumeClaim", text(volume, "persistentVolumeClaim", "claimName")))
         for part in (volume, *mappings(volume, "projected", "sources")):
             found.append(("ConfigMap", text(part, "configMap", "name")))
             found += [("Secret", text(part, "secret", name)) for name in ("secretName", "name")]
     for container in (*mappings(pod, "containers"), *mappings(pod, "initContainers")):
-        variables = [mapping(each, "valueFrom") for each in mappings(container, "env")]
+        variables = [mapping(variable, "valueFrom") for variable in mappings(container, "env")]
         for part in (*mappings(container, "envFrom"), *variables):
             for kind, names in (
                 ("ConfigMap", ("configMapRef", "configMapKeyRef")),
@@ -86,7 +86,7 @@ def owners(identity: Identity, json: JsonObject) -> Iterator[tuple[JsonObject, t
     """Each owner reference, with the objects that it can mean: one in the same namespace, or one without a namespace."""
     for owner in mappings(json, "metadata", "ownerReferences"):
         group, kind, name = group_of(text(owner, "apiVersion")), text(owner, "kind"), text(owner, "name")
-        yield owner, tuple(Reference(group, kind, place, name) for place in dict.fromkeys((identity.namespace, "")))
+        yield owner, tuple(Reference(group, kind, scope, name) for scope in dict.fromkeys((identity.namespace, "")))
 
 
 def pod_of(identity: Identity, json: JsonObject) -> JsonObject:

@@ -42,7 +42,7 @@ def remark(
     if identity.group:
         return None
     if identity.resource == "services" and has_unknown_origin(json):
-        has_ports = any("nodePort" in each for each in mappings(made, "spec", "ports"))
+        has_ports = any("nodePort" in port for port in mappings(made, "spec", "ports"))
         return (Remark.PORTS, str(identity)) if has_ports else None
     name = text(json, "spec", "volumeName")
     if identity.resource != "persistentvolumeclaims" or not name:

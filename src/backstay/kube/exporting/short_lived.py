@@ -24,16 +24,16 @@ def short_lived(before: Objects, after: Objects, namespace: str | None = None) -
             break
         if is_deletion:
             known = created.pop(item.key, None)
-            each = after.decode(known) if known is not None else None
-            if each is not None and _is_wanted(each, namespace):
-                gone[item.key] = each.identity
+            obj = after.decode(known) if known is not None else None
+            if obj is not None and _is_wanted(obj, namespace):
+                gone[item.key] = obj.identity
         elif item.create_revision >= since:
             gone.pop(item.key, None)
             created[item.key] = item
     return [identity for key, identity in gone.items() if before.source.get(key, before.settings.at) is None]
 
 
-def _is_wanted(each: KubernetesObject, namespace: str | None) -> bool:
-    if not each.identity.resource or (namespace is not None and each.identity.namespace != namespace):
+def _is_wanted(obj: KubernetesObject, namespace: str | None) -> bool:
+    if not obj.identity.resource or (namespace is not None and obj.identity.namespace != namespace):
         return False
-    return not STANDARD.leaves_out_object(each) and not items(each.json, "metadata", "ownerReferences")
+    return not STANDARD.leaves_out_object(obj) and not items(obj.json, "metadata", "ownerReferences")

@@ -59,28 +59,28 @@ def applicable(identity: Identity, json: JsonObject, surroundings: Surroundings)
     return {name: _without_empty_times(value) for name, value in made.items()}
 
 
-def _metadata(metadata: JsonObject, surroundings: Surroundings) -> JsonObject:
+def _metadata(metadata: JsonObject, context: Surroundings) -> JsonObject:
     made = {name: value for name, value in metadata.items() if name not in _SERVERS}
     if text(made, "name"):
         made.pop("generateName", None)
     _keep(made, "annotations", lambda name: name not in _ANNOTATIONS)
     finalizers = metadata.get("finalizers")
     if isinstance(finalizers, list):
-        kept = [each for each in finalizers if not (isinstance(each, str) and each in _FINALIZERS)]
+        kept = [finalizer for finalizer in finalizers if not (isinstance(finalizer, str) and finalizer in _FINALIZERS)]
         _set(made, "finalizers", kept)
     if "ownerReferences" in made:
         namespace = text(metadata, "namespace")
         owners = mappings(metadata, "ownerReferences")
-        _set(made, "ownerReferences", [each for each in owners if _lives(each, namespace, surroundings)])
+        _set(made, "ownerReferences", [owner for owner in owners if _lives(owner, namespace, context)])
     return made
 
 
-def _lives(owner: JsonObject, namespace: str, surroundings: Surroundings) -> bool:
+def _lives(owner: JsonObject, namespace: str, context: Surroundings) -> bool:
     """Whether the target has the owner with exactly this uid: for the garbage collector, any other uid is a missing owner."""
     group, kind, name, uid = (
         group_of(text(owner, "apiVersion")), text(owner, "kind"), text(owner, "name"), text(owner, "uid"),
     )  # fmt: skip
-    return any(surroundings.lives_in_target(group, kind, place, name, uid) for place in {namespace, ""})
+    return any(context.lives_in_target(group, kind, scope, name, uid) for scope in {namespace, ""})
 
 
 def _keep(holder: JsonObject, name: str, wanted: Any) -> None:
@@ -100,8 +100,8 @@ def _without_empty_times(value: Any) -> Any:
     """Remove `creationTimestamp: null` from templates: nobody writes it, and an apply drops it."""
     if isinstance(value, dict):
         return {
-            name: _without_empty_times(each)
-            for name, each in value.items()
-            if each is not None or name != "creationTimestamp"
+            name: _without_empty_times(element)
+            for name, element in value.items()
+            if element is not None or name != "creationTimestamp"
         }
-    return [_without_empty_times(each) for each in value] if isinstance(value, list) else value
+    return [_without_empty_times(element) for element in value] if isinstance(value, list) else value

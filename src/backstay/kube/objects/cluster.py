@@ -89,7 +89,9 @@ class Objects(Closing):
     @property
     def has_sampled_objects(self) -> bool:
         """Whether the few records that were read on opening include an object. They may be of any revision."""
-        return any((found := self.layout.identify(each.key)) is not None and found.resource for each in self._sample)
+        return any(
+            (found := self.layout.identify(key_value.key)) is not None and found.resource for key_value in self._sample
+        )
 
     @functools.cached_property
     def release(self) -> Release:
@@ -148,7 +150,7 @@ class Objects(Closing):
 
     def learn(self, resources: Iterable[Resource]) -> None:
         """Add resources that this source does not define itself, so that their stored objects get names."""
-        new = [each for each in resources if self.resources.stored_at(each.stored_below) is None]
+        new = [resource for resource in resources if self.resources.stored_at(resource.stored_below) is None]
         if new:
             self.resources = Resources((*self.resources.custom, *new))
             self.layout.use(self.resources)
@@ -163,7 +165,7 @@ class Objects(Closing):
             self.learn(self._formerly_defined())
             found = self.resources.find(text)
         if found is None:
-            known = [each.resource for each in self.resources]
+            known = [resource.resource for resource in self.resources]
             near = difflib.get_close_matches(text.lower(), known, 1)
             step = f"did you mean {near[0]}?" if near else ""
             there = inventory(self.source.keys(Selection(), self.settings.at), self.layout).text()

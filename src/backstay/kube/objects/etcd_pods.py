@@ -18,7 +18,7 @@ _PROGRAM = "etcd"
 
 def quota_in_pods(objects: Objects) -> int | None:
     """The quota in bytes; 0 if it is switched off, None if `objects` have no Pod with an etcd."""
-    return next((found for each in _pods(objects) if (found := _quota(each)) is not None), None)
+    return next((found for pod in _pods(objects) if (found := _quota(pod)) is not None), None)
 
 
 def _pods(objects: Objects) -> Iterator[JsonObject]:

@@ -32,19 +32,19 @@ class Inventory:
     def has(self, resources: Collection[str], namespace: str | None) -> bool:
         """Whether any object of these resources (empty: any) is in this namespace (None: any)."""
         return any(
-            (not resources or resource in resources) and (namespace is None or namespace in (place, ""))
-            for resource, place in self.objects
+            (not resources or resource in resources) and (namespace is None or namespace in (scope, ""))
+            for resource, scope in self.objects
         )
 
     def text(self, resources: Collection[str] = (), namespace: str | None = None) -> str:
         """Describe what the source holds instead of `resources` in `namespace`. Empty for an empty source."""
         if not self.objects:
             return f"the keys of the source begin with {_named(self.others)}" if self.others else ""
-        if namespace is not None and (places := self._by_namespace(resources)):
+        if namespace is not None and (namespaces := self._by_namespace(resources)):
             if resources:
-                return f"{' and '.join(resources)} are in {_named(places)}"
-            near = difflib.get_close_matches(namespace, places, 1)
-            return f"the source has objects in the namespaces {_named(places)}" + (
+                return f"{' and '.join(resources)} are in {_named(namespaces)}"
+            near = difflib.get_close_matches(namespace, namespaces, 1)
+            return f"the source has objects in the namespaces {_named(namespaces)}" + (
                 f"; did you mean {near[0]}?" if near else ""
             )
         kinds: Counter[str] = Counter()
@@ -54,29 +54,29 @@ class Inventory:
 
     def _by_namespace(self, resources: Collection[str]) -> Counter[str]:
         found: Counter[str] = Counter()
-        for (resource, place), count in self.objects.items():
-            if place and (not resources or resource in resources):
-                found[place] += count
+        for (resource, scope), count in self.objects.items():
+            if scope and (not resources or resource in resources):
+                found[scope] += count
         return found
 
 
 def inventory(entries: Iterable[Sized], layout: Layout) -> Inventory:
     """The inventory of `entries`, which are sorted by key."""
     found = Inventory()
-    for each in directories(entries):
-        identity = layout.identify(each.example)
+    for directory in directories(entries):
+        identity = layout.identify(directory.example)
         if identity is not None and identity.resource:
-            found.objects[identity.group_resource, identity.namespace] += each.keys
+            found.objects[identity.group_resource, identity.namespace] += directory.keys
         else:
-            found.others[beginning(each.example)] += each.keys
+            found.others[beginning(directory.example)] += directory.keys
     return found
 
 
 def beginnings(entries: Iterable[Sized]) -> str:
     """The first parts of the keys with their counts; empty if there are no keys."""
     found: Counter[str] = Counter()
-    for each in directories(entries):
-        found[beginning(each.example)] += each.keys
+    for directory in directories(entries):
+        found[beginning(directory.example)] += directory.keys
     return _named(found)
 
 

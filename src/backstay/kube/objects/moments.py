@@ -38,18 +38,18 @@ def moments_around(objects: Objects, revisions: Iterable[Revision]) -> dict[Revi
     Walks all stored revisions of Leases and Events once, but decodes only a few.
     """
     wanted = sorted(set(revisions))
-    before: dict[Revision, list[Record]] = {each: [] for each in wanted}
-    after: dict[Revision, list[Record]] = {each: [] for each in wanted}
+    before: dict[Revision, list[Record]] = {revision: [] for revision in wanted}
+    after: dict[Revision, list[Record]] = {revision: [] for revision in wanted}
     for name in _CLOCKS if wanted else ():
         resource = objects.layout.resources.find(name)
         for selection in objects.selections(Choice(resource)) if resource is not None else ():
             _find_neighbours(objects.source.records(selection), wanted, before, after)
     return {
-        each: Moments(
-            max((_time(objects, record) for record in before[each]), default=""),
-            min((time for record in after[each] if (time := _time(objects, record))), default=""),
+        revision: Moments(
+            max((_time(objects, record) for record in before[revision]), default=""),
+            min((time for record in after[revision] if (time := _time(objects, record))), default=""),
         )
-        for each in wanted
+        for revision in wanted
     }
 
 
@@ -68,9 +68,9 @@ def revision_at(objects: Objects, time: datetime) -> Revision | None:
             for record in objects.source.records(selection)
             if not record.revision.tombstone and record.revision.main <= limit
         ]
-        place = bisect_right(found, wanted, key=lambda record: _time(objects, record))
-        if place:
-            return Revision(found[place].revision.main - 1 if place < len(found) else limit)
+        index = bisect_right(found, wanted, key=lambda record: _time(objects, record))
+        if index:
+            return Revision(found[index].revision.main - 1 if index < len(found) else limit)
         if found:  # all Leases are newer than `time`, but an Event may be older
             limit = Revision(found[0].revision.main - 1)
     return None
@@ -106,7 +106,7 @@ def _time(objects: Objects, record: Record) -> str:
     return _seconds(json, ("spec", "renewTime"), ("lastTimestamp",), ("eventTime",), ("metadata", "creationTimestamp"))
 
 
-def _seconds(json: JsonObject | None, *places: tuple[str, ...]) -> str:
-    """The first time in one of `places`, without fractions of a second."""
-    found = next((said for place in places if (said := text(json, *place))), "")
+def _seconds(json: JsonObject | None, *paths: tuple[str, ...]) -> str:
+    """The first time in one of `paths`, without fractions of a second."""
+    found = next((said for path in paths if (said := text(json, *path))), "")
     return f"{found.partition('.')[0]}Z" if "." in found else found

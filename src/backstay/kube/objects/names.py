@@ -18,11 +18,11 @@ class Names:
             objects, resource = self._objects, self._objects.resources.of_kind(group, kind)
             if resource is None or resource.namespaced is not bool(namespace):
                 return False
-            keys = (objects.layout.key(resource, name, namespace, prefix=each) for each in objects.layout.prefixes)
-            return any(objects.source.get(each, objects.settings.at) is not None for each in keys)
+            keys = (objects.layout.key(resource, name, namespace, prefix=prefix) for prefix in objects.layout.prefixes)
+            return any(objects.source.get(key, objects.settings.at) is not None for key in keys)
         known = self._known.get((group, kind))
         if known is None:
             resource = self._objects.resources.of_kind(group, kind)
             heads = self._objects.heads(Choice(resource)) if resource is not None else ()
-            known = self._known[group, kind] = {f"{each.identity.namespace}/{each.identity.name}" for each in heads}
+            known = self._known[group, kind] = {f"{head.identity.namespace}/{head.identity.name}" for head in heads}
         return f"{namespace}/{name}" in known

@@ -33,8 +33,8 @@ def sample(source: Source, prefixes: Sequence[str], revision: Revision) -> list[
 
 def _registered(source: Source, prefixes: Sequence[str], revision: Revision) -> Iterator[KeyValue]:
     for prefix in prefixes:
-        for place in _PLACES:
-            selection = Selection(f"{clean_prefix(prefix)}/{place}".replace("//", "/").encode())
+        for resource_path in _PLACES:
+            selection = Selection(f"{clean_prefix(prefix)}/{resource_path}".replace("//", "/").encode())
             yield from itertools.islice(source.items(selection, revision), _SAMPLE)
 
 
@@ -45,9 +45,9 @@ def used_prefixes(items: Sequence[KeyValue], prefixes: Sequence[str]) -> tuple[s
     not contain all prefixes that the cluster uses.
     """
     starts = {prefix: f"{clean_prefix(prefix)}/".encode() for prefix in prefixes}
-    used = tuple(each for each, start in starts.items() if any(item.key.startswith(start) for item in items))
-    if any(each != REGISTRY for each in used):
-        return tuple(each for each in prefixes if each != REGISTRY or each in used)
+    used = tuple(prefix for prefix, start in starts.items() if any(item.key.startswith(start) for item in items))
+    if any(prefix != REGISTRY for prefix in used):
+        return tuple(prefix for prefix in prefixes if prefix != REGISTRY or prefix in used)
     return used or tuple(prefixes)
 
 

@@ -64,13 +64,13 @@ def flag(value: Any, *path: str, default: bool = False) -> bool:
 def items(value: Any, *path: str) -> list[JsonObject]:
     """The objects in the list at `path`; other elements are left out."""
     found = part(value, *path)
-    return [each for each in found if isinstance(each, dict)] if isinstance(found, list) else []
+    return [element for element in found if isinstance(element, dict)] if isinstance(found, list) else []
 
 
 def words(value: Any, *path: str) -> list[str]:
     """The elements of the list at `path` as strings."""
     found = part(value, *path)
-    return [str(each) for each in found] if isinstance(found, list) else []
+    return [str(element) for element in found] if isinstance(found, list) else []
 
 
 def size(value: Any, *path: str) -> int:
@@ -81,7 +81,7 @@ def size(value: Any, *path: str) -> int:
 
 def conditions(value: JsonObject) -> dict[str, JsonObject]:
     """The conditions of an object's status by type. If a type occurs twice, its last condition counts."""
-    return {text(each, "type"): each for each in items(value, "status", "conditions")}
+    return {text(condition, "type"): condition for condition in items(value, "status", "conditions")}
 
 
 def is_true(condition: JsonObject | None) -> bool:

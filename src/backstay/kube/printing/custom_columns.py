@@ -22,10 +22,10 @@ class CustomColumn(NamedTuple):
 def read_custom_columns(line: str) -> tuple[CustomColumn, ...]:
     """The columns in `line`. Raises `FormatError`."""
     columns = []
-    for each in line.split(","):
-        title, colon, path = each.partition(":")
+    for element in line.split(","):
+        title, colon, path = element.partition(":")
         if not colon or not title or not path:
-            raise FormatError(f"{each!r} is not a column", offset=0, why="a column is written HEADING:PATH")
+            raise FormatError(f"{element!r} is not a column", offset=0, why="a column is written HEADING:PATH")
         columns.append(CustomColumn(title, read_template(relaxed(path))))
     return tuple(columns)
 
@@ -38,8 +38,8 @@ def draw_custom_columns(
     arrange: Arrange = in_memory,
 ) -> Iterable[str]:
     """The text of the table, in parts. A cell is `<none>` if its path finds nothing."""
-    heading = ([each.title for each in columns],) if headers else ()
-    return arrange(heading, ((item, [_cell(each.template, item) for each in columns]) for item in items))
+    heading = ([column.title for column in columns],) if headers else ()
+    return arrange(heading, ((item, [_cell(column.template, item) for column in columns]) for item in items))
 
 
 def _cell(template: Template, item: JsonObject) -> str:

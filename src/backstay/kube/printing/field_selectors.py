@@ -31,8 +31,8 @@ class FieldTerm(NamedTuple):
 
     def fits(self, item: JsonObject) -> bool:
         """Whether the object matches the term."""
-        places = _PLACES.get(self.path) or (tuple(self.path.split(".")),)
-        found = next((each for place in places if (each := part(item, *place)) is not None), None)
+        paths = _PLACES.get(self.path) or (tuple(self.path.split(".")),)
+        found = next((value for path in paths if (value := part(item, *path)) is not None), None)
         text = str(found).lower() if isinstance(found, bool) else str(found)
         if found is None:
             text = _ABSENT.get(self.path, "")
@@ -46,7 +46,7 @@ class FieldSelector(NamedTuple):
 
     def fits(self, item: JsonObject) -> bool:
         """Whether the object matches."""
-        return all(each.fits(item) for each in self.terms)
+        return all(term.fits(item) for term in self.terms)
 
 
 def read_field_selector(line: str) -> FieldSelector:

@@ -8,7 +8,7 @@ from typing import Any
 
 # Go escapes the first five. The others are control characters for terminals, which JSON allows unescaped.
 _ESCAPES = {
-    ord(each): f"\\u{ord(each):04x}" for each in ("<", ">", "&", "\u2028", "\u2029", *map(chr, range(0x7F, 0xA0)))
+    ord(char): f"\\u{ord(char):04x}" for char in ("<", ">", "&", "\u2028", "\u2029", *map(chr, range(0x7F, 0xA0)))
 }
 _INDENT = "    "
 
@@ -87,9 +87,9 @@ def _write(value: Any, line: str, indent: str, colon: str, parts: list[str]) -> 
         parts += (line, "}")
     elif isinstance(value, list) and value:
         inner, before = line + indent, "["
-        for each in value:
+        for element in value:
             parts += (before, inner)
-            _write(each, inner, indent, colon, parts)
+            _write(element, inner, indent, colon, parts)
             before = ","
         parts += (line, "]")
     else:

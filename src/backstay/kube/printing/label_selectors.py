@@ -59,7 +59,7 @@ class LabelSelector(NamedTuple):
     def fits(self, labels: Any) -> bool:
         """Whether an object with these labels (None: no labels) matches."""
         given = labels if isinstance(labels, dict) else {}
-        return all(each.fits(given) for each in self.requirements)
+        return all(requirement.fits(given) for requirement in self.requirements)
 
 
 _NAME = re.compile(
@@ -170,12 +170,19 @@ def selector_text(selector: Any) -> str:
     for name, value in labels.items() if isinstance(labels, dict) else ():
         parts.append((name, f"{name}={value}"))
     expressions = selector.get("matchExpressions")
-    for each in expressions if isinstance(expressions, list) else ():
-        if not isinstance(each, dict) or each.get("operator") not in ("In", "NotIn", "Exists", "DoesNotExist"):
+    for expression in expressions if isinstance(expressions, list) else ():
+        if not isinstance(expression, dict) or expression.get("operator") not in (
+            "In",
+            "NotIn",
+            "Exists",
+            "DoesNotExist",
+        ):
             return "<error>"
-        values = each.get("values")
+        values = expression.get("values")
         requirement = Requirement(
-            str(each.get("key", "")), each["operator"], tuple(map(str, values)) if isinstance(values, list) else ()
+            str(expression.get("key", "")),
+            expression["operator"],
+            tuple(map(str, values)) if isinstance(values, list) else (),
         )
         parts.append((requirement.name, str(requirement)))
     parts.sort(key=lambda pair: pair[0])

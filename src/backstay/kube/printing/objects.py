@@ -12,7 +12,7 @@ def without_managed_fields(item: JsonObject) -> JsonObject:
     metadata = item.get("metadata")
     if not isinstance(metadata, dict) or "managedFields" not in metadata:
         return item
-    return {**item, "metadata": {name: each for name, each in metadata.items() if name != "managedFields"}}
+    return {**item, "metadata": {name: value for name, value in metadata.items() if name != "managedFields"}}
 
 
 def as_list(items: Iterable[JsonObject]) -> JsonObject:

@@ -39,11 +39,11 @@ def section_of(
     return Section(columns, in_order(resource.group_resource, every), prefix, resource.namespaced)
 
 
-def _shown(each: KubernetesObject) -> JsonObject:
+def _shown(obj: KubernetesObject) -> JsonObject:
     """The object, or only its name and namespace from the key if it cannot be decoded."""
-    if each.json is not None:
-        return each.json
-    identity = each.identity
+    if obj.json is not None:
+        return obj.json
+    identity = obj.identity
     metadata = {"name": identity.name, **({"namespace": identity.namespace} if identity.namespace else {})}
-    why = each.problem.code if each.problem is not None else "no-object"
+    why = obj.problem.code if obj.problem is not None else "no-object"
     return {"apiVersion": identity.api_version, "kind": identity.kind, "metadata": metadata, UNREADABLE: why}

@@ -68,7 +68,7 @@ def drawn(sections: Iterable[Section], options: Options, context: Context, arran
         if is_later and options.headers:
             yield "\n"
         is_later = True
-        columns = [each for each in section.columns if options.wide or not each.wide]
+        columns = [column for column in section.columns if options.wide or not column.wide]
         rows = _rows(itertools.chain((first,), items), columns, section, options, context, with_namespace)
         yield from arrange(_heading(columns, options, with_namespace), rows)
 
@@ -76,7 +76,7 @@ def drawn(sections: Iterable[Section], options: Options, context: Context, arran
 def cells_of(section: Section, context: Context) -> tuple[list[str], list[tuple[JsonObject, Row]]]:
     """The titles of all columns of a section, and its objects with their cells, for callers that draw tables of their own."""
     columns = list(section.columns)
-    return [each.title for each in columns], list(_rows(section.items, columns, section, Options(), context, False))
+    return [column.title for column in columns], list(_rows(section.items, columns, section, Options(), context, False))
 
 
 def _heading(columns: Sequence[Column], options: Options, with_namespace: bool) -> Sequence[Row]:
@@ -84,7 +84,7 @@ def _heading(columns: Sequence[Column], options: Options, with_namespace: bool) 
         return ()
     titles = [
         *(["NAMESPACE"] if with_namespace else []),
-        *(each.title.upper() for each in columns),
+        *(column.title.upper() for column in columns),
         *(label.rpartition("/")[2].upper() for label in options.label_columns),
         *(["LABELS"] if options.show_labels else []),
     ]
@@ -115,8 +115,8 @@ def _cells(
 ) -> list[str]:
     why = text(item, UNREADABLE)
     if not why:
-        return [_shown(each, item, section, options, context) for each in columns]
-    cells = [_shown(each, item, section, options, context) if each.is_name else "" for each in columns]
+        return [_shown(column, item, section, options, context) for column in columns]
+    cells = [_shown(column, item, section, options, context) if column.is_name else "" for column in columns]
     if "" in cells:
         cells[cells.index("")] = f"<{why}>"
     return cells

@@ -98,7 +98,7 @@ def escaped(text: str) -> list[str]:
     """The characters of `text`, escaped where a string in double quotes requires it."""
     # The library looks for a byte order mark only at the start, and if there is one, escapes every character.
     every = text.startswith(_BYTE_ORDER_MARK)
-    return [_escape(each) if every or _needs_escape(each) else each for each in text]
+    return [_escape(char) if every or _needs_escape(char) else char for char in text]
 
 
 def _needs_escape(character: str) -> bool:

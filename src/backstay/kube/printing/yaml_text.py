@@ -64,11 +64,11 @@ class _Writer:
                 self._key(key, indent)
             else:
                 self._indicator("-", keeps_indent=True)
-            each = value[key]  # type: ignore[index] # `key` is an index if `value` is a list
-            if _is_collection(each):
-                self._collection(each, indent, in_mapping=is_mapping)
+            element = value[key]  # type: ignore[index] # `key` is an index if `value` is a list
+            if _is_collection(element):
+                self._collection(element, indent, in_mapping=is_mapping)
             else:
-                self._leaf(each, indent)
+                self._leaf(element, indent)
 
     def _key(self, key: str, indent: int) -> None:
         if is_short_key(key):

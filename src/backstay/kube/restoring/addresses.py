@@ -31,9 +31,9 @@ class Addresses:
 
     def __init__(self, services: Iterable[JsonObject]) -> None:
         self._holders = {
-            address: f"services/{text(each, 'metadata', 'name')} in {text(each, 'metadata', 'namespace')}"
-            for each in services
-            for address in _addresses(each)
+            address: f"services/{text(service, 'metadata', 'name')} in {text(service, 'metadata', 'namespace')}"
+            for service in services
+            for address in _addresses(service)
         }
 
     def taken(self, service: JsonObject) -> list[Taken]:
@@ -54,7 +54,7 @@ def without(service: JsonObject, fields: Iterable[str]) -> JsonObject:
     spec = {name: value for name, value in mapping(service, "spec").items() if name not in gone}
     if "nodePort" in gone:
         spec["ports"] = [
-            {name: value for name, value in each.items() if name != "nodePort"} for each in mappings(spec, "ports")
+            {name: value for name, value in port.items() if name != "nodePort"} for port in mappings(spec, "ports")
         ]
     return {**service, "spec": spec}
 

@@ -30,9 +30,9 @@ _FIXED: Mapping[str, tuple[str, ...]] = {
 """Fields of a specification that no update can change."""
 
 
-def body(identity: Identity, stored: JsonObject, surroundings: Surroundings) -> JsonObject:
+def body(identity: Identity, stored: JsonObject, context: Surroundings) -> JsonObject:
     """The object to create, without owners."""
-    made = applicable(identity, stored, surroundings)
+    made = applicable(identity, stored, context)
     annotations = mapping(stored, "metadata", "annotations")
     kept = {name: value for name, value in annotations.items() if name == LAST_APPLIED or name.startswith(_ROLLOUT)}
     if kept:
@@ -55,7 +55,7 @@ def replacement(identity: Identity, made: JsonObject, living: JsonObject) -> Jso
 def fixed_fields(identity: Identity, fields: Iterable[FieldChange]) -> list[str]:
     """Those of `fields` that no update can change."""
     fixed = {f"spec.{name}" for name in _FIXED.get(identity.group_resource, ())}
-    return [each.path for each in fields if each.path.partition("[")[0] in fixed]
+    return [field.path for field in fields if field.path.partition("[")[0] in fixed]
 
 
 def missing_parts(wanted: JsonObject, found: JsonObject) -> JsonObject:
@@ -72,7 +72,7 @@ def missing_parts(wanted: JsonObject, found: JsonObject) -> JsonObject:
 
 def managers(stored: JsonObject, living: JsonObject, uids: Mapping[str, str]) -> list[JsonObject]:
     """The `managedFields` of `stored`, with the new uids of its owners, and the entries that other managers added to `living`."""
-    own = [each for each in mappings(stored, "metadata", "managedFields") if not text(each, "subresource")]
+    own = [entry for entry in mappings(stored, "metadata", "managedFields") if not text(entry, "subresource")]
     fields = json.dumps(own)
     for old, new in uids.items():
         fields = fields.replace(_owner_key(old), _owner_key(new))
@@ -83,10 +83,10 @@ def managers(stored: JsonObject, living: JsonObject, uids: Mapping[str, str]) ->
             "fieldsV1": {"f:metadata": {}},
         }
     ]  # fmt: skip
-    known = {_writer(each) for each in former}
+    known = {_writer(entry) for entry in former}
     there = mappings(living, "metadata", "managedFields")
     return former + [
-        each for each in there if text(each, "manager") not in (MANAGER, UNFINISHED) and _writer(each) not in known
+        entry for entry in there if text(entry, "manager") not in (MANAGER, UNFINISHED) and _writer(entry) not in known
     ]
 
 

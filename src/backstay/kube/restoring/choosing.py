@@ -35,45 +35,47 @@ def choose(objects: Objects, wanted: Wanted) -> Iterator[KubernetesObject]:
 
     If the user names a Namespace or a CustomResourceDefinition, its objects are included, because they were deleted with it.
     """
-    for each in _chosen(objects, wanted):
-        yield each
-        if each.key in wanted.keys:
-            if each.identity.group_resource == "namespaces":
+    for obj in _chosen(objects, wanted):
+        yield obj
+        if obj.key in wanted.keys:
+            if obj.identity.group_resource == "namespaces":
                 yield from _chosen(
-                    objects, replace(wanted, resources=(), keys=frozenset(), namespace=each.identity.name)
+                    objects, replace(wanted, resources=(), keys=frozenset(), namespace=obj.identity.name)
                 )
-            elif each.identity.resource == "customresourcedefinitions":
+            elif obj.identity.resource == "customresourcedefinitions":
                 yield from _chosen(
-                    objects, replace(wanted, resources=(objects.find(each.identity.name),), keys=frozenset())
+                    objects, replace(wanted, resources=(objects.find(obj.identity.name),), keys=frozenset())
                 )
 
 
 def _chosen(objects: Objects, wanted: Wanted) -> Iterator[KubernetesObject]:
     objects.learn(objects.undefined)  # an object without a definition can still be restored if it is stored as JSON
     for resource in _in_order(objects, wanted):
-        is_place = wanted.namespace is not None and resource.group_resource == "namespaces"
+        is_namespace = wanted.namespace is not None and resource.group_resource == "namespaces"
         namespace = wanted.namespace if resource.namespaced else None
-        choice = Choice(resource, namespace, wanted.namespace if is_place else None)
+        choice = Choice(resource, namespace, wanted.namespace if is_namespace else None)
         gone = None if wanted.missing_in is None else _gone(objects, wanted.missing_in, choice)
-        for each in objects.objects(choice, only=wanted.keys or gone):
-            if gone is not None and each.key not in gone:
+        for obj in objects.objects(choice, only=wanted.keys or gone):
+            if gone is not None and obj.key not in gone:
                 continue
-            if wanted.labels is None or wanted.labels.fits(mapping(each.json, "metadata", "labels")):
-                yield each
+            if wanted.labels is None or wanted.labels.fits(mapping(obj.json, "metadata", "labels")):
+                yield obj
 
 
 def _in_order(objects: Objects, wanted: Wanted) -> list[Resource]:
-    there = {(each.identity.group, each.identity.resource) for each in objects.heads()}
+    there = {(head.identity.group, head.identity.resource) for head in objects.heads()}
     chosen = [
-        each
-        for each in wanted.resources or objects.resources
-        if (each.group, each.resource) in there and (wanted.resources or not is_always_made(each))
+        resource
+        for resource in wanted.resources or objects.resources
+        if (resource.group, resource.resource) in there and (wanted.resources or not is_always_made(resource))
     ]
     if wanted.namespace is not None and not wanted.resources:
-        chosen = [each for each in chosen if each.namespaced or each.group_resource == "namespaces"]
-    return sorted(chosen, key=lambda each: rank(Identity(each.group, "", each.resource, each.kind, "", "")))
+        chosen = [resource for resource in chosen if resource.namespaced or resource.group_resource == "namespaces"]
+    return sorted(
+        chosen, key=lambda resource: rank(Identity(resource.group, "", resource.resource, resource.kind, "", ""))
+    )
 
 
 def _gone(objects: Objects, later: Objects, choice: Choice) -> frozenset[bytes]:
     """The keys of the chosen objects that are missing in the later state."""
-    return frozenset(each.key for each in objects.heads(choice)) - {each.key for each in later.heads(choice)}
+    return frozenset(head.key for head in objects.heads(choice)) - {head.key for head in later.heads(choice)}

@@ -28,9 +28,9 @@ def ending_namespaces(api: ApiServer, names: Collection[str] | None) -> list[str
     found = (
         api.collection("/api/v1/namespaces")
         if names is None
-        else [api.get(f"/api/v1/namespaces/{each}") for each in names]
+        else [api.get(f"/api/v1/namespaces/{name}") for name in names]
     )
-    return [text(each, "metadata", "name") for each in found if text(each, "metadata", "deletionTimestamp")]
+    return [text(obj, "metadata", "name") for obj in found if text(obj, "metadata", "deletionTimestamp")]
 
 
 def wait_until_gone(
@@ -46,9 +46,9 @@ def wait_until_gone(
     moved, before = now(), None
     while (namespace := api.get(f"/api/v1/namespaces/{name}")) is not None:
         conditions = [
-            text(each, "message")
-            for each in mappings(namespace, "status", "conditions")
-            if text(each, "status") == "True"
+            text(condition, "message")
+            for condition in mappings(namespace, "status", "conditions")
+            if text(condition, "status") == "True"
         ]
         if conditions != before:
             moved, before = now(), conditions
@@ -74,7 +74,7 @@ def _still_there(api: ApiServer, served: Served, name: str, said: str) -> errors
             next_step="find out what the deletion waits for with "
             f"`{suggest('kubectl get namespace {} -o yaml', name)}`; when the namespace is gone, run the same command again",
         )
-    objects = [f"{each} ({finalizers})" for each, finalizers in held.items()]
+    objects = [f"{object_name} ({finalizers})" for object_name, finalizers in held.items()]
     more = f" and {len(held) - _MOST_NAMED} more" if len(held) > _MOST_NAMED else ""
     removing = suggest("kubectl patch {} -n {} --type=merge -p {}", next(iter(held)), name, _WITHOUT_FINALIZERS)
     return errors.NAMESPACE_ENDING.error(
@@ -104,17 +104,17 @@ def _held(api: ApiServer, served: Served, plural: str, group: str, namespace: st
     found = api.collection(endpoint.path(namespace)) if endpoint is not None else []
     resource = f"{plural}.{group}" if group else plural
     return {
-        f"{resource}/{text(each, 'metadata', 'name')}": ", ".join(map(str, finalizers))
-        for each in found
-        if (finalizers := mapping(each, "metadata").get("finalizers"))
+        f"{resource}/{text(obj, 'metadata', 'name')}": ", ".join(map(str, finalizers))
+        for obj in found
+        if (finalizers := mapping(obj, "metadata").get("finalizers"))
     }
 
 
 def _configuration(api: ApiServer, webhook: str) -> str:
     """The configuration that contains the webhook, as `TYPE/NAME` for kubectl; empty if there is none."""
     for resource in ("validatingwebhookconfigurations", "mutatingwebhookconfigurations"):
-        each: JsonObject
-        for each in api.collection(f"/apis/admissionregistration.k8s.io/v1/{resource}"):
-            if any(text(one, "name") == webhook for one in mappings(each, "webhooks")):
-                return f"{resource}/{text(each, 'metadata', 'name')}"
+        configuration: JsonObject
+        for configuration in api.collection(f"/apis/admissionregistration.k8s.io/v1/{resource}"):
+            if any(text(one, "name") == webhook for one in mappings(configuration, "webhooks")):
+                return f"{resource}/{text(configuration, 'metadata', 'name')}"
     return ""

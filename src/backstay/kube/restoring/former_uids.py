@@ -22,10 +22,12 @@ _UID = re.compile(r"(?<![\w-])[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}(?![\w-
 def note_former_uids(steps: Iterable[Step]) -> None:
     """Set `former_uids` of every object that is created."""
     created = list(steps)
-    by_uid: dict[str, Reference] = {text(each.stored, "metadata", "uid"): each.reference for each in created}
+    by_uid: dict[str, Reference] = {
+        text(creation.stored, "metadata", "uid"): creation.reference for creation in created
+    }
     for step in created:
         metadata = mapping(step.body, "metadata")
         annotations = {name: value for name, value in mapping(metadata, "annotations").items() if name != LAST_APPLIED}
         content = json.dumps({**step.body, "metadata": {**metadata, "annotations": annotations}})
-        named = (by_uid.get(each) for each in _UID.findall(content))
-        step.former_uids = tuple(dict.fromkeys(each for each in named if each is not None))
+        named = (by_uid.get(match) for match in _UID.findall(content))
+        step.former_uids = tuple(dict.fromkeys(uid_key for uid_key in named if uid_key is not None))

@@ -39,7 +39,7 @@ class Verdict(NamedTuple):
     fields: tuple[FieldChange, ...] = ()
 
 
-def judge(identity: Identity, stored: JsonObject, living: JsonObject | None, surroundings: Surroundings) -> Verdict:
+def judge(identity: Identity, stored: JsonObject, living: JsonObject | None, context: Surroundings) -> Verdict:
     """What to do about `stored`. `living` is the cluster's object of this name. `surroundings.keeps_addresses` must be False."""
     if living is None:
         return Verdict(Action.CREATE)
@@ -51,32 +51,32 @@ def judge(identity: Identity, stored: JsonObject, living: JsonObject | None, sur
     is_same = text(metadata, "uid") == text(stored, "metadata", "uid")
     if is_same and text(metadata, "resourceVersion") == text(stored, "metadata", "resourceVersion"):
         return Verdict(Action.KEEP)
-    fields = differences(identity, stored, living, surroundings)
+    fields = differences(identity, stored, living, context)
     if not fields:
         return Verdict(Action.KEEP)
     if not is_same and _is_made_by_others(identity):
-        lacks = tuple(each for each in fields if each.before is not MISSING)
+        lacks = tuple(field for field in fields if field.before is not MISSING)
         if not lacks:
             return Verdict(Action.KEEP)
-        if all(each.after is MISSING for each in lacks):
+        if all(change.after is MISSING for change in lacks):
             return Verdict(Action.FINISH, "it was created again without these parts", lacks)
     why = "the object has changed since the backup" if is_same else "somebody created another object with this name"
     return Verdict(Action.CONFLICT, why, fields)
 
 
 def differences(
-    identity: Identity, stored: JsonObject, living: JsonObject, surroundings: Surroundings
+    identity: Identity, stored: JsonObject, living: JsonObject, context: Surroundings
 ) -> tuple[FieldChange, ...]:
     """The fields that differ, without those that the server fills in."""
-    before, after = (applicable(identity, each, surroundings) for each in (stored, living))
+    before, after = (applicable(identity, obj, context) for obj in (stored, living))
     after["apiVersion"] = before["apiVersion"]
     found = compare_objects(before, after, STANDARD)
-    return tuple(each for each in found if not (is_of_kubernetes(identity.group) and _is_filled_in(each)))
+    return tuple(change for change in found if not (is_of_kubernetes(identity.group) and _is_filled_in(change)))
 
 
 def is_unfinished(living: JsonObject) -> bool:
     """Whether an earlier run created the object and did not finish it."""
-    return any(text(each, "manager") == UNFINISHED for each in mappings(living, "metadata", "managedFields"))
+    return any(text(entry, "manager") == UNFINISHED for entry in mappings(living, "metadata", "managedFields"))
 
 
 def _is_made_by_others(identity: Identity) -> bool:

@@ -65,9 +65,9 @@ class Living:
             path = endpoint.path(self._namespace or "")
             self._lists[key] = {
                 # A list names the type of its items only once.
-                (each["metadata"].get("namespace", ""), each["metadata"]["name"]): {
-                    "apiVersion": endpoint.api_version, "kind": kind, **each,
+                (obj["metadata"].get("namespace", ""), obj["metadata"]["name"]): {
+                    "apiVersion": endpoint.api_version, "kind": kind, **obj,
                 }
-                for each in self._api.collection(path)
+                for obj in self._api.collection(path)
             }  # fmt: skip
         return self._lists[key]

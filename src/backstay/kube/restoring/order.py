@@ -17,9 +17,9 @@ _OTHERS = 90
 
 def rank(identity: Identity) -> tuple[int, int]:
     """Objects with a lower rank are written first; objects with the same rank are written at the same time."""
-    stage, place, *_ = sort_key(identity)
+    stage, position, *_ = sort_key(identity)
     if identity.group_resource == "replicasets.apps":
         return _HISTORY, 0
     if identity.group_resource in ("services", "endpoints", "endpointslices.discovery.k8s.io"):
-        return _NETWORK, place
-    return (_CUSTOM if stage == _OTHERS else stage), place
+        return _NETWORK, position
+    return (_CUSTOM if stage == _OTHERS else stage), position

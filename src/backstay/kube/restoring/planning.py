@@ -64,23 +64,23 @@ class Planner:
         self._new_deployments: set[Reference] = set()
         self._addresses: Addresses | None = None
         self._ending = {
-            each.identity.name
-            for each in objects.objects(Choice(objects.find("namespaces")))
-            if text(each.json, "metadata", "deletionTimestamp")
+            obj.identity.name
+            for obj in objects.objects(Choice(objects.find("namespaces")))
+            if text(obj.json, "metadata", "deletionTimestamp")
         }
         """The namespaces that were being deleted when the source was saved."""
 
     def plan(self, wanted: Wanted) -> Plan:
         """The steps for the chosen objects, and for what they need."""
         self._adds_used = bool(wanted.keys or wanted.resources)
-        for each in choose(self._objects, wanted):
-            self._consider(each, is_named=each.key in wanted.keys)
+        for obj in choose(self._objects, wanted):
+            self._consider(obj, is_named=obj.key in wanted.keys)
         while self._referred:
             reference, _ = self._referred.popitem()
             if reference not in self._steps and self._living.referred(reference) is None:
                 self._from_source(reference)
         self._add_rollouts()
-        plan = Plan(sorted(self._steps.values(), key=lambda each: (rank(each.identity), each.identity)))
+        plan = Plan(sorted(self._steps.values(), key=lambda planned: (rank(planned.identity), planned.identity)))
         for step in plan.of(Action.CREATE):
             volume = text(step.stored, "spec", "volumeName")
             if step.identity.group_resource == "persistentvolumeclaims" and volume:
@@ -101,16 +101,16 @@ class Planner:
             return None
         return self._objects.get(resource, reference.name, reference.namespace)
 
-    def _consider(self, each: KubernetesObject, *, is_named: bool = False) -> None:
+    def _consider(self, obj: KubernetesObject, *, is_named: bool = False) -> None:
         """Add the step for one object."""
-        identity, stored = each.identity, each.json or {}
+        identity, stored = obj.identity, obj.json or {}
         reference = Reference.to(identity)
         if reference in self._steps:
             return
         if self._is_other_cluster and identity.group_resource == "persistentvolumes":
             self._steps[reference] = Step(identity, Action.LEAVE, "its disk belongs to another cluster")
             return
-        why = self._left_out(each)
+        why = self._left_out(obj)
         if why in _IMPOSSIBLE:
             self._give_up(identity, str(why))
             return
@@ -141,7 +141,7 @@ class Planner:
         self._referred.update((owner, None) for _, owner in step.owners)
         if identity.group_resource == "persistentvolumeclaims" and (volume := text(made, "spec", "volumeName")):
             self._referred[Reference("", "PersistentVolume", "", volume)] = None
-        if step.action is Action.CONFLICT and each.key in self._overwrite:
+        if step.action is Action.CONFLICT and obj.key in self._overwrite:
             step.action = Action.OVERWRITE
         elif step.action is Action.CREATE and identity.group_resource == "services":
             self._settle_addresses(step)
@@ -151,15 +151,15 @@ class Planner:
         is_missing = self._living.referred(Reference.to(identity)) is None
         self._steps[Reference.to(identity)] = Step(identity, Action.LEAVE, why, problem=why if is_missing else "")
 
-    def _left_out(self, each: KubernetesObject) -> Left | None:
-        if each.problem is not None and each.problem.code == "unknown-type":
+    def _left_out(self, obj: KubernetesObject) -> Left | None:
+        if obj.problem is not None and obj.problem.code == "unknown-type":
             return Left.UNKNOWN
-        if each.identity.namespace in self._ending:
+        if obj.identity.namespace in self._ending:
             return Left.ENDING
-        why = left_out(each.identity, each.json, self.surroundings)
-        if why is Left.OWNED and each.identity.group_resource != "pods":
+        why = left_out(obj.identity, obj.json, self.surroundings)
+        if why is Left.OWNED and obj.identity.group_resource != "pods":
             # The operator of a custom object may be gone, or would create a Secret with another password.
-            found = mappings(each.json, "metadata", "ownerReferences")
+            found = mappings(obj.json, "metadata", "ownerReferences")
             groups = [group_of(text(owner, "apiVersion")) for owner in found if is_true(owner, "controller")]
             if not any(map(is_of_kubernetes, groups)):
                 return None
@@ -190,13 +190,13 @@ class Planner:
         controller of the StatefulSet would create new, empty claims. The controller also sets the owner of the restored claims.
         """
         is_claim = identity.group_resource == "persistentvolumeclaims"
-        for owner, places in owners(identity, stored):
+        for owner, references in owners(identity, stored):
             if is_claim and text(owner, "kind") == "StatefulSet":
                 continue
-            for place in places:
-                found, uid = self.stored(place), text(owner, "uid")
+            for reference in references:
+                found, uid = self.stored(reference), text(owner, "uid")
                 if found is not None and uid and text(found.json, "metadata", "uid") == uid:
-                    yield owner, place
+                    yield owner, reference
                     break
 
     def _from_source(self, reference: Reference) -> bool:
@@ -209,9 +209,9 @@ class Planner:
     def _add_rollouts(self) -> None:
         """Add the old ReplicaSets of the Deployments that were deleted: `kubectl rollout undo` needs them."""
         resource = self._objects.find("replicasets.apps")
-        for namespace in sorted({each.namespace for each in self._new_deployments}):
+        for namespace in sorted({reference.namespace for reference in self._new_deployments}):
             for found in self._objects.objects(Choice(resource, namespace)):
-                owner = next((place for _, place in self._owners(found.identity, found.json or {})), None)
+                owner = next((reference for _, reference in self._owners(found.identity, found.json or {})), None)
                 if owner in self._new_deployments and not mapping(found.json, "spec").get("replicas"):
                     self._steps.pop(Reference.to(found.identity), None)
                     self._consider(found, is_named=True)
@@ -225,10 +225,10 @@ class Planner:
         if not taken:
             return
         step.why = "; ".join(map(str, taken))
-        if any(each.is_requested for each in taken):
+        if any(address.is_requested for address in taken):
             step.action = Action.CONFLICT
         else:
-            step.body = without(step.body, (each.field for each in taken))
+            step.body = without(step.body, (address.field for address in taken))
 
     def _stored_volume(self, name: str) -> JsonObject | None:
         found = self.stored(Reference("", "PersistentVolume", "", name))

@@ -65,8 +65,8 @@ class Restore:
         ending = ending_namespaces(self._api, [wanted] if wanted is not None else None)
         if not ending:
             return
-        steps = [each for each in self.plan().steps if each.action is not Action.LEAVE]
-        needed = {each.identity.namespace or each.identity.name for each in steps}
+        steps = [step for step in self.plan().steps if step.action is not Action.LEAVE]
+        needed = {step.identity.namespace or step.identity.name for step in steps}
         for name in ending:
             if name in needed:
                 wait_until_gone(self._api, self._served, name, self._wait_seconds)
@@ -88,12 +88,12 @@ class Restore:
         writer = Writer(self._api, self._served, self._living, plan, self._planner.judge)
         self._may_work_later = carry_out(plan, writer, wait_seconds=self._wait_seconds)
         whole = verify(plan, self._living, self._served, self._planner.surroundings, wait_seconds=self._wait_seconds)
-        self._may_work_later |= any(each.problem for each in plan.steps if each.is_done)
+        self._may_work_later |= any(step.problem for step in plan.steps if step.is_done)
         return whole
 
     def require_success(self, plan: Plan) -> None:
         """Raise `RESTORE_INCOMPLETE`, `RESTORE_REFUSED` or `RESTORE_CONFLICT` if objects are not as in the source."""
-        failed = [each for each in plan.steps if each.problem]
+        failed = [planned for planned in plan.steps if planned.problem]
         if failed:
             kind = errors.RESTORE_INCOMPLETE if self._may_work_later else errors.RESTORE_REFUSED
             raise kind.error(
@@ -107,7 +107,7 @@ class Restore:
                     f"{_name(step)} still differs from the backup", why=", ".join(fixed), next_step=_by_deleting(step)
                 )
         if conflicts := list(plan.of(Action.CONFLICT)):
-            names = ", ".join(_name(each) for each in conflicts[:_MOST_NAMED])
+            names = ", ".join(_name(conflict) for conflict in conflicts[:_MOST_NAMED])
             more = f" and {len(conflicts) - _MOST_NAMED} more" if len(conflicts) > _MOST_NAMED else ""
             first, kind_of_first = _name(conflicts[0]), conflicts[0].identity.group_resource
             all_of_kind = f", or {suggest('--overwrite {}', kind_of_first)} to replace all of this type"
@@ -127,7 +127,7 @@ class Restore:
     def _require_same_cluster(self) -> None:
         """Compare the uids of the namespace kube-system. A user who may not read it is trusted to have chosen the right context."""
         stored, living = self._planner.stored(_FIRST_NAMESPACE), self._living.referred(_FIRST_NAMESPACE)
-        uids = [text(each, "metadata", "uid") for each in (stored.json if stored is not None else None, living)]
+        uids = [text(obj, "metadata", "uid") for obj in (stored.json if stored is not None else None, living)]
         if all(uids) and uids[0] != uids[1]:
             raise errors.OTHER_CLUSTER.error(
                 "the backup is not from the cluster of this kubeconfig context",
@@ -136,7 +136,7 @@ class Restore:
 
 
 def _reasons(steps: Sequence[Step]) -> str:
-    lines = [f"{_name(each)}: {each.problem.partition(chr(10))[0]}" for each in steps[:_MOST_NAMED]]
+    lines = [f"{_name(step)}: {step.problem.partition(chr(10))[0]}" for step in steps[:_MOST_NAMED]]
     return "\n".join(lines + [f"and {len(steps) - _MOST_NAMED} more"] * (len(steps) > _MOST_NAMED))
 
 

@@ -35,7 +35,9 @@ def require_rights(api: ApiServer, plan: Plan) -> None:
     for right in sorted(set(_needed(plan))):
         needed.setdefault(right._replace(namespace=""), []).append(right)
     with ThreadPoolExecutor(_THREADS) as pool:
-        missing = [each for found in pool.map(lambda each: _missing(api, *each), needed.items()) for each in found]
+        missing = [
+            request for found in pool.map(lambda request: _missing(api, *request), needed.items()) for request in found
+        ]
     if missing:
         named = ", ".join(map(str, missing[:_MOST_NAMED]))
         more = f" and {len(missing) - _MOST_NAMED} more" if len(missing) > _MOST_NAMED else ""
@@ -50,7 +52,7 @@ def _missing(api: ApiServer, everywhere: Right, rights: list[Right]) -> list[Rig
     """Those of `rights` that the user lacks. A user with the right `everywhere`, for the whole cluster, lacks none of them."""
     if _is_allowed(api, everywhere):
         return []
-    return [each for each in rights if each == everywhere or not _is_allowed(api, each)]
+    return [right for right in rights if right == everywhere or not _is_allowed(api, right)]
 
 
 def _needed(plan: Plan) -> Iterator[Right]:

@@ -67,8 +67,8 @@ def _round(pool: ThreadPoolExecutor, writer: Writer, steps: Iterable[Step]) -> t
             return problem
         return None
 
-    ordered = sorted(steps, key=lambda each: rank(each.identity))
-    for _, group in itertools.groupby(ordered, key=lambda each: rank(each.identity)):
+    ordered = sorted(steps, key=lambda planned: rank(planned.identity))
+    for _, group in itertools.groupby(ordered, key=lambda planned: rank(planned.identity)):
         batch = list(group)
         for step, problem in zip(batch, pool.map(attempt, batch), strict=True):
             step.problem = str(problem) if problem is not None else ""

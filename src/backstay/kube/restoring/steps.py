@@ -68,9 +68,9 @@ class Plan:
 
     def of(self, *actions: Action) -> Iterator[Step]:
         """The steps with one of these actions."""
-        return (each for each in self.steps if each.action in actions)
+        return (step for step in self.steps if step.action in actions)
 
     @property
     def writing(self) -> list[Step]:
         """The steps that change the cluster."""
-        return [each for each in self.steps if each.action.writes]
+        return [step for step in self.steps if step.action.writes]

@@ -22,7 +22,7 @@ def verify(
     plan: Plan,
     living: Living,
     served: Served,
-    surroundings: Surroundings,
+    context: Surroundings,
     *,
     wait_seconds: float,
     pause: Callable[[float], None] = time.sleep,
@@ -32,7 +32,7 @@ def verify(
 
     Returns how many objects are the same as in the source.
     """
-    written = [each for each in plan.writing if each.is_done]
+    written = [done for done in plan.writing if done.is_done]
     deadline = now() + wait_seconds
     while True:
         living.forget()
@@ -49,20 +49,20 @@ def verify(
                 step.problem = "somebody or a controller deleted the object again"
                 continue
             step.living = found
-            step.fields = _differences(step, found, surroundings)
+            step.fields = _differences(step, found, context)
             if _was_bound(step) and text(found, "status", "phase") != "Bound":
                 step.problem, waits = f"the claim is {text(found, 'status', 'phase')}, but was bound", True
         if not waits or now() >= deadline:
-            return sum(not each.fields and not each.problem for each in written)
+            return sum(not done.fields and not done.problem for done in written)
         pause(_PAUSE_SECONDS)
 
 
-def _differences(step: Step, found: JsonObject, surroundings: Surroundings) -> tuple[FieldChange, ...]:
-    fields = differences(step.identity, step.stored, found, surroundings)
+def _differences(step: Step, found: JsonObject, context: Surroundings) -> tuple[FieldChange, ...]:
+    fields = differences(step.identity, step.stored, found, context)
     if is_of_kubernetes(step.identity.group) or "status" not in step.stored:
         return fields
     status = compare_objects({"status": step.stored["status"]}, {"status": found.get("status")})
-    return fields + tuple(each for each in status if each not in fields)
+    return fields + tuple(change for change in status if change not in fields)
 
 
 def _was_bound(step: Step) -> bool:

@@ -63,7 +63,7 @@ class Writer:
         self._living = living
         self._judge = judge
         self._pause = pause
-        self._open = {each.reference for each in plan.writing}
+        self._open = {step.reference for step in plan.writing}
         self._uids: dict[Reference, str] = {}
         self._lock = threading.Lock()
 
@@ -87,14 +87,14 @@ class Writer:
     def _owners(self, step: Step) -> Mapping[str, str]:
         """The present uids of the object's owners, by their former uids."""
         uids = {}
-        for owner, place in step.owners:
-            if place not in self._uids:
-                if place in self._open:
-                    raise NotYet(f"it waits for its owner, {place}")
-                found = self._living.referred(place)
-                self._uids[place] = text(found, "metadata", "uid")
-            if self._uids[place]:
-                uids[text(owner, "uid")] = self._uids[place]
+        for owner, reference in step.owners:
+            if reference not in self._uids:
+                if reference in self._open:
+                    raise NotYet(f"it waits for its owner, {reference}")
+                found = self._living.referred(reference)
+                self._uids[reference] = text(found, "metadata", "uid")
+            if self._uids[reference]:
+                uids[text(owner, "uid")] = self._uids[reference]
         return uids
 
     def _create(self, step: Step, endpoint: Endpoint, uids: Mapping[str, str]) -> None:

@@ -90,7 +90,9 @@ class Table:
 
     def newest(self) -> Release:
         """The newest release in the table."""
-        return max(max((each.since, *each.since_of_fields().values())) for each in map(self._read, self._lines))
+        return max(
+            max((message.since, *message.since_of_fields().values())) for message in map(self._read, self._lines)
+        )
 
     def package_since(self, package: str) -> Release | None:
         """The first release with a message in `package` (`resource.v1`); None if there is none."""

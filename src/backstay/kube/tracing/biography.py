@@ -75,12 +75,14 @@ def chapters(
 
 
 def _changed(revision: Revision, before: KubernetesObject, after: KubernetesObject, *, show_secrets: bool) -> Chapter:
-    fields = tuple(each for each in compare_objects(before.json, after.json) if not each.path.startswith(_LEFT_OUT))
+    fields = tuple(
+        change for change in compare_objects(before.json, after.json) if not change.path.startswith(_LEFT_OUT)
+    )
     if is_secret(after.identity, after.json) and not show_secrets:
         values = SecretValues(before.json, after.json)
-        fields = tuple(hidden_field(each, values) for each in fields)
+        fields = tuple(hidden_field(field, values) for field in fields)
     wrote = authors(before.json, after.json) or _owner(after.json, fields)
-    times = [text(each, "time") for each in items(after.json, "metadata", "managedFields") if _author(each) in wrote]
+    times = [text(entry, "time") for entry in items(after.json, "metadata", "managedFields") if _author(entry) in wrote]
     return Chapter(revision, Event.CHANGED, max(times, default=""), wrote, fields, after)
 
 
@@ -89,7 +91,7 @@ def authors(before: JsonObject | None, after: JsonObject | None) -> tuple[Author
 
     Their entries have a new time, or own more fields than before. A manager that only lost fields to another one wrote nothing.
     """
-    known = {_author(each): each for each in items(before, "metadata", "managedFields")}
+    known = {_author(old_entry): old_entry for old_entry in items(before, "metadata", "managedFields")}
     found = []
     for entry in items(after, "metadata", "managedFields"):
         earlier = known.get(_author(entry))
@@ -107,11 +109,11 @@ def _owner(after: JsonObject | None, fields: tuple[FieldChange, ...]) -> tuple[A
 
     If a manager writes twice within a second, its entry stays the same. Then `authors` does not find the manager.
     """
-    changed = {tuple(f"f:{name}" for name in each.path.partition("[")[0].split(".")[:2]) for each in fields}
+    changed = {tuple(f"f:{name}" for name in field.path.partition("[")[0].split(".")[:2]) for field in fields}
     found = [
-        _author(each)
-        for each in items(after, "metadata", "managedFields")
-        if changed and changed <= _owned(each.get("fieldsV1"))
+        _author(entry)
+        for entry in items(after, "metadata", "managedFields")
+        if changed and changed <= _owned(entry.get("fieldsV1"))
     ]
     return tuple(found) if len(found) == 1 else ()
 
@@ -124,7 +126,7 @@ def _owned(fields: Any) -> set[tuple[str, ...]]:
         path, value = waiting.pop()
         paths.add(path)
         if isinstance(value, dict):
-            waiting += [((*path, name), each) for name, each in value.items()]
+            waiting += [((*path, name), child) for name, child in value.items()]
     return paths
 
 

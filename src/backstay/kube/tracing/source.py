@@ -45,5 +45,5 @@ def new_steps(
 def _add_present(objects: Objects, story: Story, wanted: Identity) -> None:
     """Add the present objects to the story. An owner may come after its objects, so the loop repeats until it adds nothing."""
     choice = Choice(namespace=wanted.namespace) if wanted.namespace else Choice()
-    while any([story.add(each) for each in objects.objects(choice)]):
+    while any([story.add(obj) for obj in objects.objects(choice)]):
         pass

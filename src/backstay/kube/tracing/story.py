@@ -60,11 +60,11 @@ class Story:
         """The latest state of the object itself."""
         self.was_deleted = False
 
-    def add(self, each: KubernetesObject) -> bool:
+    def add(self, obj: KubernetesObject) -> bool:
         """Add an object from the state before the story; returns whether it belongs to the story and is new."""
-        if each.key in self._known or not self._belongs(each):
+        if obj.key in self._known or not self._belongs(obj):
             return False
-        self._take(each)
+        self._take(obj)
         return True
 
     def step(self, revision: Revision, key: bytes, after: KubernetesObject | None) -> Step | None:
@@ -85,26 +85,26 @@ class Story:
         wrote = authors(old, after.json)
         return Step(revision, _time(after, wrote, event), after.identity, event, tuple(_details(before, after)), wrote)
 
-    def _take(self, each: KubernetesObject) -> None:
-        self._known[each.key] = each
-        if _name(each.identity) == self._wanted:
-            self.root, self.was_deleted = each, False
-        if not _is_about(each.identity):
-            uid = text(each.json, "metadata", "uid")
+    def _take(self, obj: KubernetesObject) -> None:
+        self._known[obj.key] = obj
+        if _name(obj.identity) == self._wanted:
+            self.root, self.was_deleted = obj, False
+        if not _is_about(obj.identity):
+            uid = text(obj.json, "metadata", "uid")
             if uid:
                 self._uids.add(uid)
 
-    def _belongs(self, each: KubernetesObject) -> bool:
-        if _name(each.identity) == self._wanted:
+    def _belongs(self, obj: KubernetesObject) -> bool:
+        if _name(obj.identity) == self._wanted:
             return True
-        return any(uid in self._uids for uid in _named(each.identity, each.json))
+        return any(uid in self._uids for uid in _named(obj.identity, obj.json))
 
 
-def is_ready(each: KubernetesObject | None) -> bool:
+def is_ready(obj: KubernetesObject | None) -> bool:
     """Whether an object has reached its desired state, by the rules of its kind."""
-    if each is None or each.json is None:
+    if obj is None or obj.json is None:
         return False
-    json, resource = each.json, each.identity.resource
+    json, resource = obj.json, obj.identity.resource
     if resource in ("deployments", "replicasets", "statefulsets", "replicationcontrollers"):
         wanted = mapping(json, "spec").get("replicas", 1)
         status = mapping(json, "status")
@@ -140,9 +140,9 @@ def _name(identity: Identity) -> tuple[str, str, str, str]:
     return identity.group, identity.resource, identity.namespace, identity.name
 
 
-def _time(each: KubernetesObject, wrote: tuple[Author, ...], event: str) -> str:
-    json = each.json
-    if each.identity.resource == "events":
+def _time(obj: KubernetesObject, wrote: tuple[Author, ...], event: str) -> str:
+    json = obj.json
+    if obj.identity.resource == "events":
         return text(json, "lastTimestamp") or text(json, "eventTime") or text(json, "metadata", "creationTimestamp")
     if event == "created":
         return text(json, "metadata", "creationTimestamp")
@@ -162,7 +162,7 @@ def _details(before: KubernetesObject | None, after: KubernetesObject) -> Iterat
         return
     if before is None:
         owners = [
-            f"{text(each, 'kind')} {text(each, 'name')}" for each in mappings(json, "metadata", "ownerReferences")
+            f"{text(owner, 'kind')} {text(owner, 'name')}" for owner in mappings(json, "metadata", "ownerReferences")
         ]
         if owners:
             yield f"owned by {', '.join(owners)}"
@@ -187,14 +187,17 @@ def _pod(old: Any, new: Any) -> Iterator[str]:
         yield f"bound to {node}"
     if phase != text(old, "status", "phase"):
         yield f"phase {text(old, 'status', 'phase') or 'none'} -> {phase}"
-    earlier = {text(each, "name"): _state(each) for each in mappings(old, "status", "containerStatuses")}
-    for each in mappings(new, "status", "containerStatuses"):
-        name, state = text(each, "name"), _state(each)
+    earlier = {
+        text(earlier_status, "name"): _state(earlier_status)
+        for earlier_status in mappings(old, "status", "containerStatuses")
+    }
+    for container in mappings(new, "status", "containerStatuses"):
+        name, state = text(container, "name"), _state(container)
         if state != earlier.get(name, ""):
             yield f"container {name} {state}"
-    known = {text(each, "type"): text(each, "status") for each in mappings(old, "status", "conditions")}
-    for each in mappings(new, "status", "conditions"):
-        kind, status = text(each, "type"), text(each, "status")
+    known = {text(condition, "type"): text(condition, "status") for condition in mappings(old, "status", "conditions")}
+    for container in mappings(new, "status", "conditions"):
+        kind, status = text(container, "type"), text(container, "status")
         if status != known.get(kind, ""):
             yield f"{kind} {status}"
 
@@ -220,10 +223,10 @@ def _numbers(old: Any, new: Any) -> Iterator[str]:
 
 
 def _fields(before: KubernetesObject, after: KubernetesObject) -> Iterator[str]:
-    fields = [each for each in compare_objects(before.json, after.json) if not each.path.startswith(_LEFT_OUT)]
+    fields = [change for change in compare_objects(before.json, after.json) if not change.path.startswith(_LEFT_OUT)]
     hides = is_secret(after.identity, after.json)
-    for each in fields[:_SAID]:
-        yield each.path if hides else f"{each.path} {_short(each.before)} -> {_short(each.after)}"
+    for field in fields[:_SAID]:
+        yield field.path if hides else f"{field.path} {_short(field.before)} -> {_short(field.after)}"
     if len(fields) > _SAID:
         yield f"and {len(fields) - _SAID} more fields"
 

@@ -31,8 +31,8 @@ class _Owned(NamedTuple):
 
 def line_writers(written: str, item: JsonObject) -> list[str]:
     """The manager for each line of `written`, which is the YAML of `item`; empty for lines that no manager owns."""
-    entries = sorted(items(item, "metadata", "managedFields"), key=lambda each: text(each, "time"))
-    owned = [_Owned(text(each, "manager"), _fields(each.get("fieldsV1"))) for each in entries]
+    entries = sorted(items(item, "metadata", "managedFields"), key=lambda entry: text(entry, "time"))
+    owned = [_Owned(text(entry, "manager"), _fields(entry.get("fieldsV1"))) for entry in entries]
     lines = written.splitlines()
     found: dict[int, str] = {}
     if owned and (root := yaml.compose(written, Loader=_LOADER)) is not None:
@@ -49,7 +49,9 @@ def _note(node: yaml.Node, value: Any, owned: Sequence[_Owned], above: str, foun
     if isinstance(node, yaml.MappingNode):
         for key, inner in node.value:
             below = [
-                _Owned(each.manager, each.fields[f"f:{key.value}"]) for each in owned if f"f:{key.value}" in each.fields
+                _Owned(owner.manager, owner.fields[f"f:{key.value}"])
+                for owner in owned
+                if f"f:{key.value}" in owner.fields
             ]
             _note_line(
                 key.start_mark.line,
@@ -63,9 +65,9 @@ def _note(node: yaml.Node, value: Any, owned: Sequence[_Owned], above: str, foun
         values = value if isinstance(value, list) else []
         for inner, element in zip(node.value, values, strict=False):
             below = [
-                _Owned(each.manager, _fields(fields))
-                for each in owned
-                for name, fields in each.fields.items()
+                _Owned(owner.manager, _fields(fields))
+                for owner in owned
+                for name, fields in owner.fields.items()
                 if _is_about(name, element)
             ]
             _note_line(inner.start_mark.line, inner, element, below, above, found)
@@ -74,8 +76,8 @@ def _note(node: yaml.Node, value: Any, owned: Sequence[_Owned], above: str, foun
 def _note_line(
     line: int, node: yaml.Node, value: Any, below: Sequence[_Owned], above: str, found: dict[int, str]
 ) -> None:
-    whole = next((each.manager for each in reversed(below) if not each.fields), above)
-    owner = next((each.manager for each in reversed(below) if not each.fields or "." in each.fields), above)
+    whole = next((entry.manager for entry in reversed(below) if not entry.fields), above)
+    owner = next((entry.manager for entry in reversed(below) if not entry.fields or "." in entry.fields), above)
     found[line] = owner or found.get(line, "")  # an element of a list begins on the line of its first field
     _note(node, value, below, whole, found)
 

@@ -102,15 +102,15 @@ def take_snapshot(scene: Scene, path: Path) -> Path:
     return path
 
 
-def put_aside(scene: Scene, place: Path) -> None:
+def put_aside(scene: Scene, directory: Path) -> None:
     """Move the manifests away from the kubelet, and wait until nothing runs."""
     for name in (manifests.API_SERVER, manifests.ETCD):
-        (scene.manifests / f"{name}.yaml").rename(place / f"{name}.yaml")
+        (scene.manifests / f"{name}.yaml").rename(directory / f"{name}.yaml")
     scene.wait_for(lambda: not _runs(scene), READY_SECONDS, "the control plane does not stop")
 
 
 def _runs(scene: Scene) -> bool:
-    return any(each.state == RUNNING for each in read_containers(scene.behind))
+    return any(container.state == RUNNING for container in read_containers(scene.behind))
 
 
 def config_map(namespace: str, name: str, data: Mapping[str, str]) -> tuple[bytes, bytes]:

@@ -185,7 +185,7 @@ class Kubelet:
         """Remove deleted manifests from their queues, and append new ones."""
         before = {name: list(queue) for name, queue in self._queues.items()}
         for queue in self._queues.values():
-            queue[:] = [each for each in queue if each in pods]
+            queue[:] = [pod_name for pod_name in queue if pod_name in pods]
         for identity, pod in pods.items():
             queue = self._queues.setdefault(pod.name, [])
             if identity not in queue:
@@ -296,9 +296,11 @@ class Kubelet:
 
     def _write_containers(self) -> None:
         """Write `containers.json`: the running containers, and the last few that ended."""
-        pods = {each.pod for each in self._past}
-        self._past = [each for pod in sorted(pods) for each in [c for c in self._past if c.pod == pod][-_REMEMBERED:]]
-        told = [*(asdict(each.container) for each in self._running.values()), *map(asdict, reversed(self._past))]
+        pods = {container.pod for container in self._past}
+        self._past = [
+            container for pod in sorted(pods) for container in [c for c in self._past if c.pod == pod][-_REMEMBERED:]
+        ]
+        told = [*(asdict(running.container) for running in self._running.values()), *map(asdict, reversed(self._past))]
         waiting = {name: len(queue) - 1 for name, queue in self._queues.items() if len(queue) > 1}
         path = self._behind / CONTAINERS
         try:

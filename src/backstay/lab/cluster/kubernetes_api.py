@@ -66,21 +66,28 @@ class KubernetesApi:
         """The answer to questions about the served types; None if the path names objects."""
         if words == ["version"]:
             return {"gitVersion": f"v{self._store.objects.release}.0"}
-        served = [(each, version) for each in self._store.objects.resources for version in self._versions(each)]
+        served = [
+            (resource, version) for resource in self._store.objects.resources for version in self._versions(resource)
+        ]
         if words[0] == "apis" and len(words) == 2:
-            versions = dict.fromkeys(version for each, version in served if each.group == words[1])
+            versions = dict.fromkeys(version for resource, version in served if resource.group == words[1])
             if not versions:
                 raise _not_found("the server could not find the requested resource")
-            listed = [{"groupVersion": f"{words[1]}/{each}", "version": each} for each in versions]
+            listed = [
+                {"groupVersion": f"{words[1]}/{version_name}", "version": version_name} for version_name in versions
+            ]
             return {"kind": "APIGroup", "name": words[1], "versions": listed, "preferredVersion": listed[0]}
         if len(words) != (3 if words[0] == "apis" else 2):
             return None
         group_version = "/".join(words[1:])
         resources = []
-        for each, version in served:
-            if (f"{each.group}/{version}" if each.group else version) == group_version:
-                kind = {"kind": each.kind, "namespaced": each.namespaced}
-                resources += [{"name": each.resource, **kind}, {"name": f"{each.resource}/status", **kind}]
+        for served_resource, version in served:
+            if (f"{served_resource.group}/{version}" if served_resource.group else version) == group_version:
+                kind = {"kind": served_resource.kind, "namespaced": served_resource.namespaced}
+                resources += [
+                    {"name": served_resource.resource, **kind},
+                    {"name": f"{served_resource.resource}/status", **kind},
+                ]
         return {"kind": "APIResourceList", "groupVersion": group_version, "resources": resources}
 
     def _versions(self, resource: Resource) -> list[str]:
@@ -89,24 +96,26 @@ class KubernetesApi:
         if resource.is_custom:
             definition = self._store.objects.get(self._store.objects.find("crd"), resource.group_resource)
             versions = mappings(definition.json if definition else None, "spec", "versions")
-            return [text(each, "name") for each in versions if each.get("served")]
+            return [text(version, "name") for version in versions if version.get("served")]
         table = shipped_table()
         group = f"{resource.group}/" if resource.group else ""
-        known = [each for each in _VERSIONS if table.find(message_name(group + each, resource.kind)) is not None]
+        known = [
+            version for version in _VERSIONS if table.find(message_name(group + version, resource.kind)) is not None
+        ]
         return known or (["v1"] if resource.group in ("apiextensions.k8s.io", "apiregistration.k8s.io") else [])
 
     def _resource(self, target: _Target) -> Resource:
         group = target.api_version.rpartition("/")[0]
-        for each in self._store.objects.resources:
-            if (each.group, each.resource) == (group, target.resource) and not each.is_special:
-                return each
+        for resource in self._store.objects.resources:
+            if (resource.group, resource.resource) == (group, target.resource) and not resource.is_special:
+                return resource
         raise _not_found("the server could not find the requested resource")
 
     def _read(self, target: _Target, resource: Resource) -> JsonObject:
         if target.name:
             return self._one(target, resource)
         found = self._store.objects.objects(Choice(resource, target.namespace or None))
-        items = [{**each.json, "apiVersion": target.api_version} for each in found if each.json is not None]
+        items = [{**obj.json, "apiVersion": target.api_version} for obj in found if obj.json is not None]
         return {"kind": f"{resource.kind}List", "apiVersion": target.api_version, "metadata": {}, "items": items}
 
     def _one(self, target: _Target, resource: Resource) -> JsonObject:
@@ -147,7 +156,7 @@ class KubernetesApi:
 
 
 def _target(path: str) -> _Target:
-    words = [unquote(each) for each in path.strip("/").split("/")]
+    words = [unquote(segment) for segment in path.strip("/").split("/")]
     size = 3 if words[0] == "apis" else 2
     api_version, rest = "/".join(words[1:size]), words[size:]
     namespace = ""
@@ -175,12 +184,12 @@ def _merged(found: Any, patch: Any) -> Any:
 def _patched(found: JsonObject, patch: list[Mapping[str, Any]]) -> JsonObject:
     """Apply a JSON patch (RFC 6902). Only the operations `test` and `remove` are supported."""
     made: JsonObject = json.loads(json.dumps(found))
-    for each in patch:
-        *path, last = (part.replace("~1", "/").replace("~0", "~") for part in each["path"].strip("/").split("/"))
+    for operation in patch:
+        *path, last = (part.replace("~1", "/").replace("~0", "~") for part in operation["path"].strip("/").split("/"))
         holder = mapping(made, *path)
-        if last not in holder or (each["op"] == "test" and holder[last] != each["value"]):
-            raise Refused(f"the server rejected our request: {each['path']}")
-        if each["op"] == "remove":
+        if last not in holder or (operation["op"] == "test" and holder[last] != operation["value"]):
+            raise Refused(f"the server rejected our request: {operation['path']}")
+        if operation["op"] == "remove":
             del holder[last]
     return made
 

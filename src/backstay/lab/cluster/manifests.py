@@ -70,14 +70,14 @@ def static_pod(name: str, command: list[str], volumes: Mapping[str, str]) -> str
                     "command": command,
                     "image": f"registry.k8s.io/{name}",
                     "name": name,
-                    "volumeMounts": [{"mountPath": path, "name": each} for each, path in volumes.items()],
+                    "volumeMounts": [{"mountPath": path, "name": volume} for volume, path in volumes.items()],
                 }
             ],
             "hostNetwork": True,
             "priorityClassName": "system-node-critical",
             "volumes": [
-                {"hostPath": {"path": path, "type": "DirectoryOrCreate"}, "name": each}
-                for each, path in volumes.items()
+                {"hostPath": {"path": path, "type": "DirectoryOrCreate"}, "name": volume}
+                for volume, path in volumes.items()
             ],
         },
     }

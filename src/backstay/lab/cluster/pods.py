@@ -45,10 +45,10 @@ class Pod:
 def read_pods(directory: Path) -> list[Pod]:
     """The pods of a directory of manifests, in the order of the file names. Files without a pod are skipped, as by the kubelet."""
     try:
-        files = sorted(each for each in directory.iterdir() if not each.name.startswith("."))
+        files = sorted(path for path in directory.iterdir() if not path.name.startswith("."))
     except OSError:
         return []
-    return [pod for each in files if (pod := _read_once(each)) is not None]
+    return [pod for file in files if (pod := _read_once(file)) is not None]
 
 
 def _read_once(path: Path) -> Pod | None:
@@ -77,7 +77,7 @@ def _read(path: Path, inode: int, modified: int, size: int) -> Pod | None:
 def _volumes(spec: Mapping[str, Any], container: Mapping[str, Any]) -> tuple[tuple[Volume, ...], str]:
     """The mounts, the deepest first, and the problem with them, if any."""
     try:
-        known = {each["name"]: each.get("hostPath") or {} for each in spec.get("volumes") or ()}
+        known = {volume["name"]: volume.get("hostPath") or {} for volume in spec.get("volumes") or ()}
         found = []
         for mount in container.get("volumeMounts") or ():
             if mount["name"] not in known:
@@ -88,7 +88,7 @@ def _volumes(spec: Mapping[str, Any], container: Mapping[str, Any]) -> tuple[tup
             )
     except (TypeError, KeyError, AttributeError) as problem:
         return (), f"its volumes cannot be read: {problem}"
-    return tuple(sorted(found, key=lambda each: -len(each.inside))), ""
+    return tuple(sorted(found, key=lambda volume: -len(volume.inside))), ""
 
 
 def command_of(pod: Pod, root: Path, private: Path) -> list[str]:
@@ -98,11 +98,11 @@ def command_of(pod: Pod, root: Path, private: Path) -> list[str]:
     in the kubelet's words if the directory of a volume is missing.
     """
     for volume in pod.volumes:
-        place = root / volume.outside.lstrip("/")
-        if volume.outside and not place.exists():
+        path = root / volume.outside.lstrip("/")
+        if volume.outside and not path.exists():
             if volume.kind not in _MADE:
                 raise FileNotFoundError(f"hostPath type check failed: {volume.outside} is not a {volume.kind}")
-            place.mkdir(parents=True)
+            path.mkdir(parents=True)
     return [pod.words[0], *(_mapped(word, pod.volumes, root, private) for word in pod.words[1:])]
 
 
@@ -110,7 +110,7 @@ def _mapped(word: str, volumes: tuple[Volume, ...], root: Path, private: Path) -
     flag, equals, value = word.partition("=") if word.startswith("-") else ("", "", word)
     if not value.startswith("/"):
         return word
-    for each in volumes:
-        if each.outside and f"{value}/".startswith(f"{each.inside}/"):
-            return f"{flag}{equals}{root}{each.outside.rstrip('/')}{value[len(each.inside) :]}"
+    for volume in volumes:
+        if volume.outside and f"{value}/".startswith(f"{volume.inside}/"):
+            return f"{flag}{equals}{root}{volume.outside.rstrip('/')}{value[len(volume.inside) :]}"
     return f"{flag}{equals}{private}{value}"

@@ -40,14 +40,14 @@ def why_not_on(scene: Scene, wanted: str) -> str:
         return f"etcd runs and is empty: {inside} is a path inside its container, and no volume covers it."
     if copy := _copy(scene, container):
         return copy
-    place = used.relative_to(scene.host) if used is not None and used.is_relative_to(scene.host) else used
+    path = used.relative_to(scene.host) if used is not None and used.is_relative_to(scene.host) else used
     if not scene.path(wanted).exists():
         if (stray := scene.path("default.etcd")).exists():
             return f"the restore had no --data-dir: its data is in {stray.name}, in this directory"
-        return f"etcd runs on {place}, and {wanted} does not exist yet: restore into it first"
+        return f"etcd runs on {path}, and {wanted} does not exist yet: restore into it first"
     if scene.values is not None and len(scene.values) < 10:
-        return f"etcd runs and is empty: the kubelet created {place}, because hostPath names it. Is it mistyped?"
-    return f"etcd still runs on {place}: which line of its manifest sets the data's directory on the host?"
+        return f"etcd runs and is empty: the kubelet created {path}, because hostPath names it. Is it mistyped?"
+    return f"etcd still runs on {path}: which line of its manifest sets the data's directory on the host?"
 
 
 def _copy(scene: Scene, container: Container) -> str:
@@ -56,7 +56,7 @@ def _copy(scene: Scene, container: Container) -> str:
     if len(files) < 2:
         return ""
     copy = (
-        container.manifest if container.manifest != "etcd.yaml" else next(each for each in files if each != "etcd.yaml")
+        container.manifest if container.manifest != "etcd.yaml" else next(file for file in files if file != "etcd.yaml")
     )
     return f"the kubelet also reads {copy}, and runs the old one: move the copy out of {scene.manifests.relative_to(scene.host)}"
 
@@ -64,8 +64,8 @@ def _copy(scene: Scene, container: Container) -> str:
 def why_no_etcd(scene: Scene) -> str:
     """Why etcd does not run."""
     if not any(pod.name == "etcd" for pod in read_pods(scene.manifests)):
-        aside = [each.name for each in scene.manifests.parent.glob("*.y*ml")] + [
-            each.name for each in scene.host.glob("*.y*ml")
+        aside = [path.name for path in scene.manifests.parent.glob("*.y*ml")] + [
+            path.name for path in scene.host.glob("*.y*ml")
         ]
         where = f"; {aside[0]} is beside it" if aside else ""
         return f"etcd does not run: its manifest is not in {scene.manifests.relative_to(scene.host)}{where}"
@@ -80,7 +80,7 @@ def why_no_answer(scene: Scene) -> str:
     if scene.serves:
         return ""
     log = scene.behind / "etcd.log"
-    if log.exists() and any(each in log.read_text(errors="replace")[-20_000:] for each in _FOREIGN_MEMBER):
+    if log.exists() and any(phrase in log.read_text(errors="replace")[-20_000:] for phrase in _FOREIGN_MEMBER):
         return f"etcd runs and never has a leader: {_OLD_TOOL}"
     return f"etcd runs and does not answer: {scene.error}"
 

@@ -37,28 +37,28 @@ class Supervisor:
     has_disk: bool
 
 
-def find_supervisor(place: LabPlace) -> Supervisor | None:
+def find_supervisor(lab_dir: LabPlace) -> Supervisor | None:
     """The supervisor of a lab; None if it does not run."""
-    supervisor = read_supervisor(place)
-    if supervisor is None or not _is_it(int(supervisor["pid"]), place):
+    supervisor = read_supervisor(lab_dir)
+    if supervisor is None or not _is_it(int(supervisor["pid"]), lab_dir):
         return None
     return Supervisor(
         int(supervisor["pid"]), str(supervisor["room"]), str(supervisor["refused"]), bool(supervisor["disk"])
     )
 
 
-def start_supervisor(place: LabPlace, *, is_owned: bool) -> Supervisor:
+def start_supervisor(lab_dir: LabPlace, *, is_owned: bool) -> Supervisor:
     """Start the supervisor and join its namespaces. If `is_owned`, the supervisor ends with this process. Raises `LAB_FAILED`."""
-    before = read_supervisor(place)
+    before = read_supervisor(lab_dir)
     is_inside = before is not None and bool(before["room"]) and before["room"] == enclosure.room_of()
-    (place.behind / FILE).unlink(missing_ok=True)
-    settings = read_settings(place)
+    (lab_dir.behind / FILE).unlink(missing_ok=True)
+    settings = read_settings(lab_dir)
     assert settings is not None
     words = [*(["owned"] if is_owned else []), *(["inside"] if is_inside else [])]
     kept = {name: text for name, text in os.environ.items() if not name.startswith("BACKSTAY_")}
-    with (place.behind / "supervisor.log").open("ab") as log:
+    with (lab_dir.behind / "supervisor.log").open("ab") as log:
         process = subprocess.Popen(
-            [sys.executable, "-P", "-m", _MODULE, str(place.directory), *words],
+            [sys.executable, "-P", "-m", _MODULE, str(lab_dir.directory), *words],
             stdin=subprocess.PIPE if is_owned else subprocess.DEVNULL,
             stdout=log,
             stderr=log,
@@ -66,18 +66,18 @@ def start_supervisor(place: LabPlace, *, is_owned: bool) -> Supervisor:
             start_new_session=True,
         )
     _OWNED.append(process)
-    wait_for(lambda: find_supervisor(place) is not None or process.poll() is not None, START_SECONDS)
-    found = find_supervisor(place)
+    wait_for(lambda: find_supervisor(lab_dir) is not None or process.poll() is not None, START_SECONDS)
+    found = find_supervisor(lab_dir)
     if found is None:
         raise errors.LAB_FAILED.error(
             "the process that runs the lab's servers does not start",
-            where=str(place.behind / "supervisor.log"),
-            why=_tail(place.behind / "supervisor.log"),
+            where=str(lab_dir.behind / "supervisor.log"),
+            why=_tail(lab_dir.behind / "supervisor.log"),
         )
     if found.room and not enclosure.enter(found.pid, found.room):
-        stop_supervisor(place)
+        stop_supervisor(lab_dir)
         raise errors.LAB_FAILED.error(
-            "this command cannot enter the network namespace of the lab", where=str(place.directory)
+            "this command cannot enter the network namespace of the lab", where=str(lab_dir.directory)
         )
     return found
 
@@ -86,21 +86,21 @@ _OWNED: list[subprocess.Popen[bytes]] = []
 """The supervisors whose standard input this process holds open. Each supervisor ends when its standard input is closed."""
 
 
-def stop_supervisor(place: LabPlace) -> bool:
+def stop_supervisor(lab_dir: LabPlace) -> bool:
     """Stop the supervisor of a lab, and all processes of the lab that are left over. Returns whether anything ran."""
-    found = find_supervisor(place)
+    found = find_supervisor(lab_dir)
     if found is not None:
         descriptor = open_process(found.pid)
         try:
-            if _is_it(found.pid, place):
+            if _is_it(found.pid, lab_dir):
                 send_signal(descriptor, signal.SIGTERM)
-                if not wait_for(lambda: not _is_it(found.pid, place), STOP_SECONDS):
+                if not wait_for(lambda: not _is_it(found.pid, lab_dir), STOP_SECONDS):
                     send_signal(descriptor, signal.SIGKILL)
         except ProcessLookupError:
             pass
         finally:
             os.close(descriptor)
-    settings = read_settings(place)
+    settings = read_settings(lab_dir)
     left = marks.end_marked(settings.mark) if settings is not None else 0
     return found is not None or left > 0
 
@@ -115,8 +115,8 @@ def wait_for(condition: Callable[[], bool], seconds: float) -> bool:
     return True
 
 
-def _is_it(pid: int, place: LabPlace) -> bool:
-    """Whether the process `pid` is the supervisor of the lab at `place`, and not a later process with the same id."""
+def _is_it(pid: int, lab_dir: LabPlace) -> bool:
+    """Whether the process `pid` is the supervisor of the lab at `lab_dir`, and not a later process with the same id."""
     for process in _OWNED:
         if process.pid == pid:
             process.poll()  # reaps a child that has ended, which would stay visible otherwise
@@ -124,7 +124,7 @@ def _is_it(pid: int, place: LabPlace) -> bool:
         words = Path(f"/proc/{pid}/cmdline").read_bytes().split(b"\0")
     except OSError:
         return False
-    return _MODULE.encode() in words and str(place.directory).encode() in words
+    return _MODULE.encode() in words and str(lab_dir.directory).encode() in words
 
 
 def _tail(path: Path) -> str:

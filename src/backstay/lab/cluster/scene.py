@@ -34,11 +34,11 @@ _TRUTH = "truth.json"
 class Scene:
     """One inspection of a lab. Answers of etcd are cached, so create a new scene for a new inspection."""
 
-    def __init__(self, place: LabPlace, settings: LabSettings, *, host: str = "") -> None:
-        self.place = place
+    def __init__(self, lab_dir: LabPlace, settings: LabSettings, *, host: str = "") -> None:
+        self.place = lab_dir
         self.settings = settings
-        self.host = place.host / host
-        self.behind = place.behind / host
+        self.host = lab_dir.host / host
+        self.behind = lab_dir.behind / host
         """The lab's own files about this host: logs, containers, and the expected state."""
         self.error = ""
         """Why etcd did not answer a request of `values`; "" before the first request."""
@@ -121,7 +121,9 @@ class Scene:
 
     def running(self, pod: str) -> Container | None:
         """The running container of a pod."""
-        return next((each for each in self.containers if each.pod == pod and each.state == RUNNING), None)
+        return next(
+            (container for container in self.containers if container.pod == pod and container.state == RUNNING), None
+        )
 
     @property
     def etcd_directory(self) -> Path | None:
@@ -147,8 +149,8 @@ class Scene:
             lines = (self.behind / f"{pod}.log").read_text(errors="replace").splitlines()[-40:]
         except OSError:
             return ""
-        telling = [each for each in lines if any(word in each for word in ("fatal", "panic", "rror"))]
-        return next((_message(each) for each in reversed(telling or lines) if each.strip()), "")
+        telling = [line for line in lines if any(word in line for word in ("fatal", "panic", "rror"))]
+        return next((_message(line) for line in reversed(telling or lines) if line.strip()), "")
 
     def api_server_status(self) -> int | None:
         """The HTTP status of /readyz."""
@@ -160,8 +162,8 @@ class Scene:
         """Whether the kubelet has applied the manifests, and every pod answers or has failed for a while."""
         containers = read_containers(self.behind)
         wanted = {pod.name: pod for pod in read_pods(self.manifests)}
-        running = {each.pod: each for each in containers if each.state == RUNNING}
-        latest = {each.pod: each for each in reversed(containers)}
+        running = {container.pod: container for container in containers if container.state == RUNNING}
+        latest = {container.pod: container for container in reversed(containers)}
         if set(running) - set(wanted):
             return False
         for name, pod in wanted.items():
@@ -211,7 +213,9 @@ def digests(client: Client) -> dict[str, str]:
 def read_containers(behind: Path) -> tuple[Container, ...]:
     """The containers in the last `containers.json` of a kubelet."""
     try:
-        return tuple(Container(**each) for each in json.loads((behind / CONTAINERS).read_bytes())["containers"])
+        return tuple(
+            Container(**container) for container in json.loads((behind / CONTAINERS).read_bytes())["containers"]
+        )
     except (OSError, ValueError, KeyError, TypeError):
         return ()
 

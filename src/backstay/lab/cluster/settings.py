@@ -55,7 +55,7 @@ class LabSettings:
 
 
 def make_settings(
-    place: LabPlace,
+    lab_dir: LabPlace,
     engine: EtcdProgram | None,
     *,
     port_names: Iterable[str],
@@ -84,19 +84,19 @@ def make_settings(
         watched_key=watched_key,
         until=until,
     )
-    write_settings(place, settings)
+    write_settings(lab_dir, settings)
     return settings
 
 
-def write_settings(place: LabPlace, settings: LabSettings) -> None:
+def write_settings(lab_dir: LabPlace, settings: LabSettings) -> None:
     """Write the settings to `behind/lab.json`."""
-    write_whole(place.behind / fence.FILE, json.dumps(asdict(settings), indent=1))
+    write_whole(lab_dir.behind / fence.FILE, json.dumps(asdict(settings), indent=1))
 
 
-def read_settings(place: LabPlace) -> LabSettings | None:
+def read_settings(lab_dir: LabPlace) -> LabSettings | None:
     """The settings of the last start; None if they are missing or unreadable."""
     try:
-        stored = json.loads((place.behind / fence.FILE).read_bytes())
+        stored = json.loads((lab_dir.behind / fence.FILE).read_bytes())
         return LabSettings(**{**stored, "hosts": tuple(stored["hosts"])})
     except (OSError, ValueError, TypeError, KeyError):
         return None
@@ -106,7 +106,7 @@ def python_path() -> dict[str, str]:
     """The environment in which a plain interpreter finds backstay and its dependencies, even under another program name."""
     home = str(Path(backstay.__file__).resolve().parent.parent)
     given = python_environment()
-    path = [home, *(each for each in sys.path if each.endswith(("site-packages", "dist-packages")))]
+    path = [home, *(entry for entry in sys.path if entry.endswith(("site-packages", "dist-packages")))]
     return {
         "PYTHONPATH": os.pathsep.join(dict.fromkeys(path)),
         **{name: given[name] for name in ("PYTHONPYCACHEPREFIX", "PYTHONDONTWRITEBYTECODE") if name in given},

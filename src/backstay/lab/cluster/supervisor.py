@@ -44,8 +44,8 @@ _IDLE = "import signal; signal.pause()"
 
 def main(directory: str, *, is_owned: bool, is_inside: bool) -> int:
     """Run the lab until it ends."""
-    place = LabPlace(Path(directory))
-    settings = read_settings(place)
+    lab_dir = LabPlace(Path(directory))
+    settings = read_settings(lab_dir)
     if settings is None:
         return 1
     ends: list[str] = []
@@ -57,35 +57,35 @@ def main(directory: str, *, is_owned: bool, is_inside: bool) -> int:
     signal.signal(signal.SIGHUP, signal.SIG_IGN)
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     refused = "" if is_inside else enclosure.why_not() or enclosure.enclose()
-    disk = place.host / "var/lib"
-    has_disk = _bring_disk(place, settings, disk)
-    with _guard(place, settings, disk if has_disk else None):
-        kubelets = [_kubelet(place, settings, host) for host in settings.hosts]
-        _start_beside(place, settings)
-        _write_state(place, refused, has_disk)
-        why = _wait(place, settings, ends, is_owned)
-        for each in kubelets:
-            each.close(kill=False)
-        write_beat(place, Beat(time.time(), why))
+    disk = lab_dir.host / "var/lib"
+    has_disk = _bring_disk(lab_dir, settings, disk)
+    with _guard(lab_dir, settings, disk if has_disk else None):
+        kubelets = [_kubelet(lab_dir, settings, host) for host in settings.hosts]
+        _start_beside(lab_dir, settings)
+        _write_state(lab_dir, refused, has_disk)
+        why = _wait(lab_dir, settings, ends, is_owned)
+        for kubelet in kubelets:
+            kubelet.close(kill=False)
+        write_beat(lab_dir, Beat(time.time(), why))
     return 0
 
 
-def _bring_disk(place: LabPlace, settings: LabSettings, disk: Path) -> bool:
+def _bring_disk(lab_dir: LabPlace, settings: LabSettings, disk: Path) -> bool:
     """Mount a small disk with the files that it held when the lab ended; returns False if the lab has no disk."""
     if not settings.disk_mebibytes:
         return False
     disk.mkdir(parents=True, exist_ok=True)
     if not os.path.ismount(disk) and not enclosure.mount_disk(disk, settings.disk_mebibytes):
         return False
-    if place.disk.is_dir() and not any(disk.iterdir()):
-        shutil.copytree(place.disk, disk, symlinks=True, dirs_exist_ok=True)
+    if lab_dir.disk.is_dir() and not any(disk.iterdir()):
+        shutil.copytree(lab_dir.disk, disk, symlinks=True, dirs_exist_ok=True)
     return True
 
 
 @contextlib.contextmanager
-def _guard(place: LabPlace, settings: LabSettings, disk: Path | None) -> Iterator[None]:
+def _guard(lab_dir: LabPlace, settings: LabSettings, disk: Path | None) -> Iterator[None]:
     """Run a second process, which cleans up when the supervisor ends for any reason."""
-    saved = [str(disk), str(place.disk)] if disk is not None else []
+    saved = [str(disk), str(lab_dir.disk)] if disk is not None else []
     command = python_command(marks.__name__, settings.mark, *saved)
     with subprocess.Popen(command, stdin=subprocess.PIPE, start_new_session=True) as guard:
         yield
@@ -94,21 +94,21 @@ def _guard(place: LabPlace, settings: LabSettings, disk: Path | None) -> Iterato
         guard.wait()
 
 
-def _kubelet(place: LabPlace, settings: LabSettings, host: str) -> Kubelet:
-    root, behind = place.host / host, place.behind / host
+def _kubelet(lab_dir: LabPlace, settings: LabSettings, host: str) -> Kubelet:
+    root, behind = lab_dir.host / host, lab_dir.behind / host
     behind.mkdir(parents=True, exist_ok=True)
     return Kubelet(
         root,
-        _pod_programs(root, place, settings),
+        _pod_programs(root, lab_dir, settings),
         behind,
         ports=frozenset(settings.ports.values()),
-        environment=_pod_environment(place, settings),
+        environment=_pod_environment(lab_dir, settings),
         look_seconds=settings.look_seconds,
         restart_seconds=(min(1.0, settings.look_seconds), 8.0),
     )
 
 
-def _pod_programs(root: Path, place: LabPlace, settings: LabSettings) -> dict[str, list[str]]:
+def _pod_programs(root: Path, lab_dir: LabPlace, settings: LabSettings) -> dict[str, list[str]]:
     """Programs below the host's root, under their real names: `doctor` and `recover` identify processes by name."""
     programs = root / "usr/local/bin"
     programs.mkdir(parents=True, exist_ok=True)
@@ -123,7 +123,7 @@ def _pod_programs(root: Path, place: LabPlace, settings: LabSettings) -> dict[st
     served = [] if is_real else ["-P", "-m", "backstay", "serve"]
     api_server = ["-I", "-S", str(_TOOLS / "api_server.py"), "founding", f"library={settings.python['PYTHONPATH']}"]
     if settings.watched_key:
-        api_server.append(f"watching={settings.watched_key}={place.behind / OPEN_DOOR}")
+        api_server.append(f"watching={settings.watched_key}={lab_dir.behind / OPEN_DOOR}")
     idle = ["-I", "-S", "-c", _IDLE]
     return {
         "etcd": [str(programs / "etcd"), *served],
@@ -133,42 +133,42 @@ def _pod_programs(root: Path, place: LabPlace, settings: LabSettings) -> dict[st
     }
 
 
-def _start_beside(place: LabPlace, settings: LabSettings) -> None:
+def _start_beside(lab_dir: LabPlace, settings: LabSettings) -> None:
     """Start the lab's extra process besides the pods; the guard ends it with all others."""
     if settings.beside:
-        with (place.behind / "beside.log").open("ab") as log:
+        with (lab_dir.behind / "beside.log").open("ab") as log:
             subprocess.Popen(
-                [sys.executable, "-P", "-m", settings.beside, str(place.directory)],
+                [sys.executable, "-P", "-m", settings.beside, str(lab_dir.directory)],
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
-                env=_pod_environment(place, settings) | dict(settings.python),
+                env=_pod_environment(lab_dir, settings) | dict(settings.python),
                 start_new_session=True,
             ).returncode = 0  # otherwise Python warns that the process still runs
 
 
-def _pod_environment(place: LabPlace, settings: LabSettings) -> dict[str, str]:
+def _pod_environment(lab_dir: LabPlace, settings: LabSettings) -> dict[str, str]:
     kept = {name: text for name, text in os.environ.items() if name in ("PATH", "HOME", "LANG", "TZ", "TMPDIR")}
-    own = {marks.INSIDE: str(place.behind), marks.PROCESS: settings.mark, "ETCD_UNSUPPORTED_ARCH": os.uname().machine}
+    own = {marks.INSIDE: str(lab_dir.behind), marks.PROCESS: settings.mark, "ETCD_UNSUPPORTED_ARCH": os.uname().machine}
     return {**kept, **own, **(settings.python if settings.engine != ETCD else {})}
 
 
-def read_supervisor(place: LabPlace) -> dict[str, str | int | bool] | None:
+def read_supervisor(lab_dir: LabPlace) -> dict[str, str | int | bool] | None:
     """What the last supervisor recorded about itself: pid, room, refused, disk."""
     try:
-        stored: dict[str, str | int | bool] = json.loads((place.behind / FILE).read_bytes())
+        stored: dict[str, str | int | bool] = json.loads((lab_dir.behind / FILE).read_bytes())
     except (OSError, ValueError):
         return None
     return stored
 
 
-def _write_state(place: LabPlace, refused: str, has_disk: bool) -> None:
-    write_beat(place, Beat(time.time()))
+def _write_state(lab_dir: LabPlace, refused: str, has_disk: bool) -> None:
+    write_beat(lab_dir, Beat(time.time()))
     stored = {"pid": os.getpid(), "room": "" if refused else enclosure.room_of(), "refused": refused, "disk": has_disk}
-    write_whole(place.behind / FILE, json.dumps(stored))
+    write_whole(lab_dir.behind / FILE, json.dumps(stored))
 
 
-def _wait(place: LabPlace, settings: LabSettings, ends: list[str], is_owned: bool) -> str:
+def _wait(lab_dir: LabPlace, settings: LabSettings, ends: list[str], is_owned: bool) -> str:
     """Wait until the lab has to end; returns the reason. Time during which the machine slept does not count."""
     until, last, slept, is_warned = settings.until, time.time(), 0.0, False
     while not ends:
@@ -187,8 +187,8 @@ def _wait(place: LabPlace, settings: LabSettings, ends: list[str], is_owned: boo
             ends_at = time.strftime("%H:%M", time.localtime(until))
             text = f"This lab pauses at {ends_at} by itself; `lab resume` continues where you are.\n"
             with contextlib.suppress(OSError):
-                (place.behind / "notice").write_text(text)
-        write_beat(place, Beat(now, until=until, slept=slept))
+                (lab_dir.behind / "notice").write_text(text)
+        write_beat(lab_dir, Beat(now, until=until, slept=slept))
         last = now
     return ends[0]
 

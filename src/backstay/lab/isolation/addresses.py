@@ -33,7 +33,7 @@ def of_client(words: Iterable[str], environment: Mapping[str, str]) -> Iterator[
     arguments = list(words)
     for flag, value in _flags([*arguments, *_from(environment, "ETCDCTL_", "BACKSTAY_")]):
         if flag in _ASKED:
-            yield from (_one(flag, each.strip()) for each in value.split(",") if each.strip())
+            yield from (_one(flag, element.strip()) for element in value.split(",") if element.strip())
         elif flag.startswith("discovery"):
             yield Address(flag, value, DEFAULT_PORT)
     if _MIRROR in arguments:
@@ -49,12 +49,12 @@ def of_server(words: Iterable[str], environment: Mapping[str, str]) -> Iterator[
         elif flag.startswith("discovery") and value and "://" not in value:
             yield Address(flag, value, DEFAULT_PORT)
         else:  # a Unix socket that the server itself creates is always allowed
-            yield from (each for each in _all(flag, value) if each.port or flag in _ASKED)
+            yield from (address for address in _all(flag, value) if address.port or flag in _ASKED)
 
 
 def opened(named: Iterable[Address]) -> frozenset[int]:
     """The ports on which a server would listen; it may also connect to them."""
-    return frozenset(each.port for each in named if each.flag.startswith("listen-") and each.port)
+    return frozenset(address.port for address in named if address.flag.startswith("listen-") and address.port)
 
 
 def _flags(words: Iterable[str]) -> Iterator[tuple[str, str]]:
@@ -73,9 +73,9 @@ def _flags(words: Iterable[str]) -> Iterator[tuple[str, str]]:
 
 def _from(environment: Mapping[str, str], *programs: str) -> Iterator[str]:
     for name, text in environment.items():
-        for each in programs:
-            if name.startswith(each):
-                yield f"--{name.removeprefix(each).lower().replace('_', '-')}={text}"
+        for program in programs:
+            if name.startswith(program):
+                yield f"--{name.removeprefix(program).lower().replace('_', '-')}={text}"
 
 
 def _configured(path: Path) -> Iterator[str]:

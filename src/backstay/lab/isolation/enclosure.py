@@ -49,11 +49,11 @@ def why_not() -> str:
     return "" if tried.returncode == 0 else tried.stdout.strip() or "this system refuses"
 
 
-def mount_disk(place: Path, size_mebibytes: int) -> bool:
-    """Mount a small file system at `place`; returns False if that is refused."""
+def mount_disk(mount_point: Path, size_mebibytes: int) -> bool:
+    """Mount a small file system at `mount_point`; returns False if that is refused."""
     options = f"size={size_mebibytes}m,mode=755".encode()
     try:
-        _call("mount", b"tmpfs", bytes(place), b"tmpfs", _NO_SUID | _NO_DEVICES, options)
+        _call("mount", b"tmpfs", bytes(mount_point), b"tmpfs", _NO_SUID | _NO_DEVICES, options)
     except (OSError, AttributeError):
         return False
     return True

@@ -75,7 +75,7 @@ def is_loopback(host: str) -> bool:
 
 def foreign_address(named: Iterable[Address], ports: frozenset[int], directory: str) -> Address | None:
     """The first of these addresses that does not belong to the lab."""
-    return next((each for each in named if not is_own(each.host, each.port, ports, directory)), None)
+    return next((address for address in named if not is_own(address.host, address.port, ports, directory)), None)
 
 
 def refusal(host: str, port: int) -> str:

@@ -92,9 +92,9 @@ def _environment(pid: int) -> list[bytes]:
 
 def _holds(entry: Path, sockets: set[str]) -> bool:
     with contextlib.suppress(OSError):
-        for each in (entry / "fd").iterdir():
+        for path in (entry / "fd").iterdir():
             with contextlib.suppress(OSError):
-                if os.readlink(each) in sockets:
+                if os.readlink(path) in sockets:
                     return True
     return False
 

@@ -81,29 +81,29 @@ class Attempt:
         return missed > 0
 
 
-def read_attempt(place: LabPlace) -> Attempt | None:
+def read_attempt(lab_dir: LabPlace) -> Attempt | None:
     """The attempt at a lab; None if there is none. Raises `LAB_FAILED` if another release wrote it in another format."""
     try:
-        stored: dict[str, Any] = json.loads((place.behind / FILE).read_bytes())
+        stored: dict[str, Any] = json.loads((lab_dir.behind / FILE).read_bytes())
     except FileNotFoundError:
         return None
     except (OSError, ValueError) as problem:
-        raise _unreadable(place, str(problem)) from problem
+        raise _unreadable(lab_dir, str(problem)) from problem
     if stored.pop("version", None) != VERSION:
-        raise _unreadable(place, "another release of backstay has written it")
+        raise _unreadable(lab_dir, "another release of backstay has written it")
     try:
-        return Attempt(**{**stored, "events": [Event(**each) for each in stored["events"]]})
+        return Attempt(**{**stored, "events": [Event(**event) for event in stored["events"]]})
     except (TypeError, KeyError) as problem:
-        raise _unreadable(place, str(problem)) from problem
+        raise _unreadable(lab_dir, str(problem)) from problem
 
 
-def write_attempt(place: LabPlace, attempt: Attempt) -> None:
+def write_attempt(lab_dir: LabPlace, attempt: Attempt) -> None:
     """Save the attempt. Raises the errors of the disk; then the old state stays."""
     text = json.dumps({"version": VERSION, **asdict(attempt)}, indent=1)
-    with durable_file(LocalDisk(), place.behind / FILE, replaces=True) as file:
+    with durable_file(LocalDisk(), lab_dir.behind / FILE, replaces=True) as file:
         file.write([text.encode()])
     with contextlib.suppress(OSError):  # for the prompt of the shell, which reads it without starting a program
-        (place.behind / "clock").write_text(f"{int(attempt.began)}\n")
+        (lab_dir.behind / "clock").write_text(f"{int(attempt.began)}\n")
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,16 +119,16 @@ class Beat:
     slept: float = 0.0
 
 
-def write_beat(place: LabPlace, beat: Beat) -> None:
+def write_beat(lab_dir: LabPlace, beat: Beat) -> None:
     """Save a sign of life. The supervisor does this every second."""
     with contextlib.suppress(OSError):  # a full disk: the next call may succeed
-        write_whole(place.behind / BEAT, json.dumps(asdict(beat)))
+        write_whole(lab_dir.behind / BEAT, json.dumps(asdict(beat)))
 
 
-def read_beat(place: LabPlace) -> Beat | None:
+def read_beat(lab_dir: LabPlace) -> Beat | None:
     """The last sign of life; None if no supervisor has run yet."""
     try:
-        return Beat(**json.loads((place.behind / BEAT).read_bytes()))
+        return Beat(**json.loads((lab_dir.behind / BEAT).read_bytes()))
     except (OSError, ValueError, TypeError):
         return None
 
@@ -138,11 +138,11 @@ def now() -> float:
     return time.time()
 
 
-def _unreadable(place: LabPlace, why: str) -> errors.BackstayError:
-    name = place.directory.name
+def _unreadable(lab_dir: LabPlace, why: str) -> errors.BackstayError:
+    name = lab_dir.directory.name
     return errors.LAB_FAILED.error(
         f"the state of {name} cannot be read",
-        where=str(place.behind / FILE),
+        where=str(lab_dir.behind / FILE),
         why=why,
         next_step=f"`{suggest('backstay lab reset {}', name)}` starts the lab again; your files in notes/ stay",
     )

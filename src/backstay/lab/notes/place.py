@@ -46,13 +46,13 @@ class LabPlace:
     def make(self) -> None:
         """Create both directories. Raises the errors of the disk."""
         with translated(self.directory):
-            for each in (self.directory, self.host, self.behind, self.host / NOTES):
-                each.mkdir(mode=0o700, parents=True, exist_ok=True)
+            for directory in (self.directory, self.host, self.behind, self.host / NOTES):
+                directory.mkdir(mode=0o700, parents=True, exist_ok=True)
 
     def clear(self) -> None:
         """Remove everything except the learner's notes."""
-        for each in (self.behind, self.disk):
-            shutil.rmtree(each, ignore_errors=True)
+        for directory in (self.behind, self.disk):
+            shutil.rmtree(directory, ignore_errors=True)
         if self.host.is_dir():
             for entry in self.host.iterdir():
                 if entry.name != NOTES:

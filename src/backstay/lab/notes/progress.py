@@ -42,18 +42,18 @@ class Progress:
         return name in self.labs and self.labs[name].solved_after is not None
 
 
-def read_progress(place: LabsPlace) -> Progress:
+def read_progress(labs_dir: LabsPlace) -> Progress:
     """The saved progress; empty if the file is missing or unreadable."""
     try:
-        stored = json.loads(place.progress.read_bytes())
-        labs = {name: Achievement(**each) for name, each in stored["labs"].items()}
+        stored = json.loads(labs_dir.progress.read_bytes())
+        labs = {name: Achievement(**lab) for name, lab in stored["labs"].items()}
         return Progress(str(stored["current"]), labs, dict(stored.get("quiz", {})))
     except (OSError, ValueError, KeyError, TypeError, AttributeError):
         return Progress()
 
 
-def write_progress(place: LabsPlace, progress: Progress) -> None:
+def write_progress(labs_dir: LabsPlace, progress: Progress) -> None:
     """Save the progress atomically. Raises the errors of the disk."""
-    place.directory.mkdir(mode=0o700, parents=True, exist_ok=True)
-    with durable_file(LocalDisk(), place.progress, replaces=True) as file:
+    labs_dir.directory.mkdir(mode=0o700, parents=True, exist_ok=True)
+    with durable_file(LocalDisk(), labs_dir.progress, replaces=True) as file:
         file.write([json.dumps({"version": VERSION, **asdict(progress)}, indent=1).encode()])

@@ -32,14 +32,16 @@ class Question:
     def accepts(self, answer: str) -> bool:
         """Whether one of the patterns matches the answer."""
         words = " ".join(answer.lower().split())
-        return any(re.search(each, words) for each in self.accept)
+        return any(re.search(pattern, words) for pattern in self.accept)
 
 
 def read_questions(section: int | None = None) -> tuple[Question, ...]:
     """All questions, or those of one section of the course."""
     text = Path(__file__).with_name("questions.toml").read_text(encoding="utf-8")
-    every = (Question(**{**each, "accept": tuple(each.get("accept", ()))}) for each in tomllib.loads(text)["question"])
-    return tuple(each for each in every if section in (None, each.section))
+    every = (
+        Question(**{**entry, "accept": tuple(entry.get("accept", ()))}) for entry in tomllib.loads(text)["question"]
+    )
+    return tuple(question for question in every if section in (None, question.section))
 
 
 def choose(questions: Sequence[Question], streaks: Mapping[str, int], count: int) -> list[Question]:

@@ -17,13 +17,18 @@ from backstay.lab.tools import here
 
 def main(arguments: list[str]) -> int:
     """Do what crictl would."""
-    words = [each for each in arguments if not each.startswith("-")]
+    words = [argument for argument in arguments if not argument.startswith("-")]
     scene = here.scene()
-    containers = [each for host in scene.settings.hosts for each in read_containers(_behind(scene.place, host))]
+    containers = [
+        container for host in scene.settings.hosts for container in read_containers(_behind(scene.place, host))
+    ]
     if words[:1] == ["ps"]:
         return _ps(containers, arguments)
     if words[:1] in (["logs"], ["inspect"]) and len(words) > 1:
-        found = next((each for each in containers if each.id.startswith(words[-1]) or each.pod == words[-1]), None)
+        found = next(
+            (container for container in containers if container.id.startswith(words[-1]) or container.pod == words[-1]),
+            None,
+        )
         if found is None:
             sys.stderr.write(f'E: rpc error: code = NotFound desc = could not find container "{words[-1]}"\n')
             return 1
@@ -35,29 +40,29 @@ def main(arguments: list[str]) -> int:
     return 0 if not words else 1
 
 
-def _behind(place: LabPlace, host: str) -> Path:
-    return place.behind / host
+def _behind(lab_dir: LabPlace, host: str) -> Path:
+    return lab_dir.behind / host
 
 
 def _ps(containers: list[Container], arguments: list[str]) -> int:
-    name = next((arguments[at + 1] for at, each in enumerate(arguments[:-1]) if each == "--name"), "")
-    name = name or next((each[7:] for each in arguments if each.startswith("--name=")), "")
-    is_all = any(each in ("-a", "--all", "-aq", "-qa") for each in arguments)
-    shown = [each for each in containers if (is_all or each.state == RUNNING) and name in each.pod]
-    if any(each in ("-q", "--quiet", "-aq", "-qa") for each in arguments):
-        sys.stdout.write("".join(f"{each.id}\n" for each in shown))
+    name = next((arguments[at + 1] for at, argument in enumerate(arguments[:-1]) if argument == "--name"), "")
+    name = name or next((argument[7:] for argument in arguments if argument.startswith("--name=")), "")
+    is_all = any(argument in ("-a", "--all", "-aq", "-qa") for argument in arguments)
+    shown = [container for container in containers if (is_all or container.state == RUNNING) and name in container.pod]
+    if any(argument in ("-q", "--quiet", "-aq", "-qa") for argument in arguments):
+        sys.stdout.write("".join(f"{container.id}\n" for container in shown))
         return 0
     rows = [("CONTAINER", "CREATED", "STATE", "NAME", "ATTEMPT", "POD")]
     rows += [
         (
-            each.id,
-            f"{duration_text(time.time() - each.created)} ago",
-            each.state,
-            each.pod,
-            str(each.attempt),
-            each.manifest,
+            container.id,
+            f"{duration_text(time.time() - container.created)} ago",
+            container.state,
+            container.pod,
+            str(container.attempt),
+            container.manifest,
         )
-        for each in shown
+        for container in shown
     ]
     widths = [max(len(row[column]) for row in rows) for column in range(len(rows[0]))]
     for row in rows:
@@ -66,8 +71,8 @@ def _ps(containers: list[Container], arguments: list[str]) -> int:
 
 
 def _logs(container: Container, arguments: list[str]) -> int:
-    tail = next((arguments[at + 1] for at, each in enumerate(arguments[:-1]) if each in ("--tail", "-n")), "")
-    tail = tail or next((each[7:] for each in arguments if each.startswith("--tail=")), "")
+    tail = next((arguments[at + 1] for at, argument in enumerate(arguments[:-1]) if argument in ("--tail", "-n")), "")
+    tail = tail or next((argument[7:] for argument in arguments if argument.startswith("--tail=")), "")
     with Path(container.log).open("rb") as file:
         file.seek(container.log_begins)
         lines = file.read().decode(errors="replace").splitlines()

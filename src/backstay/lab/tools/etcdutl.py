@@ -10,7 +10,7 @@ _KNOWN = ("snapshot", "hashkv", "version")
 
 def main(arguments: list[str]) -> int:
     """Become `backstay ...`."""
-    words = [each for each in arguments if not each.startswith("-")]
+    words = [argument for argument in arguments if not argument.startswith("-")]
     if not words or words[0] not in _KNOWN:
         sys.stdout.write("A stand-in for etcdutl, which is not installed: snapshot status|restore, hashkv, version.\n")
         return 0 if not words else 1

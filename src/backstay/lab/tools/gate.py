@@ -60,11 +60,11 @@ def refused(program: str, arguments: list[str], directory: str, ports: frozenset
 
 def _names_one(arguments: list[str]) -> bool:
     """Whether the learner gave an endpoint. Then the gate adds none, because etcdctl does not accept two."""
-    return any(each.flag == "endpoints" for each in addresses.of_client(arguments, os.environ))
+    return any(address.flag == "endpoints" for address in addresses.of_client(arguments, os.environ))
 
 
 def _asks_nobody(arguments: list[str]) -> bool:
-    words = " ".join(each for each in arguments if not each.startswith("-"))
+    words = " ".join(argument for argument in arguments if not argument.startswith("-"))
     return not words or words.startswith(_OFFLINE)
 
 

@@ -14,8 +14,8 @@ from backstay.lab.notes.place import LabPlace
 def scene() -> Scene:
     """The lab around this process. Exits the program if there is none."""
     behind = os.environ.get(marks.INSIDE, "")
-    place = LabPlace(Path(behind).parent)
-    settings = read_settings(place) if behind else None
+    lab_dir = LabPlace(Path(behind).parent)
+    settings = read_settings(lab_dir) if behind else None
     if settings is None:
         raise SystemExit("this stand-in works only in the shell of a lab: backstay lab start")
-    return Scene(place, settings, host=settings.hosts[0])
+    return Scene(lab_dir, settings, host=settings.hosts[0])

@@ -14,7 +14,7 @@ _NAMES = {kind.place.replace("/", "-"): kind for kind in ISSUED}
 
 def main(arguments: list[str]) -> int:
     """Do what kubeadm would."""
-    words = [each for each in arguments if not each.startswith("-")]
+    words = [argument for argument in arguments if not argument.startswith("-")]
     if words[:2] not in (["certs", "check-expiration"], ["certs", "renew"]):
         sys.stdout.write(f"{__doc__}\n")
         return 0 if not words else 1
@@ -31,7 +31,7 @@ def main(arguments: list[str]) -> int:
             sys.stdout.write(f"{name:<25} {end:%b %d, %Y %H:%M} UTC   {f'{days}d' if days >= 0 else '<invalid>'}\n")
         return 0
     wanted = list(_NAMES) if words[2:] == ["all"] else words[2:]
-    unknown = [each for each in wanted if each not in _NAMES]
+    unknown = [requested for requested in wanted if requested not in _NAMES]
     if unknown or not wanted:
         sys.stderr.write(f"unknown certificate: choose all, {', '.join(sorted(_NAMES))}\n")
         return 1

@@ -52,7 +52,7 @@ _Loader.yaml_implicit_resolvers = {
 
 def main(arguments: list[str]) -> int:
     """Do what kubectl would."""
-    if named := next((each for each in arguments if each.partition("=")[0] in _ELSEWHERE), ""):
+    if named := next((argument for argument in arguments if argument.partition("=")[0] in _ELSEWHERE), ""):
         sys.stderr.write(f"error: {named.partition('=')[0]}: this kubectl works only with the lab's cluster\n")
         return 1
     verb = next(iter(_parsed(arguments)[1]), "")
@@ -106,8 +106,8 @@ def _get(arguments: list[str], flags: dict[str, str]) -> int:
 
 def _start_job(scene: Scene, arguments: list[str]) -> int:
     """`create job NAME --from=cronjob/...`: ask the lab's scheduler to start a job, and wait until it ends."""
-    words = [each for each in arguments if not each.startswith("-")]
-    if not any(each.startswith("--from") for each in arguments) or len(words) < 3 or not scene.settings.beside:
+    words = [argument for argument in arguments if not argument.startswith("-")]
+    if not any(argument.startswith("--from") for argument in arguments) or len(words) < 3 or not scene.settings.beside:
         raise Refused(
             "error: the kubectl of this lab creates jobs only from a CronJob: kubectl create job NAME --from=cronjob/..."
         )
@@ -140,11 +140,11 @@ def _write(store: ObjectStore, verb: str, arguments: list[str]) -> Iterator[str]
 def _delete(store: ObjectStore, arguments: list[str]) -> Iterator[str]:
     options, words = _parsed(arguments)
     namespace = options["namespace"] or "default"
-    targets = [store.place_of(each, namespace) for each in _given(options)]
+    targets = [store.place_of(manifest, namespace) for manifest in _given(options)]
     if words:
         kind, _, name = words[0].partition("/")
         resource = store.objects.find(kind)
-        targets += [(resource, each, namespace) for each in ([name] if name else words[1:])]
+        targets += [(resource, object_name, namespace) for object_name in ([name] if name else words[1:])]
     if not targets:
         raise Refused("error: resource(s) were provided, but no name was specified")
     for resource, name, where in targets:
@@ -181,11 +181,11 @@ def _given(options: dict[str, Any]) -> Iterator[dict[str, Any]]:
             yield from _documents(file)
             continue
         inside = sorted(path.rglob("*") if options["is_recursive"] else path.iterdir())
-        found = [each for each in inside if each.suffix in _ENDINGS and each.is_file()]
+        found = [child for child in inside if child.suffix in _ENDINGS and child.is_file()]
         if not found:
             raise Refused(f"error: error reading [{file}]: recognized file extensions are [{' '.join(_ENDINGS)}]")
-        for each in found:
-            yield from _documents(str(each))
+        for manifest_file in found:
+            yield from _documents(str(manifest_file))
 
 
 def _documents(file: str) -> Iterator[dict[str, Any]]:

@@ -10,7 +10,7 @@ from backstay.lab.tools import here
 
 def main(arguments: list[str]) -> int:
     """Do what systemctl would."""
-    words = [each.removesuffix(".service") for each in arguments if not each.startswith("-")]
+    words = [argument.removesuffix(".service") for argument in arguments if not argument.startswith("-")]
     if words[-1:] != ["kubelet"]:
         sys.stderr.write(f"Unit {words[-1] if words else ''}.service could not be found. {__doc__}\n")
         return 4
@@ -20,8 +20,8 @@ def main(arguments: list[str]) -> int:
         return 0
     state = "inactive (dead)" if (scene.behind / STOPPED).exists() else "active (running)"
     sys.stdout.write(f"kubelet.service - kubelet: a stand-in for the lab\n     Active: {state}\n")
-    for each in scene.containers:
-        sys.stdout.write(f"     {each.state:<8} {each.pod} ({each.manifest}) {each.problem}\n")
+    for container in scene.containers:
+        sys.stdout.write(f"     {container.state:<8} {container.pod} ({container.manifest}) {container.problem}\n")
     return 0
 
 

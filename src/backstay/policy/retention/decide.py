@@ -51,23 +51,23 @@ class Decision:
     @property
     def keep(self) -> tuple[Point, ...]:
         """The points that stay."""
-        return tuple(each for each in self.points if self.reasons[each.id])
+        return tuple(point for point in self.points if self.reasons[point.id])
 
     @property
     def drop(self) -> tuple[Point, ...]:
         """The points that may be deleted."""
-        return tuple(each for each in self.points if not self.reasons[each.id])
+        return tuple(point for point in self.points if not self.reasons[point.id])
 
 
 def fading_points(decision: Decision) -> tuple[Point, ...]:
     """The points that are kept without their history: they are older than `Policy.all_within`, and no hold or restore needs it."""
     with_history = {WITHIN, HELD, PINNED, FUTURE, NOT_COPIED}
-    return tuple(each for each in decision.keep if not with_history & set(decision.reasons[each.id]))
+    return tuple(point for point in decision.keep if not with_history & set(decision.reasons[point.id]))
 
 
 def only_oldest(decision: Decision, count: int) -> Decision:
     """The same decision, but only the `count` oldest points are deleted now."""
-    later = {each.id for each in decision.drop[count:]}
+    later = {point.id for point in decision.drop[count:]}
     return replace(
         decision, reasons={name: (LATER,) if name in later else found for name, found in decision.reasons.items()}
     )
@@ -78,16 +78,16 @@ def decide(points: Iterable[Point], now: datetime, policy: Policy, kept: Kept | 
     kept = kept or Kept()
     given = tuple(points)
     times = corrected_times(given)
-    ordered = tuple(sorted(given, key=lambda each: (times[each.id], each.lineage, each.sequence)))
-    reasons: dict[str, list[str]] = {each.id: [] for each in ordered}
-    for each in ordered:
-        if each.id in kept.held:
-            reasons[each.id].append(HELD)
-        if each.id in kept.pinned:
-            reasons[each.id].append(PINNED)
-        if times[each.id] > now:
-            reasons[each.id].append(FUTURE)
-    for past in grouped((each for each in ordered if times[each.id] <= now), lambda each: each.cluster).values():
+    ordered = tuple(sorted(given, key=lambda point: (times[point.id], point.lineage, point.sequence)))
+    reasons: dict[str, list[str]] = {point.id: [] for point in ordered}
+    for backup in ordered:
+        if backup.id in kept.held:
+            reasons[backup.id].append(HELD)
+        if backup.id in kept.pinned:
+            reasons[backup.id].append(PINNED)
+        if times[backup.id] > now:
+            reasons[backup.id].append(FUTURE)
+    for past in grouped((point for point in ordered if times[point.id] <= now), lambda point: point.cluster).values():
         _decide_cluster(past, times, policy, reasons)
     if kept.copied is not None:
         for name in (name for name, found in reasons.items() if not found and name not in kept.copied):
@@ -107,34 +107,36 @@ def _decide_cluster(
         if among:
             keep(among[-1], reason)
 
-    for each in past[-policy.minimum_points :]:
-        keep(each, MINIMUM_POINTS)
-    best = max(each.verified for each in past)
+    for backup in past[-policy.minimum_points :]:
+        keep(backup, MINIMUM_POINTS)
+    best = max(point.verified for point in past)
     if best >= 0:
-        keep_newest([each for each in past if each.verified == best], VERIFIED)
-    lineages = grouped(past, lambda each: each.lineage)
+        keep_newest([point for point in past if point.verified == best], VERIFIED)
+    lineages = grouped(past, lambda point: point.lineage)
     for own in lineages.values():
         if times[own[-1].id] > anchor - policy.lineage_grace:
             keep(own[-1], LINEAGE)
-    places = {each.id: place for place, each in enumerate(past)}
+    positions = {point.id: index for index, point in enumerate(past)}
     for family in families(past):
-        own = sorted((each for lineage in family for each in lineages[lineage]), key=lambda each: places[each.id])
-        for each in own:
-            if times[each.id] >= anchor - policy.all_within:
-                keep(each, WITHIN)
-        keep_newest([each for each in own if times[each.id] < anchor - policy.all_within], BEFORE_WINDOW)
-        keep_newest([each for each in own if times[each.id] <= anchor - policy.minimum_span], MINIMUM_SPAN)
+        own = sorted(
+            (point for lineage in family for point in lineages[lineage]), key=lambda point: positions[point.id]
+        )
+        for backup in own:
+            if times[backup.id] >= anchor - policy.all_within:
+                keep(backup, WITHIN)
+        keep_newest([point for point in own if times[point.id] < anchor - policy.all_within], BEFORE_WINDOW)
+        keep_newest([point for point in own if times[point.id] <= anchor - policy.minimum_span], MINIMUM_SPAN)
         if times[own[0].id] > anchor - policy.window:
             keep(own[0], OLDEST)
     # Each lineage separately: if lineage B falsely claims to continue lineage A, its points must not replace those of A.
     for own in lineages.values():
         for rule in policy.rules:
-            young = [each for each in own if times[each.id] > anchor - rule.within.length]
-            for each in _last_of_buckets(young, times, rule.every, policy):
-                keep(each, f"every {rule.every} for {rule.within}")
+            young = [point for point in own if times[point.id] > anchor - rule.within.length]
+            for backup in _last_of_buckets(young, times, rule.every, policy):
+                keep(backup, f"every {rule.every} for {rule.within}")
 
 
 def _last_of_buckets(
     points: Sequence[Point], times: Mapping[str, datetime], every: Period, policy: Policy
 ) -> Iterable[Point]:
-    return {every.bucket(times[each.id], policy.zone): each for each in points}.values()
+    return {every.bucket(times[point.id], policy.zone): point for point in points}.values()

@@ -56,10 +56,10 @@ def guards_of(
     if len(drop) > LARGEST_SHARE * len(decision.points):
         found.append(Guard.MANY_POINTS)
     # The signed time counts too: a storage whose clock is far behind must not make today's points look old.
-    if any(max(decision.times[each.id], each.signed) > now - YOUNG for each in (*drop, *fading)):
+    if any(max(decision.times[point.id], point.signed) > now - YOUNG for point in (*drop, *fading)):
         found.append(Guard.YOUNG_POINTS)
-    past = grouped((each for each in decision.points if decision.times[each.id] <= now), lambda each: each.cluster)
-    for cluster in sorted({each.cluster for each in (*drop, *fading)}):
+    past = grouped((point for point in decision.points if decision.times[point.id] <= now), lambda point: point.cluster)
+    for cluster in sorted({point.cluster for point in (*drop, *fading)}):
         own = past[cluster]
         if _shrank(own):
             found.append(Guard.HEAD_SHRANK)
@@ -70,10 +70,10 @@ def guards_of(
 
 def refusing(guards: Collection[Guard], allowed: Collection[Guard]) -> tuple[Guard, ...]:
     """The guards that nobody has allowed."""
-    return tuple(each for each in guards if each not in allowed)
+    return tuple(guard for guard in guards if guard not in allowed)
 
 
 def _shrank(points: Sequence[Point]) -> bool:
     """Whether the newest point has less than half of the keys of the previous one."""
-    known = [each.keys for each in points if each.keys is not None]
+    known = [point.keys for point in points if point.keys is not None]
     return len(known) > 1 and known[-1] < LEAST_KEYS_LEFT * known[-2]

@@ -40,7 +40,7 @@ def corrected_times(points: Iterable[Point]) -> Mapping[str, datetime]:
     """The corrected time of each point, by its id. Within a lineage, no point is older than the point before it."""
     times: dict[str, datetime] = {}
     latest: dict[str, datetime] = {}
-    for point in sorted(points, key=lambda each: (each.lineage, each.sequence)):
+    for point in sorted(points, key=lambda backup: (backup.lineage, backup.sequence)):
         time = point.signed
         if point.stored is not None:
             time = min(time, point.stored + STORAGE_TOLERANCE)

@@ -76,4 +76,4 @@ class Policy:
         return max(self.all_within, *(rule.within.length for rule in self.rules))
 
 
-DEFAULT = Policy(tuple(Rule.parse(each) for each in ("15m:7d", "1h:30d", "1d:90d", "1mo:1y")))
+DEFAULT = Policy(tuple(Rule.parse(spec) for spec in ("15m:7d", "1h:30d", "1d:90d", "1mo:1y")))

@@ -90,9 +90,9 @@ class MomentReader(PointReader):
         """The runs with the records of the window, after their content was proven."""
         if self._later is None:
             window = self._archived
-            for each in window.batches:
-                require_content(each)
-            self._later = [each.reader for each in window.batches] if window.next is None else self._of_next(window)
+            for later in window.batches:
+                require_content(later)
+            self._later = [batch.reader for batch in window.batches] if window.next is None else self._of_next(window)
         return self._later
 
     def _of_next(self, window: Window) -> list[RunReader]:
@@ -100,8 +100,10 @@ class MomentReader(PointReader):
 
         Raises `POINT_UNPROVEN` if they do not have as many records as the notes say.
         """
-        found = [each for each in map(self.run, new_runs(window)) if each.footer.start == window.start]
-        count = sum(each.footer.count for each in found)
+        found = [
+            run_reader for run_reader in map(self.run, new_runs(window)) if run_reader.footer.start == window.start
+        ]
+        count = sum(run_reader.footer.count for run_reader in found)
         if count != window.notes[0].records:
             raise errors.POINT_UNPROVEN.error(
                 f"changes after the backup {window.point.id} are missing, "
@@ -110,7 +112,7 @@ class MomentReader(PointReader):
                 why=f"only {count} of {window.notes[0].records} changes are left",
                 next_step=f"restore the backup {window.point.id} or the next backup in `backstay list REPO`",
             )
-        for each in found:
+        for reader in found:
             # `vanished` lists records that compaction removed before the next backup. They still existed at this moment.
-            each.footer = replace(each.footer, vanished=())
+            reader.footer = replace(reader.footer, vanished=())
         return found

@@ -63,8 +63,8 @@ def encode_notes(notes: Notes, repository: str, key: SigningKey) -> bytes:
             "content": notes.content,
             "root": notes.root,
             "records": notes.records,
-            "seconds": [list(each) for each in notes.seconds],
-            "leases": [list(each) for each in sorted(notes.leases.items())],
+            "seconds": [list(stamp) for stamp in notes.seconds],
+            "leases": [list(lease) for lease in sorted(notes.leases.items())],
             "complete": notes.is_complete,
         },
         key,
@@ -118,7 +118,7 @@ def peek_link(data: bytes, where: str) -> Link:
 
 def _pairs(fields: Fields, name: str) -> tuple[Pair, ...]:
     values: Sequence[Any] = fields.list(name)
-    for each in values:
-        if not isinstance(each, list) or len(each) != 2 or not all(type(number) is int for number in each):
+    for value in values:
+        if not isinstance(value, list) or len(value) != 2 or not all(type(number) is int for number in value):
             raise damaged(fields.where, f"its field `{name}` has an invalid value")
     return tuple((first, second) for first, second in values)

@@ -53,7 +53,7 @@ class Lineage:
     @property
     def last(self) -> int:
         """The highest sequence, also of ignored manifests; 0 if there are no manifests."""
-        return max((each.sequence for each in (*self.manifests, *self.ignored)), default=0)
+        return max((manifest.sequence for manifest in (*self.manifests, *self.ignored)), default=0)
 
     @cached_property
     def states(self) -> PointStates:
@@ -70,15 +70,15 @@ class Catalogue:
     @cached_property
     def points(self) -> tuple[Manifest, ...]:
         """Every backup that stays, oldest first. Within a lineage the sequence decides, because a clock may have been set back."""
-        return self._ordered({each.id: each.states.points for each in self.lineages})
+        return self._ordered({lineage.id: lineage.states.points for lineage in self.lineages})
 
     def last_of(self, lineage: str) -> int:
         """The highest sequence of a lineage; 0 if there are no manifests."""
-        return next((each.last for each in self.lineages if each.id == lineage), 0)
+        return next((candidate.last for candidate in self.lineages if candidate.id == lineage), 0)
 
     def of_cluster(self, cluster: str) -> tuple[Manifest, ...]:
         """The backups of `cluster`, or all if it is empty. Raises `POINT_NOT_FOUND` if only other clusters have backups."""
-        found = tuple(each for each in self.points if cluster in ("", each.cluster))
+        found = tuple(point for point in self.points if cluster in ("", point.cluster))
         if others := self.others_than(cluster) if not found else "":
             raise errors.POINT_NOT_FOUND.error(
                 f"the repository has no backup of a cluster called `{cluster}`",
@@ -89,23 +89,25 @@ class Catalogue:
 
     def others_than(self, cluster: str) -> str:
         """The clusters that have backups, in one line; empty if `cluster` is among them, or if there are no backups."""
-        names = sorted({each.cluster for each in self.points})
+        names = sorted({point.cluster for point in self.points})
         return "" if not cluster or cluster in names else ", ".join(names[:_MOST_NAMED])
 
     @cached_property
     def expired(self) -> tuple[Manifest, ...]:
         """Backups that are marked and not swept yet, oldest first. They can be recalled."""
-        return self._ordered({each.id: each.states.expired for each in self.lineages})
+        return self._ordered({lineage.id: lineage.states.expired for lineage in self.lineages})
 
     @cached_property
     def swept(self) -> tuple[Manifest, ...]:
         """Swept backups whose manifests still exist, oldest first. Their runs may still exist too."""
-        return self._ordered({each.id: each.states.swept for each in self.lineages})
+        return self._ordered({lineage.id: lineage.states.swept for lineage in self.lineages})
 
     @cached_property
     def named_runs(self) -> frozenset[str]:
         """Every run that any manifest names."""
-        return frozenset(run.name for lineage in self.lineages for each in lineage.manifests for run in each.runs)
+        return frozenset(
+            run.name for lineage in self.lineages for manifest in lineage.manifests for run in manifest.runs
+        )
 
     def _ordered(self, chosen: Mapping[str, Sequence[Manifest]]) -> tuple[Manifest, ...]:
         ranks = self._ranks
@@ -141,7 +143,7 @@ class Catalogue:
     @property
     def ignored(self) -> tuple[Manifest, ...]:
         """Manifests whose writers were already revoked, or may not make maintenance commits."""
-        return tuple(each for lineage in self.lineages for each in lineage.ignored)
+        return tuple(manifest for lineage in self.lineages for manifest in lineage.ignored)
 
     @property
     def damage(self) -> tuple[errors.BackstayError, ...]:
@@ -156,7 +158,7 @@ class Catalogue:
 
     def is_named(self, wanted: str) -> bool:
         """Whether `wanted` is the complete id of a listed point. Such a point can be used despite damage elsewhere."""
-        return any(each.id == wanted for each in self.points)
+        return any(point.id == wanted for point in self.points)
 
 
 def read_catalogue(repository: Repository) -> Catalogue:
@@ -181,17 +183,17 @@ def read_lineage(repository: Repository, lineage: str, sequences: Sequence[int])
     before the gap count only if they form a complete chain. Otherwise they are ignored: a writer that was suspended for a long time
     may have reused the number of a removed manifest.
     """
-    gaps = [place for place in range(1, len(sequences)) if sequences[place] != sequences[place - 1] + 1]
+    gaps = [index for index in range(1, len(sequences)) if sequences[index] != sequences[index - 1] + 1]
     if gaps:
         ends = itertools.pairwise((0, *gaps, len(sequences)))
         *parts, behind = (_read_chain(repository, lineage, sequences[a:b], follows_gap=a > 0) for a, b in ends)
         if behind.manifests or behind.ignored:
-            whole = [*(each for each in parts if each.manifests), behind]
+            whole = [*(part for part in parts if part.manifests), behind]
             return Lineage(
                 lineage,
-                tuple(each for part in whole for each in part.manifests),
-                next((each.damage for each in whole if each.damage is not None), None),
-                tuple(each for part in whole for each in part.ignored),
+                tuple(manifest for part in whole for manifest in part.manifests),
+                next((part.damage for part in whole if part.damage is not None), None),
+                tuple(manifest for part in whole for manifest in part.ignored),
                 tuple(part.last + 1 for part in whole[:-1]),
             )
     return _read_chain(repository, lineage, sequences)
@@ -213,9 +215,9 @@ def _read_chain(
     read: dict[int, str] = {}
     try:
         fetched = repository.fetch_all(names.manifest(lineage, sequence) for sequence in sequences)
-        for (place, sequence), content in zip(enumerate(sequences, first), fetched, strict=True):
-            if sequence != place:
-                raise _absent(lineage, place)
+        for (index, sequence), content in zip(enumerate(sequences, first), fetched, strict=True):
+            if sequence != index:
+                raise _absent(lineage, index)
             before = _decode_checked(repository, lineage, sequence, before, content())
             read[sequence] = before.sha256
             try:
@@ -235,9 +237,9 @@ def _read_chain(
 
 def floor_of(manifests: Sequence[Manifest]) -> Floor | None:
     """The floor that the newest sweep of a chain sets; None if the chain begins at 1."""
-    for each in reversed(manifests):
-        if isinstance(each.change, Sweep):
-            return each.change.floor
+    for manifest in reversed(manifests):
+        if isinstance(manifest.change, Sweep):
+            return manifest.change.floor
     return None
 
 
@@ -295,8 +297,8 @@ def _decode_checked(
 
 def head_number(repository: Repository, lineage: str) -> int:
     """The highest sequence among the stored manifests of a lineage; 0 if there are no manifests."""
-    places = (names.manifest_place(blob.name) for blob in repository.store.list(f"{names.MANIFESTS}{lineage}/"))
-    return max((place[1] for place in places if place is not None), default=0)
+    positions = (names.manifest_place(blob.name) for blob in repository.store.list(f"{names.MANIFESTS}{lineage}/"))
+    return max((position[1] for position in positions if position is not None), default=0)
 
 
 def facts_of(repository: Repository, manifest: Manifest) -> PointFacts:
@@ -329,9 +331,9 @@ def _absent(lineage: str, sequence: int) -> errors.BackstayError:
 
 def listed_manifests(repository: Repository, below: str = "") -> dict[str, list[int]]:
     """The sequences of the stored manifests, in order, by lineage."""
-    places: dict[str, list[int]] = {}
+    sequences: dict[str, list[int]] = {}
     for blob in repository.store.list(names.MANIFESTS + below):
-        place = names.manifest_place(blob.name)
-        if place is not None:
-            places.setdefault(place[0], []).append(place[1])
-    return {lineage: sorted(places[lineage]) for lineage in sorted(places)}
+        position = names.manifest_place(blob.name)
+        if position is not None:
+            sequences.setdefault(position[0], []).append(position[1])
+    return {lineage: sorted(sequences[lineage]) for lineage in sorted(sequences)}

@@ -121,7 +121,7 @@ def decode_change(kind: str, sequence: int, fields: Fields) -> Change:
     """The change in manifest number `sequence`. Raises `OBJECT_DAMAGED`, `REPOSITORY_NEWER`."""
     change: Change
     if kind == MERGE:
-        change = Merge(tuple(_row(each) for each in fields.objects("rows")))
+        change = Merge(tuple(_row(row) for row in fields.objects("rows")))
     else:
         points = _points(fields, sequence)
         if kind in (EXPIRY, FADE):
@@ -143,7 +143,7 @@ def decode_change(kind: str, sequence: int, fields: Fields) -> Change:
 
 def _points(fields: Fields, sequence: int) -> tuple[int, ...]:
     points = tuple(fields.list("points"))
-    if not all(type(each) is int and 1 <= each < sequence for each in points):
+    if not all(type(point) is int and 1 <= point < sequence for point in points):
         raise damaged(fields.where, "it changes backups that did not exist when it was written")
     return points
 

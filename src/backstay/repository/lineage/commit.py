@@ -119,10 +119,10 @@ def require_seen(repository: Repository, lineage: str, sequence: int, sha256: st
 
 
 def _is_below_floor(repository: Repository, lineage: str, sequence: int) -> bool:
-    for each in read_catalogue(repository).lineages:
-        if each.id == lineage:
-            floor = floor_of(each.manifests)
-            return each.damage is None and floor is not None and floor.sequence > sequence
+    for candidate in read_catalogue(repository).lineages:
+        if candidate.id == lineage:
+            floor = floor_of(candidate.manifests)
+            return candidate.damage is None and floor is not None and floor.sequence > sequence
     return False
 
 
@@ -135,7 +135,7 @@ def read_following(repository: Repository, lineage: str, since: int) -> tuple[Ma
         _read_or_overtaken(repository, lineage, sequence)
         for sequence in range(since + 1, head_number(repository, lineage) + 1)
     )
-    return tuple(each for each in read if is_authorized(repository, each))
+    return tuple(manifest for manifest in read if is_authorized(repository, manifest))
 
 
 def commit(

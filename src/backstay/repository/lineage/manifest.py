@@ -301,7 +301,7 @@ def _base64(fields: Fields) -> bytes:
 
 def _facts(fields: Fields) -> PointFacts:
     file, hash_kv, source = fields.object("file"), fields.object("hash_kv"), fields.mapping("source")
-    if not all(isinstance(each, str) for each in source.values()):
+    if not all(isinstance(value, str) for value in source.values()):
         raise damaged(fields.where, "its `source` has a value that is not a string")
     facts = PointFacts(
         revision=fields.number("revision", 1),
@@ -327,6 +327,6 @@ def _facts(fields: Fields) -> PointFacts:
         source=source,
         tags=fields.texts("tags", longest=200),
     )
-    for each in (file, hash_kv, fields):
-        each.finish()
+    for section in (file, hash_kv, fields):
+        section.finish()
     return facts

@@ -52,8 +52,8 @@ def _read(repository: Repository, cluster: str) -> Catalogue | None:
 def _only_lineage(repository: Repository, numbers: Mapping[str, Sequence[int]], cluster: str) -> str | None:
     """The lineage of `cluster`; None if it has several: only the times of all backups tell which is the newest."""
     if cluster and len(numbers) > 1:
-        heads = {each: read_manifest(repository, each, own[-1], None) for each, own in numbers.items()}
-        numbers = {each: own for each, own in numbers.items() if heads[each].cluster == cluster}
+        heads = {lineage: read_manifest(repository, lineage, own[-1], None) for lineage, own in numbers.items()}
+        numbers = {lineage: own for lineage, own in numbers.items() if heads[lineage].cluster == cluster}
     return next(iter(numbers)) if len(numbers) == 1 else None
 
 

@@ -81,48 +81,49 @@ def point_states_of(manifests: Sequence[Manifest], ignored: Sequence[Manifest] =
     recalled: dict[int, int] = {}
     swept_runs: dict[str, Manifest] = {}
     fades: dict[int, Manifest] = {}
-    for each in manifests:
-        match each.change:
+    for commit in manifests:
+        match commit.change:
             case Expiry(points):
-                marks |= dict.fromkeys(points, each)
+                marks |= dict.fromkeys(points, commit)
             case Fade(points):
-                fades |= dict.fromkeys(points, each)
+                fades |= dict.fromkeys(points, commit)
             case Recall(points):
                 for sequence in points:
                     marks.pop(sequence, None)
                     fades.pop(sequence, None)
-                    recalled[sequence] = each.sequence
+                    recalled[sequence] = commit.sequence
                 swept -= set(points)
             case Sweep(points, deleted):
-                marks = dict.fromkeys(points, each) | marks
+                marks = dict.fromkeys(points, commit) | marks
                 swept |= set(points)
-                swept_runs |= dict.fromkeys(deleted, each)
+                swept_runs |= dict.fromkeys(deleted, commit)
     rows = rows_of(manifests)
-    backups = [each for each in manifests if each.kind == BACKUP]
+    backups = [manifest for manifest in manifests if manifest.kind == BACKUP]
     by_first_run, slots_of = rows_by_first_run(rows), slots_by_run(manifests)
-    resolved = [_read_through(each, by_first_run, slots_of) for each in backups]
-    if any(isinstance(each.change, Merge) for each in ignored):
-        every = sorted((*manifests, *ignored), key=lambda each: each.sequence)
+    resolved = [_read_through(backup, by_first_run, slots_of) for backup in backups]
+    if any(isinstance(manifest.change, Merge) for manifest in ignored):
+        every = sorted((*manifests, *ignored), key=lambda manifest: manifest.sequence)
         all_rows, all_slots = rows_by_first_run(rows_of(every)), slots_by_run(every)
         resolved = [
-            replace(each, fallback=_read_through(named, all_rows, all_slots))
-            for named, each in zip(backups, resolved, strict=True)
+            replace(backup, fallback=_read_through(named, all_rows, all_slots))
+            for named, backup in zip(backups, resolved, strict=True)
         ]
     history_swept = {
-        each.sequence: sweep
-        for each in backups
-        if _has_any(each, swept_runs)
-        and (sweep := _history_sweep(each, swept_runs, recalled.get(each.sequence, 0))) is not None
+        backup.sequence: sweep
+        for backup in backups
+        if _has_any(backup, swept_runs)
+        and (sweep := _history_sweep(backup, swept_runs, recalled.get(backup.sequence, 0))) is not None
     }
     # If a point was faded and then swept, the time of the fade counts, so that an interrupted sweep can finish at once.
-    fades = history_swept | {each.sequence: fades[each.sequence] for each in backups if each.sequence in fades}
+    fades = history_swept | {backup.sequence: fades[backup.sequence] for backup in backups if backup.sequence in fades}
     resolved = [
-        _with_warning(without_history(each) if each.sequence in fades else each, swept_runs) for each in resolved
+        _with_warning(without_history(backup) if backup.sequence in fades else backup, swept_runs)
+        for backup in resolved
     ]
     return PointStates(
-        tuple(each for each in resolved if each.sequence not in marks),
-        tuple(each for each in resolved if each.sequence in marks and each.sequence not in swept),
-        tuple(each for each in resolved if each.sequence in swept),
+        tuple(backup for backup in resolved if backup.sequence not in marks),
+        tuple(backup for backup in resolved if backup.sequence in marks and backup.sequence not in swept),
+        tuple(backup for backup in resolved if backup.sequence in swept),
         marks,
         frozenset(swept_runs),
         rows,
@@ -134,7 +135,7 @@ def point_states_of(manifests: Sequence[Manifest], ignored: Sequence[Manifest] =
 def _history_sweep(point: Manifest, swept_runs: Mapping[str, Manifest], recalled: int) -> Manifest | None:
     """The first sweep that deleted a history run of the point after its last recall, which is commit number `recalled`."""
     sweeps = (swept_runs[run.name] for run in point.of_kind(ObjectClass.HISTORY) if run.name in swept_runs)
-    return next((each for each in sweeps if each.sequence > recalled), None)
+    return next((sweep for sweep in sweeps if sweep.sequence > recalled), None)
 
 
 def _with_warning(point: Manifest, swept_runs: Mapping[str, Manifest]) -> Manifest:
@@ -164,7 +165,7 @@ def _read_through(
     # Ten thousand points name a million runs, but all runs of an epoch share one tuple of slots. So each tuple is used only once.
     found = list(map(slots_of.get, map(_NAME, runs)))
     more = dict(zip(map(id, found), found, strict=True)).values()
-    slots = tuple(dict.fromkeys((*point.slots, *(slot for each in more for slot in each or ()))))
+    slots = tuple(dict.fromkeys((*point.slots, *(slot for references in more for slot in references or ()))))
     if runs == point.runs and slots == point.slots:
         return point
     return replace(point, runs=runs, slots=slots, replaced=replaced)
@@ -173,18 +174,18 @@ def _read_through(
 def slots_by_run(manifests: Sequence[Manifest]) -> Mapping[str, tuple[SlotReference, ...]]:
     """The slots for the key of each run: those of the first commit that named the run."""
     found: dict[str, tuple[SlotReference, ...]] = {}
-    for each in reversed(manifests):
-        found.update(dict.fromkeys(map(_NAME, each.runs), each.slots))
+    for manifest in reversed(manifests):
+        found.update(dict.fromkeys(map(_NAME, manifest.runs), manifest.slots))
     return found
 
 
 def rows_of(manifests: Iterable[Manifest]) -> tuple[MergedRow, ...]:
     """The rows that were merged, in the order of their commits."""
     return tuple(
-        MergedRow(row, run, each.sequence, each.time)
-        for each in manifests
-        if isinstance(each.change, Merge)
-        for row, run in zip(each.change.rows, each.runs, strict=True)
+        MergedRow(row, run, manifest.sequence, manifest.time)
+        for manifest in manifests
+        if isinstance(manifest.change, Merge)
+        for row, run in zip(manifest.change.rows, manifest.runs, strict=True)
     )
 
 
@@ -195,8 +196,8 @@ RowsByFirstRun: TypeAlias = Mapping[str, Sequence[tuple[int, MergedRow]]]
 def rows_by_first_run(rows: Iterable[MergedRow]) -> RowsByFirstRun:
     """Index the rows for `resolve`."""
     found: dict[str, list[tuple[int, MergedRow]]] = {}
-    for place, each in enumerate(rows):
-        found.setdefault(each.row.replaces[0], []).append((place, each))
+    for index, row in enumerate(rows):
+        found.setdefault(row.row.replaces[0], []).append((index, row))
     return found
 
 
@@ -215,20 +216,20 @@ def _replace_rows(
     """
     left, known = list(runs), {run.name for run in runs}
     replaced: dict[str, tuple[RunReference, ...]] = {}
-    waiting = {place: each for run in runs for place, each in by_first_run.get(run.name, ())}
-    places = sorted(waiting)
-    while places:
-        each = waiting[heappop(places)]
-        at = place_of(each.row.replaces, left)
-        if at is None or each.run.name in known:
+    waiting = {position: merged_row for run in runs for position, merged_row in by_first_run.get(run.name, ())}
+    indexes = sorted(waiting)
+    while indexes:
+        row = waiting[heappop(indexes)]
+        at = place_of(row.row.replaces, left)
+        if at is None or row.run.name in known:
             continue
-        end = at + len(each.row.replaces)
-        known.add(each.run.name)
-        replaced[each.run.name] = tuple(left[at:end])
-        left[at:end] = [each.run]
-        for place, following in by_first_run.get(each.run.name, ()):
-            waiting[place] = following
-            heappush(places, place)
+        end = at + len(row.row.replaces)
+        known.add(row.run.name)
+        replaced[row.run.name] = tuple(left[at:end])
+        left[at:end] = [row.run]
+        for index, following in by_first_run.get(row.run.name, ()):
+            waiting[index] = following
+            heappush(indexes, index)
     return tuple(left), replaced
 
 
@@ -263,17 +264,22 @@ def replaced_by(
     They are chosen as in `as_stored`. Empty if it replaces nothing in this point, or if some of these runs no longer exist.
     """
     parts = point.replaced.get(row.run.name, ())
-    if tuple(each.name for each in parts) != row.row.replaces:
+    if tuple(run.name for run in parts) != row.row.replaces:
         return ()
     runs = _with_originals(parts, point, stored, proven)
-    return runs if all(_is_there(each, stored) for each in runs) else ()
+    return runs if all(_is_there(run, stored) for run in runs) else ()
 
 
 def _with_originals(
     runs: Sequence[RunReference], point: Manifest, stored: Mapping[str, int], proven: Collection[str]
 ) -> tuple[RunReference, ...]:
     """`runs`, with the original runs in place of each merged run that is unproven and whose originals still exist."""
-    there = {run.name for each in (point.runs, *point.replaced.values()) for run in each if _is_there(run, stored)}
+    there = {
+        run.name
+        for references in (point.runs, *point.replaced.values())
+        for run in references
+        if _is_there(run, stored)
+    }
     opened: set[str] = set()
     for name, parts in point.replaced.items():
         is_proven = name in there and _row_id(name, (part.name for part in parts)) in proven
@@ -291,7 +297,7 @@ def _with_originals(
 
 def still_readable(states: PointStates, stored: Mapping[str, int]) -> tuple[Manifest, ...]:
     """The swept points whose state can still be read."""
-    return tuple(each for each in states.swept if _has_state(as_stored(each, stored), stored))
+    return tuple(manifest for manifest in states.swept if _has_state(as_stored(manifest, stored), stored))
 
 
 def _has_state(point: Manifest, stored: Mapping[str, int]) -> bool:

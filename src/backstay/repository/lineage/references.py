@@ -86,7 +86,7 @@ def _read(fields: Fields, name: str, read: Callable[[Fields], Any]) -> tuple[Any
     value = fields.take(name)
     if isinstance(value, tuple):  # `parse_manifest` has decoded the list already
         return value
-    return tuple(read(each) for each in Fields({name: value}, fields.where).objects(name))
+    return tuple(read(element) for element in Fields({name: value}, fields.where).objects(name))
 
 
 def _run(fields: Fields) -> RunReference:
@@ -143,7 +143,7 @@ def _run_of(text: bytes) -> RunReference:
 @lru_cache
 def _slots_of(text: bytes) -> tuple[SlotReference, ...]:
     """All manifests of an epoch name the same slots, and share one tuple."""
-    return tuple(_slot(Fields(parse_object(b"{%b}" % each, ""), "")) for each in text.split(b"},{"))
+    return tuple(_slot(Fields(parse_object(b"{%b}" % encoded, ""), "")) for encoded in text.split(b"},{"))
 
 
 _LISTS: dict[str, Callable[[bytes], tuple[Reference, ...]]] = {"runs": _runs_of, "slots": _slots_of}

@@ -66,7 +66,7 @@ def put_fact(repository: Repository, fact: Fact, key: SigningKey, entropy: Entro
         | {
             "time": time_text(fact.time),
             "engine": fact.engine,
-            "points": [_point_fields(each) for each in fact.points],
+            "points": [_point_fields(point) for point in fact.points],
         },
         key,
     )
@@ -88,10 +88,10 @@ def newest_by_point(facts: Sequence[Fact]) -> Mapping[str, tuple[Fact, PointFact
     """For each point the newest fact with its highest level. Points that never reached a level are absent."""
     best: dict[str, tuple[Fact, PointFact]] = {}
     for fact in facts:
-        for each in fact.points:
-            before = best.get(each.point)
-            if each.level != "none" and (before is None or rank(each.level) >= rank(before[1].level)):
-                best[each.point] = (fact, each)
+        for point in fact.points:
+            before = best.get(point.point)
+            if point.level != "none" and (before is None or rank(point.level) >= rank(before[1].level)):
+                best[point.point] = (fact, point)
     return best
 
 
@@ -101,7 +101,7 @@ def rank(level: str) -> int:
 
 
 def _decode(fields: Fields, by: str) -> Fact:
-    points = tuple(_point(each) for each in fields.objects("points"))
+    points = tuple(_point(point) for point in fields.objects("points"))
     return Fact(fields.time("time"), fields.text("engine", longest=200), points, by)
 
 

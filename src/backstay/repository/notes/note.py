@@ -50,16 +50,16 @@ def read_notes(
     """
     listed = [blob.name for blob in repository.store.list(prefix) if name.fullmatch(blob.name)]
     found = []
-    for each, content in zip(listed, repository.fetch_all(listed), strict=True):
+    for blob_name, content in zip(listed, repository.fetch_all(listed), strict=True):
         try:
-            document = read_document(content(), each)
+            document = read_document(content(), blob_name)
             by = signer(repository, document.key)
             if by is None:
                 continue
-            fields = open_document(document.fields, kind, each, repository.id)
+            fields = open_document(document.fields, kind, blob_name, repository.id)
             note = decode(fields, by)
             fields.finish()
-            found.append((each, note))
+            found.append((blob_name, note))
         except _INVALID:
             pass
-    return tuple(sorted(found, key=lambda each: each[1].time))
+    return tuple(sorted(found, key=lambda entry: entry[1].time))

@@ -112,7 +112,8 @@ def put_proof(repository: Repository, proof: KeyProof, key: SigningKey, entropy:
         | {
             "time": time_text(proof.time),
             "recipients": [
-                {"id": each.recipient, "opened": each.opened, "epochs": each.epochs} for each in proof.recipients
+                {"id": recipient.recipient, "opened": recipient.opened, "epochs": recipient.epochs}
+                for recipient in proof.recipients
             ],
         },
         key,
@@ -132,7 +133,7 @@ def read_named_proofs(repository: Repository) -> tuple[tuple[str, KeyProof], ...
 
 def last_proven(proofs: Sequence[KeyProof]) -> Mapping[str, datetime]:
     """When each recipient (by id) last opened all epochs. Recipients that never did are absent."""
-    return {each.recipient: proof.time for proof in proofs for each in proof.recipients if each.is_whole}
+    return {recipient.recipient: proof.time for proof in proofs for recipient in proof.recipients if recipient.is_whole}
 
 
 _NOT_OPENED = (
@@ -152,7 +153,7 @@ def _signer(repository: Repository, key: str) -> str | None:
 
 
 def _decode(fields: Fields, by: str) -> KeyProof:
-    return KeyProof(fields.time("time"), tuple(_recipient(each) for each in fields.objects("recipients")), by)
+    return KeyProof(fields.time("time"), tuple(_recipient(recipient) for recipient in fields.objects("recipients")), by)
 
 
 def _recipient(fields: Fields) -> RecipientProof:

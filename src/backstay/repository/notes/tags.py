@@ -69,11 +69,11 @@ def put_tag(
             where=repository.store.location,
             why=f"the key is {key.public}",
         )
-    tag = Tag(require_tag(text), now, tuple(each.id for each in points), writer.label)
+    tag = Tag(require_tag(text), now, tuple(point.id for point in points), writer.label)
     document = head_of("tag", repository.id) | {
         "text": text,
         "time": time_text(now),
-        "points": [{"lineage": each.lineage, "sequence": each.sequence} for each in points],
+        "points": [{"lineage": point.lineage, "sequence": point.sequence} for point in points],
     }
     put_once(repository.store, f"{PREFIX}{entropy(8).hex()}", sign_document(document, key))
     return tag
@@ -99,7 +99,7 @@ def tags_by_point(tags: Sequence[Tag]) -> Mapping[str, tuple[str, ...]]:
 
 
 def _decode(fields: Fields, by: str) -> Tag:
-    points = tuple(_point(each) for each in fields.objects("points"))
+    points = tuple(_point(point) for point in fields.objects("points"))
     return Tag(fields.text("text", TEXT.pattern), fields.time("time"), points, by)
 
 

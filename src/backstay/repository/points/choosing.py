@@ -84,7 +84,7 @@ def choose(
     if found := _BEFORE_DELETE.fullmatch(wanted):
         return before_delete(Timeline(repository, _of_one_cluster(points)), found[1], only_backups=not within_history)
     if _REVISION.fullmatch(wanted):
-        if (day := _day(wanted)) and int(wanted) > max(facts_of(repository, each).revision for each in points):
+        if (day := _day(wanted)) and int(wanted) > max(facts_of(repository, point).revision for point in points):
             return _at_time(_of_one_cluster(points), wanted, day, timeline, now)
         return _at_revision(repository, _of_one_cluster(points), int(wanted), timeline)
     if span := _span(wanted):
@@ -111,7 +111,7 @@ def _named(
     if tagged:
         return State(_of_one_cluster(tagged)[-1])
     span = _span(wanted, lambda text: read_relative(text, now))
-    if _ID.fullmatch(wanted) and (span is None or any(each.lineage.startswith(wanted) for each in points)):
+    if _ID.fullmatch(wanted) and (span is None or any(point.lineage.startswith(wanted) for point in points)):
         return State(_with_id(points, wanted)[-1])
     if span is not None:
         meant = f"{span.begin:%Y-%m-%d}" if span.length >= timedelta(days=1) else f"{span.begin:%Y-%m-%d %H:%M} UTC"
@@ -136,7 +136,7 @@ def _earlier(points: Sequence[Manifest], count: int) -> State:
 
 def _of_one_cluster(points: Sequence[Manifest]) -> Sequence[Manifest]:
     """Return `points`, or raise `USAGE` if they belong to several clusters."""
-    clusters = sorted({each.cluster for each in points})
+    clusters = sorted({point.cluster for point in points})
     if len(clusters) > 1:
         raise errors.USAGE.error(
             f"the repository has backups of {len(clusters)} clusters, so you must choose a cluster",
@@ -149,7 +149,7 @@ def _of_one_cluster(points: Sequence[Manifest]) -> Sequence[Manifest]:
 def _tagged(repository: Repository, points: Sequence[Manifest], wanted: str) -> list[Manifest]:
     """The points with the tag `wanted`, oldest first. A point gets its tags when it is made, or later."""
     given = {point for tag in read_tags(repository) if tag.text == wanted for point in tag.points}
-    return [each for each in points if each.id in given or wanted in _own_tags(repository, each)]
+    return [point for point in points if point.id in given or wanted in _own_tags(repository, point)]
 
 
 def _own_tags(repository: Repository, point: Manifest) -> Sequence[str]:
@@ -162,8 +162,8 @@ def _own_tags(repository: Repository, point: Manifest) -> Sequence[str]:
 def _with_id(points: Sequence[Manifest], wanted: str) -> list[Manifest]:
     """The points of one lineage whose id begins with `wanted`."""
     lineage, _, number = wanted.partition("-")
-    fitting = [each for each in points if each.lineage.startswith(lineage) and number in ("", str(each.sequence))]
-    if len({each.lineage for each in fitting}) == 1:
+    fitting = [point for point in points if point.lineage.startswith(lineage) and number in ("", str(point.sequence))]
+    if len({manifest.lineage for manifest in fitting}) == 1:
         return fitting
     raise _not_found(
         f"`{wanted}` matches several backups" if fitting else f"no backup has the id `{wanted}`",
@@ -199,8 +199,8 @@ def _at_time(points: Sequence[Manifest], wanted: str, span: Span, timeline: Time
     if fitting:
         return State(fitting[-1])
     around = [
-        *[each for each in points if each.time < begin][-1:],
-        *[each for each in points if each.time >= begin][:1],
+        *[point for point in points if point.time < begin][-1:],
+        *[point for point in points if point.time >= begin][:1],
     ]
     if not step:
         side = "last backup before" if around[0].time < begin else "first backup after"
@@ -280,5 +280,5 @@ def _at_revision(repository: Repository, points: Sequence[Manifest], revision: i
 
 
 def _not_found(what: str, near: Sequence[Manifest], next_step: str = "") -> errors.BackstayError:
-    nearest = ", ".join(f"{each.id} of {each.time:%Y-%m-%dT%H:%M:%S}Z" for each in near)
+    nearest = ", ".join(f"{manifest.id} of {manifest.time:%Y-%m-%dT%H:%M:%S}Z" for manifest in near)
     return errors.POINT_NOT_FOUND.error(what, why=f"nearest: {nearest}", next_step=next_step)

@@ -43,7 +43,9 @@ def swept_since(repository: Repository, memory: WriterMemory) -> str:
     if not require_seen(repository, memory.lineage, memory.sequence, memory.head):
         return "maintenance has deleted the record of the last backup"
     following = read_following(repository, memory.lineage, memory.sequence)
-    declared = {name for each in following if isinstance(each.change, Sweep) for name in each.change.deleted}
+    declared = {
+        name for manifest in following if isinstance(manifest.change, Sweep) for name in manifest.change.deleted
+    }
     gone = declared & {run.name for run in _remembered(memory)}
     return f"maintenance has deleted files of the last backup: {len(gone)}" if gone else ""
 
@@ -65,10 +67,10 @@ def newest_lineage(repository: Repository, cluster: str, entropy: Entropy) -> st
     for problem in catalogue.damage:
         if not isinstance(problem, BROKEN):
             raise problem
-    own = [each.lineage for each in catalogue.points if each.cluster == cluster]
-    broken = {each.id for each in catalogue.lineages if each.damage is not None}
+    own = [point.lineage for point in catalogue.points if point.cluster == cluster]
+    broken = {lineage.id for lineage in catalogue.lineages if lineage.damage is not None}
     return own[-1] if own and own[-1] not in broken else entropy(8).hex()
 
 
 def _remembered(memory: WriterMemory) -> tuple[RunReference, ...]:
-    return (memory.base, *memory.chain, *(each.run for each in memory.histories))
+    return (memory.base, *memory.chain, *(history.run for history in memory.histories))

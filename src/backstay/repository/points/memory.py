@@ -90,8 +90,10 @@ def encode_memory(memory: WriterMemory) -> Iterator[bytes]:
         "state_digest": memory.state_digest,
         "based_at": time_text(memory.based_at),
         "base": _run_fields(memory.base),
-        "chain": [_run_fields(each) for each in memory.chain],
-        "histories": [_run_fields(each.run) | {"from": each.start, "to": each.end} for each in memory.histories],
+        "chain": [_run_fields(run) for run in memory.chain],
+        "histories": [
+            _run_fields(history.run) | {"from": history.start, "to": history.end} for history in memory.histories
+        ],
         "count": len(index.mains),
     }
 
@@ -126,8 +128,8 @@ def decode_memory(data: bytes | BinaryIO, where: str) -> WriterMemory:
             fields.text("state_digest", names.SHA256),
             fields.time("based_at"),
             _run(fields.object("base")),
-            tuple(_run(each) for each in fields.objects("chain")),
-            tuple(_ranged(each) for each in fields.objects("histories")),
+            tuple(_run(run) for run in fields.objects("chain")),
+            tuple(_ranged(history) for history in fields.objects("histories")),
             RecordIndex(*arrays),
         )
         fields.finish()
@@ -160,28 +162,28 @@ def vanished_since(
     Raises `HistoryDiffersError` if the source does not continue the point. Then the source has an old record that the point lacks,
     or a record with different data, or the source lacks a record although its revision was not compacted.
     """
-    dropped, count, place = _numbers(), len(before.mains), 0
+    dropped, count, position = _numbers(), len(before.mains), 0
     mains, marks, digests = before.mains, before.marks, before.digests
     newer = bisect_right(now.mains, revision)
     for block in range(0, newer, _BLOCK):
         size = min(_BLOCK, newer - block)
-        if _is_same(before, place, now, block, size):
-            place += size
+        if _is_same(before, position, now, block, size):
+            position += size
             continue
         for at in range(block, block + size):
             main, mark = now.mains[at], now.marks[at]
-            while place < count and (mains[place] < main or (mains[place] == main and marks[place] < mark)):
-                dropped.append(place)
-                place += 1
-            if place == count or mains[place] != main or marks[place] != mark:
+            while position < count and (mains[position] < main or (mains[position] == main and marks[position] < mark)):
+                dropped.append(position)
+                position += 1
+            if position == count or mains[position] != main or marks[position] != mark:
                 raise HistoryDiffersError(
                     f"the last backup lacks a change of revision {main}, "
                     f"although the backup goes up to revision {revision}"
                 )
-            if digests[place] != now.digests[at]:
+            if digests[position] != now.digests[at]:
                 raise HistoryDiffersError(f"revision {main} has different data than in the last backup")
-            place += 1
-    dropped.extend(range(place, count))
+            position += 1
+    dropped.extend(range(position, count))
     if dropped and mains[dropped[-1]] > compact_revision:
         raise HistoryDiffersError(
             f"the cluster no longer has revision {mains[dropped[-1]]}, although this revision was not compacted"
@@ -189,16 +191,16 @@ def vanished_since(
     if not dropped:
         return ()
     explained = set(now.keys[newer : bisect_right(now.mains, compact_revision, newer)])
-    last: dict[int, int] = {before.keys[place]: -1 for place in dropped}
-    for place in range(bisect_right(mains, compact_revision)):
-        if before.keys[place] in last:
-            last[before.keys[place]] = place
+    last: dict[int, int] = {before.keys[offset]: -1 for offset in dropped}
+    for position in range(bisect_right(mains, compact_revision)):
+        if before.keys[position] in last:
+            last[before.keys[position]] = position
     gone = set(dropped)
     return tuple(
         sorted(
-            (mains[place], marks[place] >> 1)
-            for key, place in last.items()
-            if place in gone and not marks[place] & 1 and key not in explained
+            (mains[offset], marks[offset] >> 1)
+            for key, offset in last.items()
+            if offset in gone and not marks[offset] & 1 and key not in explained
         )
     )
 
@@ -212,10 +214,10 @@ def _unreadable(where: str, problem: Exception) -> errors.BackstayError:
     )
 
 
-def _is_same(before: RecordIndex, place: int, now: RecordIndex, at: int, size: int) -> bool:
-    """Whether `size` records of `before`, beginning at `place`, equal those of `now`, beginning at `at`."""
+def _is_same(before: RecordIndex, position: int, now: RecordIndex, at: int, size: int) -> bool:
+    """Whether `size` records of `before`, beginning at `position`, equal those of `now`, beginning at `at`."""
     pairs = ((before.mains, now.mains), (before.marks, now.marks), (before.digests, now.digests))
-    return all(old[place : place + size] == new[at : at + size] for old, new in pairs)
+    return all(old[position : position + size] == new[at : at + size] for old, new in pairs)
 
 
 def _numbers() -> array[int]:

@@ -46,7 +46,9 @@ def conflicting_clusters(repository: Repository, points: Sequence[Manifest]) -> 
         if not cluster:
             continue
         if cluster in sources and cluster != last:
-            return " and ".join(f"{each} at {sources[each].get('endpoint', '?')}" for each in (cluster, last))
+            return " and ".join(
+                f"{cluster_id} at {sources[cluster_id].get('endpoint', '?')}" for cluster_id in (cluster, last)
+            )
         sources[cluster], last = source, cluster
     return ""
 
@@ -54,8 +56,8 @@ def conflicting_clusters(repository: Repository, points: Sequence[Manifest]) -> 
 def name_conflicts(repository: Repository, points: Sequence[Manifest]) -> Mapping[str, str]:
     """The names that two clusters share, each with the result of `conflicting_clusters`."""
     found = {}
-    for name in sorted({each.cluster for each in points}):
-        if clusters := conflicting_clusters(repository, [each for each in points if each.cluster == name]):
+    for name in sorted({point.cluster for point in points}):
+        if clusters := conflicting_clusters(repository, [point for point in points if point.cluster == name]):
             found[name] = clusters
     return found
 

@@ -39,7 +39,7 @@ _LARGE_BYTES = 8 << 20
 _PLACES_BYTES = 16 << 20
 """The limit if memory holds only the keys, and the places of the values in the source file."""
 _LEFT_OUT, _STATE, _OTHERS = range(3)
-_KINDS = bytes(_STATE if each == NEWEST | PUT else _OTHERS if each < DOOMED else _LEFT_OUT for each in range(256))
+_KINDS = bytes(_STATE if flags == NEWEST | PUT else _OTHERS if flags < DOOMED else _LEFT_OUT for flags in range(256))
 
 
 def spilled_bytes(point: PointReader) -> int:
@@ -215,11 +215,11 @@ def _kinds(classification: Classification, revision: int) -> bytes:
     """The destination of each record: `_STATE`, `_OTHERS` or `_LEFT_OUT`."""
     flags, mains = classification.flags, classification.mains
     kinds = bytearray(flags.translate(_KINDS))
-    for place in range(len(flags) - 1, -1, -1):
-        if mains[place] != revision:
+    for index in range(len(flags) - 1, -1, -1):
+        if mains[index] != revision:
             break
-        if flags[place] == NEWEST:
-            kinds[place] = _STATE  # a deletion, kept because the restored store must have its revision
+        if flags[index] == NEWEST:
+            kinds[index] = _STATE  # a deletion, kept because the restored store must have its revision
     return bytes(kinds)
 
 

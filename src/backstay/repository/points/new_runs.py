@@ -121,7 +121,9 @@ class NewRuns:
 
     def entries(self) -> tuple[RunReference, str]:
         """Store the elements of all buckets except `key`. Returns their run and digest."""
-        written = self._written_entries(ObjectClass.ENTRIES, (BucketElement(*each) for each in self._source.entries()))
+        written = self._written_entries(
+            ObjectClass.ENTRIES, (BucketElement(*entry) for entry in self._source.entries())
+        )
         return self._put(ObjectClass.ENTRIES, written), written.plain_sha256
 
     def companions(self, draft: CompanionsDraft | None, base: str) -> tuple[RunReference, ...]:
@@ -129,7 +131,7 @@ class NewRuns:
         if draft is None:
             return ()
         old = draft.reusable(base)
-        if old is not None and any(each.size == old.size for each in self._repository.store.list(old.name)):
+        if old is not None and any(blob.size == old.size for blob in self._repository.store.list(old.name)):
             return (old,)
         written = self._written_entries(ObjectClass.COMPANIONS, draft.wanted.entries())
         return (self._put(ObjectClass.COMPANIONS, written),)

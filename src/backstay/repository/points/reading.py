@@ -199,4 +199,4 @@ class PointReader:
 
 def vanished_records(readers: Iterable[RunReader]) -> frozenset[tuple[int, int]]:
     """The records that a run lists as removed by compaction."""
-    return frozenset(each for reader in readers for each in reader.footer.vanished)
+    return frozenset(span for reader in readers for span in reader.footer.vanished)

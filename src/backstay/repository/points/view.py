@@ -53,7 +53,7 @@ class PointView:
 
         Runs that end before the revision `since` are not read, so older records may be missing.
         """
-        readers = [each for each in self._readers if since <= 1 or each.footer.end >= since]
+        readers = [reader for reader in self._readers if since <= 1 or reader.footer.end >= since]
         if not first and not end and len(readers) == len(self._readers):
             return self.point.everything()
         merged = merging.merged(reader.within(first, end) if first or end else reader.records() for reader in readers)
@@ -64,7 +64,7 @@ class PointView:
         frames = self._chain[0].footer.frames
         first, last, before = b"", b"", -1
         for key in keys:
-            frame = bisect_right(frames, key, key=lambda each: each.first)
+            frame = bisect_right(frames, key, key=lambda index: index.first)
             if before >= 0 and frame > before + _NEAR_FRAMES:
                 yield first, last
                 before = -1
@@ -81,11 +81,11 @@ class PointView:
 
         Runs that both points need are read only once. The SHA-256 in the name of each run proves the records.
         """
-        mine, others = ({each.name: each for each in view._chain} for view in (self, other))
+        mine, others = ({reader.name: reader for reader in view._chain} for view in (self, other))
         marked = (
             zip(reader.records(), repeat((name in mine, name in others))) for name, reader in (mine | others).items()
         )
-        for _, group in groupby(heapq.merge(*marked), key=lambda each: each[0].key):
+        for _, group in groupby(heapq.merge(*marked), key=lambda entry: entry[0].key):
             old = new = None
             for record, (is_mine, is_other) in group:
                 old, new = record if is_mine else old, record if is_other else new
@@ -116,7 +116,7 @@ class PointView:
         """The record of one key at revision `at`; None if the key did not exist."""
         found: StoredRecord | None = None
         readers = self._chain if at == self.revision else self._readers
-        for reader in sorted(readers, key=lambda each: each.footer.end, reverse=True):
+        for reader in sorted(readers, key=lambda run_reader: run_reader.footer.end, reverse=True):
             footer = reader.footer
             if footer.start >= at or (found is not None and found.main > footer.end):
                 continue

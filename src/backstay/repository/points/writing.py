@@ -121,11 +121,13 @@ def _make(
         # The point does not need history runs that end at or below the compact revision. Only the run `complete` always stays,
         # because the archive reads older revisions from this run.
         histories = tuple(
-            each for each in records.histories if each.end > source.compact_revision or each.run == new.complete
+            history
+            for history in records.histories
+            if history.end > source.compact_revision or history.run == new.complete
         )
         companions = new.companions(draft.companions, records.base.name)
         notes = new.archive_notes()
-        runs = (records.base, *records.chain, *(each.run for each in histories), *notes, entries, *companions)
+        runs = (records.base, *records.chain, *(history.run for history in histories), *notes, entries, *companions)
         _require_runs(repository, runs, tip)
         facts = PointFacts(
             revision=source.revision,
@@ -215,8 +217,8 @@ def _require_runs(repository: Repository, runs: tuple[RunReference, ...], tip: L
         require_runs(repository.store, runs)
     except errors.ObjectMissing:
         # If a sweep deleted the runs, a new base solves the problem. Otherwise the store has lost them, and the user must be told.
-        for each in read_following(repository, tip.lineage, tip.since):
-            _refuse_swept(frozenset(run.name for run in runs), each)
+        for manifest in read_following(repository, tip.lineage, tip.since):
+            _refuse_swept(frozenset(run.name for run in runs), manifest)
         raise
 
 

@@ -74,13 +74,13 @@ def put_hold(
 ) -> Hold:
     """Store a hold on `points`. Raises `SIGNING_KEY_INVALID` for a key that the repository does not trust."""
     by = _require_trusted(repository, key)
-    hold = Hold(entropy(8).hex(), now, reason, until, tuple(each.id for each in points), by)
+    hold = Hold(entropy(8).hex(), now, reason, until, tuple(point.id for point in points), by)
     document = head_of("hold", repository.id) | {
         "id": hold.id,
         "time": time_text(now),
         "reason": reason,
         "until": None if until is None else time_text(until),
-        "points": [{"lineage": each.lineage, "sequence": each.sequence} for each in points],
+        "points": [{"lineage": point.lineage, "sequence": point.sequence} for point in points],
     }
     put_once(repository.store, f"{PREFIX}{hold.id}", sign_document(document, key))
     return hold
@@ -105,9 +105,11 @@ def read_holds(repository: Repository) -> tuple[Hold, ...]:
     found = []
     for name in sorted(filter(_ID.fullmatch, listed)):
         hold = _decode_hold(repository, name)
-        releases = (_release(repository, name, each, listed[each]) for each in named.get(name, ()))
-        valid = [each for each in releases if each is not None]
-        found.append(replace(hold, release=min(valid, key=lambda each: each.time, default=None)))
+        releases = (
+            _release(repository, name, release_name, listed[release_name]) for release_name in named.get(name, ())
+        )
+        valid = [release for release in releases if release is not None]
+        found.append(replace(hold, release=min(valid, key=lambda release: release.time, default=None)))
     return tuple(sorted(found, key=lambda hold: (hold.time, hold.id)))
 
 
@@ -119,7 +121,7 @@ def _decode_hold(repository: Repository, name: str) -> Hold:
         fields.time("time"),
         fields.text("reason", longest=LONGEST_REASON),
         _optional_time(fields, "until"),
-        tuple(_point(each) for each in fields.objects("points")),
+        tuple(_point(point) for point in fields.objects("points")),
         by,
     )
     fields.finish()

@@ -122,8 +122,8 @@ def maintaining(store: BlobStore, clock: Clock) -> Iterator[MaintenanceLease]:
 def lease_state(store: BlobStore) -> LeaseState:
     """The newest lease."""
     found = _objects(store)
-    number = max((each for each, _, _ in found), default=0)
-    own = [(word, blob) for each, word, blob in found if each == number]
+    number = max((lease_number for lease_number, _, _ in found), default=0)
+    own = [(word, blob) for lease_number, word, blob in found if lease_number == number]
     ended = next((word for word, _ in own if word in _ENDED), "")
     return LeaseState(number, ended, max((blob.modified for _, blob in own), default=None))
 
@@ -165,8 +165,8 @@ def _objects(store: BlobStore) -> list[tuple[int, str, Blob]]:
 
 def _forget(store: BlobStore, number: int, now: datetime) -> None:
     """Remove the objects of leases that ended long ago. The newest leases always stay."""
-    for each, _, blob in _objects(store):
-        if each < number - _KEPT and blob.modified < now - _KEPT_FOR:
+    for lease_number, _, blob in _objects(store):
+        if lease_number < number - _KEPT and blob.modified < now - _KEPT_FOR:
             with contextlib.suppress(errors.BackstayError):
                 store.delete(blob.name)
 

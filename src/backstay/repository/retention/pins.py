@@ -130,12 +130,12 @@ def _require_there(repository: Repository, manifest: Manifest, since: int) -> No
     """Raise `POINT_NOT_FOUND` if a sweep after number `since` names the point and no recall followed."""
     is_swept = False
     try:
-        for each in read_following(repository, manifest.lineage, since):
-            if isinstance(each.change, Sweep | Recall) and manifest.sequence in each.change.points:
-                is_swept = isinstance(each.change, Sweep)
+        for later in read_following(repository, manifest.lineage, since):
+            if isinstance(later.change, Sweep | Recall) and manifest.sequence in later.change.points:
+                is_swept = isinstance(later.change, Sweep)
     except OvertakenError:
         # The manifests after the point are incomplete. Only the whole catalogue shows whether the point still exists.
-        is_swept = all(each.id != manifest.id for each in read_catalogue(repository).points)
+        is_swept = all(point.id != manifest.id for point in read_catalogue(repository).points)
     except DAMAGE:
         pass
         # A damaged chain does not prove a sweep. The damage was reported when the user chose the point.
@@ -148,5 +148,5 @@ def _require_there(repository: Repository, manifest: Manifest, since: int) -> No
 
 def _is_swept(repository: Repository, what: str) -> bool:
     """Whether `what` names a run that some sweep has removed."""
-    changes = (each.change for lineage in read_catalogue(repository).lineages for each in lineage.manifests)
-    return any(f"`{name}`" in what for each in changes if isinstance(each, Sweep) for name in each.deleted)
+    changes = (manifest.change for lineage in read_catalogue(repository).lineages for manifest in lineage.manifests)
+    return any(f"`{name}`" in what for change in changes if isinstance(change, Sweep) for name in change.deleted)

@@ -50,7 +50,7 @@ def merge_row(
     """
     readers = _follow(repository, lineage, runs)
     first, last = readers[0].footer, readers[-1].footer
-    gone = tuple(sorted({each for reader in readers for each in reader.footer.vanished}))
+    gone = tuple(sorted({span for reader in readers for span in reader.footer.vanished}))
     facts = RunFacts(ObjectClass.MERGED, lineage, first.start, last.end, first.before, last.after, gone)
     written = write_records(
         thinned(merging.merged(reader.records() for reader in readers), floor),
@@ -88,10 +88,10 @@ def _follow(repository: Repository, lineage: str, runs: Sequence[RunReference]) 
     window = max(_SMALLEST_WINDOW, _ALL_WINDOWS // len(runs))
     readers = [
         RunReader(
-            repository.store, each.name, each.size, each.kind,
+            repository.store, run.name, run.size, run.kind,
             repository=repository.id, keys=repository.key_of, window=window,
         )
-        for each in runs
+        for run in runs
     ]  # fmt: skip
     before = None
     for reader in readers:
@@ -114,7 +114,7 @@ def prove_row(
     The proof does not rely on `thinned`: it compares digests of the newest record of each key, and of the records above
     the floor. Raises the errors of reading too.
     """
-    if {each.kind for each in runs} - {ObjectClass.STATE, ObjectClass.MERGED}:
+    if {original.kind for original in runs} - {ObjectClass.STATE, ObjectClass.MERGED}:
         raise _unproven(runs, run, "it replaces runs of a kind that cannot be merged")
     wanted, found = _follow(repository, lineage, runs), _follow(repository, lineage, [run])
     if _ends(wanted) != _ends(found):
@@ -141,7 +141,7 @@ def _ends(readers: Sequence[RunReader]) -> tuple[object, ...]:
         first.before,
         last.end,
         last.after,
-        {each for reader in readers for each in reader.footer.vanished},
+        {span for reader in readers for span in reader.footer.vanished},
     )
 
 

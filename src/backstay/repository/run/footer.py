@@ -53,8 +53,8 @@ def encode_footer(footer: Footer) -> bytes:
         "count": footer.count,
         "before": footer.before,
         "after": footer.after,
-        "vanished": [list(each) for each in footer.vanished],
-        "frames": [[*each[:6], each.first.hex()] for each in footer.frames],
+        "vanished": [list(span) for span in footer.vanished],
+        "frames": [[*frame[:6], frame.first.hex()] for frame in footer.frames],
     }
     return pack(json.dumps(fields, sort_keys=True, separators=(",", ":")).encode())
 
@@ -72,8 +72,8 @@ def decode_footer(content: bytes, kind: ObjectClass, where: str) -> Footer:
         fields.number("count", highest=_MOST),
         fields.text("before", _DIGEST),
         fields.text("after", _DIGEST),
-        tuple(_pair(each, where) for each in fields.list("vanished")),
-        tuple(_frame(each, where) for each in fields.list("frames")),
+        tuple(_pair(span, where) for span in fields.list("vanished")),
+        tuple(_frame(frame, where) for frame in fields.list("frames")),
     )
     fields.finish()
     if footer.count != sum(frame.items for frame in footer.frames):
@@ -82,13 +82,13 @@ def decode_footer(content: bytes, kind: ObjectClass, where: str) -> Footer:
 
 
 def _pair(values: Any, where: str) -> tuple[int, int]:
-    if not isinstance(values, list) or len(values) != 2 or not all(_is_number(each) for each in values):
+    if not isinstance(values, list) or len(values) != 2 or not all(_is_number(value) for value in values):
         raise damaged(where, "a vanished record has no revision")
     return values[0], values[1]
 
 
 def _frame(values: Any, where: str) -> FrameIndex:
-    if not isinstance(values, list) or len(values) != 7 or not all(_is_number(each) for each in values[:6]):
+    if not isinstance(values, list) or len(values) != 7 or not all(_is_number(value) for value in values[:6]):
         raise damaged(where, "its index of frames cannot be read")
     try:
         offset, length, unpacked, items, lowest, highest = values[:6]

@@ -164,10 +164,10 @@ def _shared(previous: bytes, key: bytes) -> int:
 def _read_varint(content: bytes, at: int, where: str) -> tuple[int, int]:
     """A number of up to 63 bits, and the position after the number."""
     number = shift = 0
-    for place in range(at, min(at + 9, len(content))):
-        byte = content[place]
+    for offset in range(at, min(at + 9, len(content))):
+        byte = content[offset]
         number |= (byte & 0x7F) << shift
         if byte < 0x80:
-            return number, place + 1
+            return number, offset + 1
         shift += 7
     raise damaged(where, "a number is cut short or too large")

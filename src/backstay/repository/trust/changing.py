@@ -67,7 +67,7 @@ def put_trust(
 
 
 def _labels(trust: Trust) -> set[str]:
-    return {*(each.label for each in trust.writers), *(each.label for each in trust.recipients)}
+    return {*(writer.label for writer in trust.writers), *(recipient.label for recipient in trust.recipients)}
 
 
 def require_root(repository: Repository, root: SigningKey) -> None:
@@ -104,10 +104,12 @@ def plan_revocation(catalogue: Catalogue, writer: TrustedWriter, since: Mapping[
         revoked = {lineage: min(sequence, before.get(lineage, 0)) for lineage, sequence in revoked.items()}
     after = replace(writer, revoked=revoked)
     lost = tuple(
-        each
+        manifest
         for lineage in catalogue.lineages
-        for each in lineage.manifests
-        if each.kind == BACKUP and each.writer == writer.key and not after.is_authorized(each.lineage, each.sequence)
+        for manifest in lineage.manifests
+        if manifest.kind == BACKUP
+        and manifest.writer == writer.key
+        and not after.is_authorized(manifest.lineage, manifest.sequence)
     )
     return Revocation(after, lost)
 
@@ -124,17 +126,17 @@ def with_maintainers(
         # Test for None, because an empty mapping also restricts the writer: it means that none of the writer's maintenance counts.
         return so_far if writer.only_backs_up is None else writer.only_backs_up
 
-    return tuple(replace(each, only_backs_up=role(each)) for each in writers)
+    return tuple(replace(writer, only_backs_up=role(writer)) for writer in writers)
 
 
 def _newest(catalogue: Catalogue, lineage: str) -> int:
     """The highest sequence of a lineage, whoever signed it."""
     return max(
         (
-            each.sequence
+            manifest.sequence
             for found in catalogue.lineages
             if found.id == lineage
-            for each in (*found.manifests, *found.ignored)
+            for manifest in (*found.manifests, *found.ignored)
         ),
         default=0,
     )

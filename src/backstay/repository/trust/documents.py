@@ -50,7 +50,7 @@ class TrustedWriter:
     def is_authorized(self, lineage: str, sequence: int, *, is_maintenance: bool = False) -> bool:
         """Whether this writer's manifest with the number `sequence` counts."""
         limits = (self.revoked, self.only_backs_up if is_maintenance else None)
-        return all(each is None or sequence < each.get(lineage, 0) for each in limits)
+        return all(limit is None or sequence < limit.get(lineage, 0) for limit in limits)
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,7 +87,7 @@ class Trust:
     @property
     def has_roles(self) -> bool:
         """Whether some writers only back up."""
-        return any(each.only_backs_up is not None for each in self.writers)
+        return any(writer.only_backs_up is not None for writer in self.writers)
 
     def writer(self, key: str) -> TrustedWriter | None:
         """The writer with this public key."""
@@ -113,8 +113,8 @@ def encode_trust(trust: Trust, repository: str, previous: str, root: SigningKey)
             "number": trust.number,
             "previous": previous,
             "time": time_text(trust.time),
-            "writers": [_writer_fields(each, with_role=trust.has_roles) for each in trust.writers],
-            "recipients": [_recipient_fields(each) for each in trust.recipients],
+            "writers": [_writer_fields(writer, with_role=trust.has_roles) for writer in trust.writers],
+            "recipients": [_recipient_fields(recipient) for recipient in trust.recipients],
         },
         root,
     )
@@ -137,8 +137,8 @@ def decode_trust(data: bytes, number: int, repository: str, root: tuple[str, ...
     trust = Trust(
         number,
         fields.time("time"),
-        tuple(_writer(each, with_role=has_roles) for each in fields.objects("writers")),
-        tuple(_recipient(each) for each in fields.objects("recipients")),
+        tuple(_writer(writer, with_role=has_roles) for writer in fields.objects("writers")),
+        tuple(_recipient(recipient) for recipient in fields.objects("recipients")),
         hashlib.sha256(data).hexdigest(),
     )
     fields.finish()
@@ -166,7 +166,7 @@ def _limits(fields: Fields, name: str) -> Mapping[str, int] | None:
     """The first restricted sequence of each lineage; None if there is no restriction."""
     found = fields.take(name)
     if found is not None and (
-        not isinstance(found, dict) or not all(type(each) is int and each >= 0 for each in found.values())
+        not isinstance(found, dict) or not all(type(value) is int and value >= 0 for value in found.values())
     ):
         raise damaged(fields.where, f"the field `{name}` of a writer has an invalid value")
     return found

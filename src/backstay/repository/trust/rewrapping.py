@@ -84,12 +84,12 @@ def plan_rewrap(
                 raise problem
     there = slot_names(repository)
     present = set(there)
-    trusted = {each.id for each in recipients}
+    trusted = {recipient.id for recipient in recipients}
     known = sorted({epoch for name in there if (epoch := names.slot_epoch(name)) is not None})
     wanted = (MissingSlot(epoch, recipient) for epoch in known for recipient in recipients)
     return RewrapPlan(
         len(known),
-        tuple(each for each in wanted if each.name not in present),
+        tuple(slot for slot in wanted if slot.name not in present),
         tuple(name for name in there if remove_stale and names.slot_recipient(name) not in trusted),
     )
 

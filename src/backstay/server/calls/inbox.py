@@ -117,9 +117,9 @@ class Inbox:
 
     def end_streams(self) -> None:
         """End every open stream with "server stopped", so that its client can connect to another member."""
-        for number, each in list(self._open.items()):
-            if each.outgoing is not None:
-                self._cancelled(each, number)
+        for number, open_call in list(self._open.items()):
+            if open_call.outgoing is not None:
+                self._cancelled(open_call, number)
                 self.finish(StreamId(number), *SERVER_STOPPED)
         self._schedule()
 
@@ -168,9 +168,9 @@ class Inbox:
 
     def abandon(self, call: CallId) -> None:
         """Note that the client has cancelled a call. The store may still execute it. The handler gets a CANCEL."""
-        each = self._open.pop(call, None)
-        if each is not None:
-            self._cancelled(each, call)
+        open_call = self._open.pop(call, None)
+        if open_call is not None:
+            self._cancelled(open_call, call)
 
     def open(self, method: Op, conn: Conn, token: Token, body: bytes) -> tuple[StreamId, Outgoing]:
         """Open a stream; returns its number, and the queue of messages for the client."""
@@ -185,12 +185,12 @@ class Inbox:
 
     def event(self, kind: Op, stream: StreamId, body: bytes = b"") -> None:
         """Accept a MESSAGE, HALF_CLOSE or CANCEL. Nothing happens if the stream has ended."""
-        each = self._open.get(stream)
-        if each is None:
+        open_call = self._open.get(stream)
+        if open_call is None:
             return
         if kind is Op.CANCEL:
             del self._open[stream]
-        self._take((kind, each.conn, each.token, stream, each.method, body), len(body), None)
+        self._take((kind, open_call.conn, open_call.token, stream, open_call.method, body), len(body), None)
 
     async def room(self) -> None:
         """Wait until there is room for more calls. A frontend calls this before it reads the next message of a stream."""
@@ -200,35 +200,35 @@ class Inbox:
     # --- for the handler: `Transport` ---
 
     def send(self, stream: StreamId, body: bytes) -> int:
-        each = self._open.get(stream)
-        if each is None or each.outgoing is None:
+        open_call = self._open.get(stream)
+        if open_call is None or open_call.outgoing is None:
             return 0
-        each.outgoing.waiting_bytes += len(body)
-        self._give(each.outgoing.release, body)
-        return each.outgoing.waiting_bytes
+        open_call.outgoing.waiting_bytes += len(body)
+        self._give(open_call.outgoing.release, body)
+        return open_call.outgoing.waiting_bytes
 
     def send_all(self, streams: Sequence[StreamId], start: bytes, middles: Sequence[bytes], end: bytes) -> int:
         bodies = [b"".join((start, middle, end)) for middle in middles]
         return max(self.send(stream, body) for stream in streams for body in bodies)
 
     def waiting(self, stream: StreamId) -> int:
-        each = self._open.get(stream)
-        return 0 if each is None or each.outgoing is None else each.outgoing.waiting_bytes
+        open_call = self._open.get(stream)
+        return 0 if open_call is None or open_call.outgoing is None else open_call.outgoing.waiting_bytes
 
     def produce(self, stream: StreamId, bodies: Iterator[bytes]) -> None:
-        each = self._open.pop(stream, None)
-        if each is not None and each.outgoing is not None:
-            self._give(each.outgoing.release_all, bodies)
+        open_call = self._open.pop(stream, None)
+        if open_call is not None and open_call.outgoing is not None:
+            self._give(open_call.outgoing.release_all, bodies)
 
     def finish(self, stream: StreamId, status: int = 0, message: str = "") -> None:
-        each = self._open.pop(stream, None)
-        if each is not None and each.outgoing is not None:
-            self._give(each.outgoing.release_end, (status, message))
+        open_call = self._open.pop(stream, None)
+        if open_call is not None and open_call.outgoing is not None:
+            self._give(open_call.outgoing.release_end, (status, message))
 
     def answer(self, call: CallId, reply: Reply) -> None:
-        each = self._open.pop(call, None)
-        if each is not None and each.deliver is not None:
-            self._give(each.deliver, reply)
+        open_call = self._open.pop(call, None)
+        if open_call is not None and open_call.deliver is not None:
+            self._give(open_call.deliver, reply)
 
     def peer(self, conn: Conn) -> Peer:
         return self._peers.get(conn, Peer(""))
@@ -266,8 +266,8 @@ class Inbox:
         self._inbox_bytes += size
         self._schedule()
 
-    def _cancelled(self, each: _Open, number: int) -> None:
-        self._take((Op.CANCEL, each.conn, each.token, StreamId(number), each.method, b""), 0, None)
+    def _cancelled(self, open_call: _Open, number: int) -> None:
+        self._take((Op.CANCEL, open_call.conn, open_call.token, StreamId(number), open_call.method, b""), 0, None)
 
     def _posted(self, wake: Wake) -> None:
         self._posts.append(wake)

@@ -95,8 +95,8 @@ def _rename(file: FileDescriptorProto) -> None:
     """Remove backstay's prefix from all names in a file, so that it has etcd's names."""
     file.name = file.name.removeprefix(OWN_DIRECTORY)
     file.package = file.package.removeprefix(OWN_PACKAGE)
-    for place, dependency in enumerate(file.dependency):
-        file.dependency[place] = dependency.removeprefix(OWN_DIRECTORY)
+    for index, dependency in enumerate(file.dependency):
+        file.dependency[index] = dependency.removeprefix(OWN_DIRECTORY)
     waiting = list(file.message_type)
     while waiting:
         message = waiting.pop()
@@ -107,7 +107,7 @@ def _rename(file: FileDescriptorProto) -> None:
 
 
 def _add_method(file: FileDescriptorProto, service: str, method: str, op: Op, request: str, response: str) -> None:
-    found = next((each for each in file.service if each.name == service), None)
+    found = next((candidate for candidate in file.service if candidate.name == service), None)
     if found is None:
         found = file.service.add(name=service)
     found.method.add(
@@ -148,10 +148,10 @@ def _symbols() -> dict[str, str]:
             prefix, message = waiting.pop()
             name = f"{prefix}.{message.name}"
             symbols[name] = file.name
-            symbols |= {f"{name}.{each.name}": file.name for each in message.enum_type}
-            waiting += [(name, each) for each in message.nested_type]
-        symbols |= {f"{file.package}.{each.name}": file.name for each in file.enum_type}
+            symbols |= {f"{name}.{enum.name}": file.name for enum in message.enum_type}
+            waiting += [(name, nested) for nested in message.nested_type]
+        symbols |= {f"{file.package}.{enum.name}": file.name for enum in file.enum_type}
         for service in file.service:
             symbols[f"{file.package}.{service.name}"] = file.name
-            symbols |= {f"{file.package}.{service.name}.{each.name}": file.name for each in service.method}
+            symbols |= {f"{file.package}.{service.name}.{method.name}": file.name for method in service.method}
     return symbols

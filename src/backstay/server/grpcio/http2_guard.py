@@ -130,10 +130,10 @@ def _integer(block: bytes, at: int, mask: int) -> tuple[int, int]:
     at += 1
     if value < mask:
         return value, at
-    for place in range(_LONGEST_INTEGER):
+    for index in range(_LONGEST_INTEGER):
         byte = block[at]
         at += 1
-        value += (byte & 0x7F) << 7 * place
+        value += (byte & 0x7F) << 7 * index
         if not byte & 0x80:
             return value, at
     raise ValueError
@@ -192,7 +192,7 @@ def _codes() -> dict[tuple[int, int], int]:
     """The symbol for each code, by the code's length and bits. Codes of one length are consecutive, in the order of the symbols."""
     codes: dict[tuple[int, int], int] = {}
     code, before = 0, 0
-    for symbol in sorted(range(len(_CODE_LENGTHS)), key=lambda each: (_CODE_LENGTHS[each], each)):
+    for symbol in sorted(range(len(_CODE_LENGTHS)), key=lambda number: (_CODE_LENGTHS[number], number)):
         length = _CODE_LENGTHS[symbol]
         code <<= length - before
         codes[length, code] = symbol

@@ -31,10 +31,10 @@ class InnerSocket:
 
     def listen(self, bind: Callable[[str], object]) -> None:
         """Call `bind` with a path on which it must listen, then delete the path. Raises `LISTENING_FAILED`."""
-        place = ""
+        folder = ""
         try:
-            place = tempfile.mkdtemp(prefix="backstay-")
-            directory = os.open(place, os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
+            folder = tempfile.mkdtemp(prefix="backstay-")
+            directory = os.open(folder, os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
             try:
                 # The path of a socket must be short, and `place` may be too long.
                 bind(f"{OWN_DESCRIPTORS}/{directory}/{_NAME}")
@@ -44,7 +44,7 @@ class InnerSocket:
                 os.close(directory)
         except (OSError, RuntimeError) as problem:
             why = getattr(problem, "strerror", None) or str(problem)
-            where = place or tempfile.gettempdir()
+            where = folder or tempfile.gettempdir()
             raise errors.LISTENING_FAILED.error(
                 "cannot create a temporary socket that the server needs",
                 where=where,
@@ -52,8 +52,8 @@ class InnerSocket:
                 next_step="set TMPDIR to a directory that this user can write to",
             ) from problem
         finally:
-            if place:
-                Path(place).rmdir()
+            if folder:
+                Path(folder).rmdir()
 
     def close(self) -> None:
         """Close the socket's descriptor. It may be called twice."""

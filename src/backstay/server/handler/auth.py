@@ -115,8 +115,8 @@ class AuthService:
         answer = self._context.execute(requests.RoleGet(asked.role), self._context.identify(conn, token)).answer
         assert isinstance(answer, PermissionsAnswer)
         permissions = (
-            auth_pb2.Permission(permType=each.kind, key=each.key, range_end=each.range_end)  # type: ignore[arg-type] # etcd's numbers
-            for each in answer.permissions
+            auth_pb2.Permission(permType=permission.kind, key=permission.key, range_end=permission.range_end)  # type: ignore[arg-type] # etcd's numbers
+            for permission in answer.permissions
         )
         return rpc.AuthRoleGetResponse(header=self._context.header(), perm=permissions).SerializeToString()
 

@@ -61,12 +61,12 @@ class ClusterService:
         asked = rpc.MemberAddRequest.FromString(body)
         _check_urls(asked.peerURLs)
         self._require_administrator(conn, token)
-        if any(set(asked.peerURLs) & set(each.peer_urls) for each in self._members.values()):
+        if any(set(asked.peerURLs) & set(other.peer_urls) for other in self._members.values()):
             raise Refused(refusals.PEER_URL_EXISTS)
-        waiting = [each for each in self._members.values() if each.id != self._own_id]
-        if asked.isLearner and sum(each.is_learner for each in waiting) >= MOST_LEARNERS:
+        waiting = [other for other in self._members.values() if other.id != self._own_id]
+        if asked.isLearner and sum(other.is_learner for other in waiting) >= MOST_LEARNERS:
             raise Refused(refusals.TOO_MANY_LEARNERS)
-        if not asked.isLearner and not all(each.is_learner for each in waiting):
+        if not asked.isLearner and not all(other.is_learner for other in waiting):
             raise Refused(NOT_ENOUGH_STARTED)
         if not asked.isLearner and not self._context.engine.state.cluster.version:
             self._context.execute(requests.ClusterVersionSet(VERSION_BEFORE_A_VOTE))

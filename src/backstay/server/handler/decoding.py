@@ -42,7 +42,7 @@ def _reader(kind: type[AnyMessage], message_class: type[Message]) -> Callable[[A
         for given, value in message.ListFields():  # all other fields have their default value
             _, name, _, inner, is_repeated, _ = fields[given.number]
             if is_repeated:
-                values[name] = tuple(value if inner is None else [request_of(inner, each) for each in value])
+                values[name] = tuple(value if inner is None else [request_of(inner, element) for element in value])
             else:
                 values[name] = value if inner is None else request_of(inner, value)
         return kind(**values)

@@ -50,28 +50,28 @@ class ElectionService:
         """Campaign: the answer comes when the caller's key is the oldest."""
         asked = election_pb2.CampaignRequest.FromString(body)
         identity = self._context.identify(conn, token)
-        place = self._queue.join(asked.name, asked.lease, asked.value, identity)
-        if place.value is not None and place.value != asked.value:
-            put = requests.Put(place.key, asked.value, place.lease)
-            if self._if_created(place.key, place.revision, Operation(put=put), identity) is None:
+        position = self._queue.join(asked.name, asked.lease, asked.value, identity)
+        if position.value is not None and position.value != asked.value:
+            put = requests.Put(position.key, asked.value, position.lease)
+            if self._if_created(position.key, position.revision, Operation(put=put), identity) is None:
                 return NOT_LEADER
         answered: list[bytes] = []
         is_waiting = False
 
         def elected() -> None:
-            response = self._elected(asked.name, place)
+            response = self._elected(asked.name, position)
             if is_waiting:
                 self._context.transport.answer(call, response)
             else:
                 answered.append(response)
 
-        self._queue.wait(call, place, identity, elected)
+        self._queue.wait(call, position, identity, elected)
         is_waiting = True
         return answered[0] if answered else None
 
-    def _elected(self, name: bytes, place: QueuePosition) -> bytes:
-        leader = election_pb2.LeaderKey(name=name, key=place.key, rev=place.revision, lease=place.lease)
-        header = self._context.header(place.answered_at)
+    def _elected(self, name: bytes, position: QueuePosition) -> bytes:
+        leader = election_pb2.LeaderKey(name=name, key=position.key, rev=position.revision, lease=position.lease)
+        header = self._context.header(position.answered_at)
         return election_pb2.CampaignResponse(header=header, leader=leader).SerializeToString()
 
     def proclaim(self, conn: Conn, token: Token, body: bytes, _: CallId) -> Reply:

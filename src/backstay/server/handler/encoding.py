@@ -40,7 +40,7 @@ def _encode_txn(header: bytes, answer: TxnAnswer) -> bytes:
     parts = [bytes_field(1, header)]
     if answer.succeeded:
         parts.append(b"\x10\x01")
-    parts.extend(bytes_field(3, _operation(each)) for each in answer.answers)
+    parts.extend(bytes_field(3, _operation(inner)) for inner in answer.answers)
     return b"".join(parts)
 
 

@@ -59,9 +59,11 @@ class StoreHandler:
             ElectionService(self.context, self._queue, self.watching),
             HealthService(self.context),
         )
-        self._answers: dict[int, Answer] = {op: answer for each in services for op, answer in each.answers.items()}
+        self._answers: dict[int, Answer] = {
+            op: answer for service in services for op, answer in service.answers.items()
+        }
         self._streams: dict[int, StreamMethod] = {
-            op: method for each in services for op, method in each.streams.items()
+            op: method for service in services for op, method in service.streams.items()
         }
         self._streams |= {Op.WATCH: self.watching, Op.RANGE_STREAM: self._range_stream}
 

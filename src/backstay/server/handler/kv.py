@@ -114,7 +114,7 @@ class KvService:
         state = self._access_of
         if state.access.enabled or state.sealing is not None:
             return None
-        keys = [each[3] for each in calls if len(each) == 8 and not each[4] and not each[6] and each[7] <= SERIALIZABLE]
+        keys = [call[3] for call in calls if len(call) == 8 and not call[4] and not call[6] and call[7] <= SERIALIZABLE]
         if len(keys) < len(calls):
             return None
         try:

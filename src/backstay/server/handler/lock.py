@@ -31,25 +31,25 @@ class LockService:
         """Lock: the answer comes when the caller's key is the oldest."""
         asked = lock_pb2.LockRequest.FromString(body)
         identity = self._context.identify(conn, token)
-        place = self._queue.join(asked.name, asked.lease, b"", identity)
-        owner = self._queue.first(place.prefix, identity)
-        if owner is None or owner.create_revision == place.revision:
-            return self._locked(place, place.answered_at)
-        self._queue.wait(call, place, identity, lambda: self._in_front(call, place, identity))
+        position = self._queue.join(asked.name, asked.lease, b"", identity)
+        owner = self._queue.first(position.prefix, identity)
+        if owner is None or owner.create_revision == position.revision:
+            return self._locked(position, position.answered_at)
+        self._queue.wait(call, position, identity, lambda: self._in_front(call, position, identity))
         return None
 
-    def _in_front(self, call: CallId, place: QueuePosition, identity: Login) -> None:
+    def _in_front(self, call: CallId, position: QueuePosition, identity: Login) -> None:
         reply: Reply
         try:
-            revision, item = self._context.engine.get(place.key)
-            reply = self._locked(place, revision) if item is not None else SESSION_EXPIRED
+            revision, item = self._context.engine.get(position.key)
+            reply = self._locked(position, revision) if item is not None else SESSION_EXPIRED
         except Refused as refused:
             reply = statuses.UNKNOWN, refused.refusal.text
         self._context.transport.answer(call, reply)
 
-    def _locked(self, place: QueuePosition, revision: int) -> bytes:
+    def _locked(self, position: QueuePosition, revision: int) -> bytes:
         header = self._context.header(revision)
-        return lock_pb2.LockResponse(header=header, key=place.key).SerializeToString()
+        return lock_pb2.LockResponse(header=header, key=position.key).SerializeToString()
 
     def unlock(self, conn: Conn, token: Token, body: bytes, _: CallId) -> Reply:
         """Unlock: deletes the key."""

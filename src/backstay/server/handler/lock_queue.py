@@ -73,9 +73,9 @@ class LockQueue:
         """The oldest key of the queue."""
         return self._edge(prefix, identity, SortOrder.ASCEND)
 
-    def wait(self, call: CallId, place: QueuePosition, identity: Login, in_front: Callable[[], None]) -> None:
+    def wait(self, call: CallId, position: QueuePosition, identity: Login, in_front: Callable[[], None]) -> None:
         """Call `in_front` when no older key exists: at once, or later."""
-        older = self._edge(place.prefix, identity, SortOrder.DESCEND, before=place.revision)
+        older = self._edge(position.prefix, identity, SortOrder.DESCEND, before=position.revision)
         if older is None:
             in_front()
             return
@@ -83,12 +83,12 @@ class LockQueue:
         def gone(_: WatchBatch) -> None:
             self._watching.stop(self._waiting.pop(call)[0])
             try:
-                self.wait(call, place, identity, in_front)
+                self.wait(call, position, identity, in_front)
             except Refused as refused:  # the caller may have lost its permission in the meantime
                 self._context.transport.answer(call, (statuses.UNKNOWN, refused.refusal.text))
 
         watched = self._watching.watch(WatchSpec(older.key, wants_puts=False), gone)
-        self._waiting[call] = watched, place.key, identity
+        self._waiting[call] = watched, position.key, identity
 
     def give_up(self, call: CallId) -> None:
         """Delete the key of a caller that has cancelled its call."""

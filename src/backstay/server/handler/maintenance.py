@@ -66,8 +66,8 @@ class MaintenanceService:
         outcome = self._context.execute(alarm, self._context.identify(conn, token))
         assert isinstance(outcome.answer, AlarmAnswer)
         raised = (
-            rpc.AlarmMember(memberID=each.member_id, alarm=each.kind)  # type: ignore[arg-type] # etcd's numbers
-            for each in outcome.answer.alarms
+            rpc.AlarmMember(memberID=active.member_id, alarm=active.kind)  # type: ignore[arg-type] # etcd's numbers
+            for active in outcome.answer.alarms
         )
         return rpc.AlarmResponse(header=self._context.header(), alarms=raised).SerializeToString()
 
@@ -88,8 +88,8 @@ class MaintenanceService:
             raftTerm=context.answerer.term,
             raftAppliedIndex=index,
             errors=[
-                f"memberID:{each.member_id} alarm:{_ALARM_NAMES.get(each.kind, each.kind)}"
-                for each in sorted(state.alarms)
+                f"memberID:{alarm.member_id} alarm:{_ALARM_NAMES.get(alarm.kind, alarm.kind)}"
+                for alarm in sorted(state.alarms)
             ],
             storageVersion=target or f"{_MAJOR}.{_MINOR}.0",
             dbSizeQuota=effective_quota(context.engine.options.quota_bytes),

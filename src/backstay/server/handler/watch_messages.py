@@ -51,7 +51,7 @@ class WatchMessages:
         limit = self._context.engine.options.max_request_bytes + MESSAGE_ALLOWANCE
         part: list[bytes] = []
         size = len(start)
-        for event in (encode_events((each,)) for each in events):
+        for event in (encode_events((watch_event,)) for watch_event in events):
             if part and size + len(event) >= limit:
                 yield b"".join((start, _FRAGMENT, *part))
                 part, size = [], len(start) + len(_FRAGMENT)

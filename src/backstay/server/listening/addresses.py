@@ -38,8 +38,8 @@ class Addresses:
 
     def close(self) -> None:
         """Close the sockets that the server has not closed yet."""
-        for each in self.sockets:
-            each.close()
+        for listener in self.sockets:
+            listener.close()
 
 
 def _listeners_of(settings: ServerSettings) -> tuple[Listener, ...]:

@@ -137,8 +137,8 @@ def wants_client_certificate(files: TlsFiles) -> bool:
 def covers(names: tuple[str, ...], host: str) -> bool:
     """Whether a certificate with these alternative names is valid for `host`. A name may begin with `*.`."""
     wanted = host.rstrip(".").lower()
-    for each in names:
-        offered = each.rstrip(".").lower()
+    for name in names:
+        offered = name.rstrip(".").lower()
         if offered == wanted or (offered.startswith("*.") and wanted.partition(".")[2] == offered[2:]):
             return True
     return False
@@ -213,7 +213,7 @@ def _read_revoked(path: Path | None) -> frozenset[int]:
     try:
         pem = b"-----BEGIN" in data
         revoked = x509.load_pem_x509_crl(data) if pem else x509.load_der_x509_crl(data)
-        return frozenset(each.serial_number for each in revoked)
+        return frozenset(certificate.serial_number for certificate in revoked)
     except ValueError as problem:
         raise unusable(path, f"it is not a certificate revocation list: {_words(problem)}") from problem
 

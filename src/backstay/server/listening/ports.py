@@ -26,7 +26,7 @@ def bind(listener: Listener) -> socket.socket:
         )
     except (OSError, UnicodeError) as problem:
         raise _failed(listener, getattr(problem, "strerror", None) or str(problem)) from problem
-    family, _, _, _, address = min(found, key=lambda each: each[0] != socket.AF_INET)
+    family, _, _, _, address = min(found, key=lambda candidate: candidate[0] != socket.AF_INET)
     return _listening(listener, family, address)
 
 

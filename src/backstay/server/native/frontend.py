@@ -58,7 +58,7 @@ class NativeFrontend:
         bound: Bound = (),
     ) -> None:
         self._certificates = {
-            place: _certificates(each.tls) for place, each in enumerate(listeners) if each.tls is not None
+            index: _certificates(listener.tls) for index, listener in enumerate(listeners) if listener.tls is not None
         }
         gate = journal.gate or native.extension.Gate()
         self._wire = native.extension.Wire(
@@ -77,12 +77,12 @@ class NativeFrontend:
 
     async def start(self, http: HttpProtocol) -> None:
         ports = []
-        for place, (listener, bound) in enumerate(zip_longest(self._listeners, self._bound)):
+        for index, (listener, bound) in enumerate(zip_longest(self._listeners, self._bound)):
             listening = bound or bind(listener)
             if listener.unix_path:
                 self._names.append(SocketFile(listener.unix_path))
             ports.append(0 if listener.unix_path else listening.getsockname()[1])
-            tls = self._certificates[place].current if listener.tls is not None else None
+            tls = self._certificates[index].current if listener.tls is not None else None
             with_http = bool(listener.serves & (Serves.HTTP | Serves.METRICS))
             self._wire.listen(
                 listening.detach(), bool(listener.unix_path), Serves.GRPC in listener.serves, with_http, tls
@@ -123,9 +123,9 @@ class NativeFrontend:
             self._over.set_result(None)
 
     def reload_certificates(self) -> None:
-        for place, certificates in self._certificates.items():
+        for index, certificates in self._certificates.items():
             certificates.reload()
-            self._wire.renew(place, certificates.current)
+            self._wire.renew(index, certificates.current)
 
     def _failed(self, failure: BackstayError) -> None:
         if self._over is not None and not self._over.done():

@@ -86,16 +86,16 @@ class NoticeHandler:
             except Exception:  # after any error, the next notices must still be handled
                 _log.exception("the server could not handle an event of a connection: %s", what)
 
-    def _handshake(self, conn: Conn, place: int) -> None:
-        certificates = self._certificates[place]
+    def _handshake(self, conn: Conn, listener_index: int) -> None:
+        certificates = self._certificates[listener_index]
         certificates.reload_if_changed()
-        self._wire.renew(place, certificates.current)
+        self._wire.renew(listener_index, certificates.current)
         self._wire.decide(conn, True)
 
     def _check_certificate(
-        self, conn: Conn, place: int, certificate: bytes, unverified: tuple[int, bytes, bytes] | None = None
+        self, conn: Conn, listener_index: int, certificate: bytes, unverified: tuple[int, bytes, bytes] | None = None
     ) -> None:
-        peer = self._certificates[place].peer("", certificate)
+        peer = self._certificates[listener_index].peer("", certificate)
         if peer is not None and unverified is not None:
             from backstay.server.native.signatures import is_valid  # few clients need it
 
@@ -111,8 +111,8 @@ class NoticeHandler:
         about = fields(remote_addr=address, error=why)
         _log.warning("rejected connection on client endpoint", extra=about)  # etcd's words
 
-    def _serve_http1(self, conn: Conn, place: int, descriptor: int) -> None:
-        peer, listener = self._inbox.peer(conn), self._listeners[place]
+    def _serve_http1(self, conn: Conn, listener_index: int, descriptor: int) -> None:
+        peer, listener = self._inbox.peer(conn), self._listeners[listener_index]
         number = self._inbox.connect(
             Peer(peer.address)
         )  # as in etcd, the gateway does not use the name in a client's certificate

@@ -30,9 +30,9 @@ def wire_tls(files: TlsFiles) -> extension.TlsConfig:
     authorities: list[bytes] | None = None
     if files.trusted_authority is not None:
         named = read_certificates(files.trusted_authority, read_file(files.trusted_authority))
-        for each in named:
-            _check_key(each)
-        authorities = [each.public_bytes(Encoding.DER) for each in named]
+        for authority in named:
+            _check_key(authority)
+        authorities = [certificate.public_bytes(Encoding.DER) for certificate in named]
     elif wants_client_certificate(files):
         system = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         system.load_default_certs(ssl.Purpose.CLIENT_AUTH)

@@ -164,8 +164,8 @@ class Checkpointing:
             _log.error("%s; no data is lost, and the server tries again in %d s", self._failure, _RETRY_SECONDS)
             self._retry_at = now + _RETRY_SECONDS
             self._must_rewrite = True
-        for each in callbacks:
-            each(self._failure)
+        for callback in callbacks:
+            callback(self._failure)
         return held
 
     def make_snapshot(self) -> BinaryIO:

@@ -77,9 +77,9 @@ def _entries(document: Mapping[Any, Any], path: str, notices: list[Notice]) -> I
                 raise errors.SETTING_INVALID.error(
                     f"`{key}:` must be followed by indented lines such as `name: value`", where=f"{path}, {key}"
                 )
-            for inner, each in value.items():
+            for inner, inner_value in value.items():
                 if inner in table:
-                    yield f"{key}.{inner}", table[inner], each
+                    yield f"{key}.{inner}", table[inner], inner_value
                 else:
                     notices.append(_unknown(path, f"{key}.{inner}"))
         elif key == "discovery-config":
@@ -105,7 +105,7 @@ def _text(name: str, value: Any, origin: str) -> str | None:
     if value is None:
         return None
     if name in _LISTS:
-        if isinstance(value, list) and all(isinstance(each, str) for each in value):
+        if isinstance(value, list) and all(isinstance(element, str) for element in value):
             return ",".join(value)
         wanted = "a list of strings"
     elif kind is FlagType.SWITCH:

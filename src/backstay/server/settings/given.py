@@ -61,16 +61,16 @@ def _add_environment(given: dict[str, Given], environment: Mapping[str, str]) ->
 
 def _present_names(given: Mapping[str, Given], notices: list[Notice]) -> dict[str, Given]:
     present: dict[str, Given] = {}
-    for name, each in given.items():
+    for name, setting in given.items():
         now = RENAMED.get(name, name)
         if now != name:
             notices.append(Notice(f"--{name} is now called --{now}", fields={"flag": name}))
             if now in given:
                 raise errors.SETTING_INVALID.error(
                     f"`--{name}` and `--{now}` are both set",
-                    where=each.origin,
+                    where=setting.origin,
                     why=f"`--{name}` is the old name of `--{now}`",
                     next_step=f"omit `--{name}`",
                 )
-        present[now] = each
+        present[now] = setting
     return present

@@ -67,7 +67,7 @@ def resolve(given: Mapping[str, Given]) -> Resolved:
         listen_client_http_urls=http,
         listen_metrics_urls=metrics,
         advertise_client_urls=_advertised(texts, listening),
-        peer_urls=tuple(each.text for each in peers),
+        peer_urls=tuple(url.text for url in peers),
         cluster_token=texts.text("initial-cluster-token"),
         joins_existing=texts.text("initial-cluster-state") == "existing",
         tls=tls,
@@ -106,7 +106,7 @@ def _obey_standing(flag: Flag, texts: Texts, notices: list[Notice]) -> None:
     """Check the value of a flag. Raise an error if backstay refuses the value, and add a notice if the flag has no effect."""
     name, text = flag.name, texts.text(flag.name)
     if flag.choices and text not in flag.choices:
-        allowed = ", ".join(each or "an empty value" for each in flag.choices)
+        allowed = ", ".join(choice or "an empty value" for choice in flag.choices)
         raise texts.invalid(name, f"{text!r} is not one of the allowed values: {allowed}")
     value: object = text
     if flag.kind is FlagType.SWITCH:
@@ -169,25 +169,24 @@ def _check_cluster(texts: Texts, name: str, peers: tuple[Url, ...]) -> None:
         raise texts.invalid(
             "initial-cluster",
             f"the initial cluster does not contain this member, {name!r}",
-            f"write --initial-cluster={name}={','.join(each.text for each in peers)}, or omit it",
+            f"write --initial-cluster={name}={','.join(url.text for url in peers)}, or omit it",
         )
     if members[name] != set(peers):
         raise texts.invalid(
             "initial-cluster",
-            f"its URLs for {name!r} differ from --initial-advertise-peer-urls, {','.join(each.text for each in peers)}",
+            f"its URLs for {name!r} differ from --initial-advertise-peer-urls, {','.join(url.text for url in peers)}",
             "set both to the same URLs",
         )
 
 
 def _advertised(texts: Texts, listening: tuple[Url, ...]) -> tuple[str, ...]:
     if texts.has("advertise-client-urls"):
-        return tuple(each.text for each in texts.urls("advertise-client-urls"))
+        return tuple(url.text for url in texts.urls("advertise-client-urls"))
     if not texts.has("listen-client-urls"):
         return (DEFAULT_CLIENT_URL.text,)
     # Clients on other hosts cannot connect to 0.0.0.0 or ::, so advertise localhost instead.
     return tuple(
-        (each._replace(host="localhost") if not each.path and each.host in _EVERYWHERE else each).text
-        for each in listening
+        (url._replace(host="localhost") if not url.path and url.host in _EVERYWHERE else url).text for url in listening
     )
 
 

@@ -61,9 +61,9 @@ class Texts:
     def listening(self, name: str) -> tuple[Url, ...]:
         """Addresses to listen on."""
         found = self.urls(name)
-        for each in found:
+        for url in found:
             try:
-                words.binding(each)
+                words.binding(url)
             except ValueError as problem:
                 raise self.invalid(name, str(problem)) from None
         return found

@@ -75,13 +75,13 @@ def duration(text: str) -> float:
 
 def words(text: str) -> tuple[str, ...]:
     """The words in a list with commas, in their order and without duplicates."""
-    return tuple(dict.fromkeys(part for each in text.split(",") if (part := each.strip())))
+    return tuple(dict.fromkeys(part for element in text.split(",") if (part := element.strip())))
 
 
 def urls(text: str) -> tuple[Url, ...]:
     """The URLs in a list with commas, without duplicates, and sorted as in etcd."""
-    found = {url(each.strip()) for each in text.split(",")}
-    return tuple(sorted(found, key=lambda each: each.text))
+    found = {url(element.strip()) for element in text.split(",")}
+    return tuple(sorted(found, key=lambda parsed: parsed.text))
 
 
 def url(text: str) -> Url:
@@ -105,12 +105,12 @@ def url(text: str) -> Url:
     return Url(scheme, host or "", port)
 
 
-def binding(each: Url) -> Url:
+def binding(address: Url) -> Url:
     """Check that a URL can be listened on. As in etcd, it must have an IP address or localhost, and no other host name."""
-    if each.path or each.host in ("localhost", ""):
-        return each
+    if address.path or address.host in ("localhost", ""):
+        return address
     try:
-        ipaddress.ip_address(each.host.partition("%")[0])
+        ipaddress.ip_address(address.host.partition("%")[0])
     except ValueError:
-        raise ValueError(f"{each.text!r} must contain an IP address of this host, not a host name") from None
-    return each
+        raise ValueError(f"{address.text!r} must contain an IP address of this host, not a host name") from None
+    return address

@@ -43,22 +43,22 @@ def snapshot_pieces(kind: str, source: BinaryIO, where: str) -> Iterator[bytes]:
 
 
 def _zip_entries(archive: zipfile.ZipFile, where: str) -> Iterator[_Entry]:
-    for each in archive.infolist():
-        if each.is_dir():
+    for member in archive.infolist():
+        if member.is_dir():
             continue
-        if each.flag_bits & _ENCRYPTED:
+        if member.flag_bits & _ENCRYPTED:
             raise errors.DECRYPTION_FAILED.error(
                 "the archive has a password",
                 where=where,
                 next_step=f"unpack it with `unzip {where}`, which asks for the password, and specify the unpacked file",
             )
-        if each.compress_type == zipfile.ZIP_LZMA:  # Python's zipfile cannot limit the memory that this needs
+        if member.compress_type == zipfile.ZIP_LZMA:  # Python's zipfile cannot limit the memory that this needs
             raise errors.FORMAT_INVALID.error(
                 "the archive is compressed with LZMA, which backstay does not support in zip files",
                 where=where,
                 next_step=f"unpack it with `7z x {where}`, and specify the unpacked file",
             )
-        yield _Entry(each.filename, partial(archive.open, each))
+        yield _Entry(member.filename, partial(archive.open, member))
 
 
 def _tar_entries(archive: tarfile.TarFile) -> Iterator[_Entry]:
@@ -67,18 +67,18 @@ def _tar_entries(archive: tarfile.TarFile) -> Iterator[_Entry]:
         assert file is not None  # a regular file has content
         return file
 
-    for each in archive:
-        if each.isfile():
-            yield _Entry(each.name, partial(opened, each))
+    for entry in archive:
+        if entry.isfile():
+            yield _Entry(entry.name, partial(opened, entry))
 
 
 def _chosen(entries: Iterator[_Entry], where: str) -> Iterator[bytes]:
     """The content of the snapshot. If an archive has only one file, this file is always used, so that its damage is reported."""
     every = [entry for entry, _ in zip(entries, range(MOST_ENTRIES), strict=False)]
-    heads = [_head(each) for each in every]
-    databases = [each for each, head in zip(every, heads, strict=True) if is_database(head)]
-    packed = [each for each, head in zip(every, heads, strict=True) if packing(head, each.name)]
-    if any(each.name.endswith(DATABASE) for each in databases) and any(LOG in each.name for each in every):
+    heads = [_head(entry) for entry in every]
+    databases = [entry for entry, head in zip(every, heads, strict=True) if is_database(head)]
+    packed = [entry for entry, head in zip(every, heads, strict=True) if packing(head, entry.name)]
+    if any(database.name.endswith(DATABASE) for database in databases) and any(LOG in entry.name for entry in every):
         raise errors.NoSnapshot(
             "the archive contains a data directory, whose newest writes may be only in its log",
             where=where,
@@ -112,4 +112,4 @@ def _unclear(found: Sequence[_Entry], every: Sequence[_Entry], where: str) -> er
 
 def _named(entries: Sequence[_Entry]) -> str:
     more = f" and {len(entries) - _MOST_NAMED} more" if len(entries) > _MOST_NAMED else ""
-    return "the archive contains " + ", ".join(each.name for each in entries[:_MOST_NAMED]) + more
+    return "the archive contains " + ", ".join(entry.name for entry in entries[:_MOST_NAMED]) + more

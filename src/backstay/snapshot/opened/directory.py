@@ -71,7 +71,10 @@ def open_directory(
         store = OpenedStore(path, database, [file] if file is not None else [])
         consistent_index = _consistent_index(store)
         segments = list(map_segments(opened, wal_directory or member / "wal"))
-        log = wal.read_log([Segment(each.path.name, each.buffer) for each in segments], from_index=consistent_index)
+        log = wal.read_log(
+            [Segment(mapped_file.path.name, mapped_file.buffer) for mapped_file in segments],
+            from_index=consistent_index,
+        )
         found = list(log.findings)
         tail = None
         mismatch = _mismatch(log, consistent_index, has_database=file is not None)
@@ -95,9 +98,9 @@ def open_directory(
                     f"the file does not exist or is empty; its data was rebuilt from the log up to entry {log.last_index}",
                 )
             )
-        for each in (file, *segments):
-            if each is not None:
-                each.release()
+        for segment in (file, *segments):
+            if segment is not None:
+                segment.release()
         store = OpenedStore(
             path, database, [file, *segments] if file is not None else segments, tail=tail, findings=found
         )
@@ -120,7 +123,7 @@ def member_directory(path: Path) -> Path:
 
 def _member_of(path: Path) -> Path | None:
     try:
-        names = {each.name for each in path.iterdir()}
+        names = {child.name for child in path.iterdir()}
     except OSError as problem:
         raise source_error(problem, path) from problem
     if "member" in names:
@@ -141,7 +144,7 @@ def _map(opened: contextlib.ExitStack, path: Path, *, missing_ok: bool = False) 
 def map_segments(opened: contextlib.ExitStack, directory: Path) -> Iterator[MappedFile]:
     """Map and lock the segments of the log in `directory` until `opened` closes. Yields nothing if there is no such directory."""
     try:
-        names = sorted(each.name for each in directory.iterdir() if wal.parse_segment_name(each.name) is not None)
+        names = sorted(path.name for path in directory.iterdir() if wal.parse_segment_name(path.name) is not None)
     except FileNotFoundError:
         return  # `read_log` reports the missing segments
     except OSError as problem:
@@ -196,11 +199,14 @@ def _mismatch(log: Log, consistent_index: int, *, has_database: bool) -> str | N
         return f"the database ends at entry {consistent_index}, but the log continues with entry {log.entries[0].index}"
     if not has_database and not log.entries:
         return "`member/snap/db` does not exist, and the log has no entries"
-    if not has_database and (received := max((each.index for each in log.snapshots), default=0)) > log.last_index:
+    if (
+        not has_database
+        and (received := max((snapshot.index for snapshot in log.snapshots), default=0)) > log.last_index
+    ):
         return (
             f"the entries from {log.last_index + 1} to {received} were only in `member/snap/db`, which does not exist"
         )
-    founding = len(list(takewhile(lambda each: each.kind is not EntryType.NORMAL, log.entries)))
+    founding = len(list(takewhile(lambda entry: entry.kind is not EntryType.NORMAL, log.entries)))
     if not has_database and wal.follows_a_restore(founding, log.snapshots):
         return "a restore created this directory, and the restored keys were only in `member/snap/db`, which does not exist"
     return None
@@ -215,7 +221,7 @@ def _apply(database: Database, log: Log, found: list[Finding], *, adopt_log: boo
     for number, entry in enumerate(log.entries):
         if entry.index > commit and not adopt_log and not _counts_without_commit(state, entry):
             # Do not count empty entries, because they are not writes: every new leader begins with an empty entry.
-            if left_out := sum(bool(each.data) for each in log.entries[number:]):
+            if left_out := sum(bool(log_entry.data) for log_entry in log.entries[number:]):
                 found.append(
                     LOG_BEYOND_COMMIT.at(
                         "log",

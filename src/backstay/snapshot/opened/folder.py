@@ -86,7 +86,7 @@ def snapshot_of(folder: Path) -> Path:
     else:
         why = "the directory contains no snapshot"
         if folders:
-            why += f"; it has these subdirectories: {', '.join(each.name for each in folders[-_MOST_NAMED:])}"
+            why += f"; it has these subdirectories: {', '.join(child.name for child in folders[-_MOST_NAMED:])}"
             step = f"specify a subdirectory, such as `{folders[-1]}`, or a snapshot in it"
     raise errors.SOURCE_UNKNOWN.error(what, where=str(folder), why=why, next_step=step)
 
@@ -119,8 +119,8 @@ def _in_tar(pieces: Iterator[bytes]) -> tuple[bool | None, str]:
 
     stream = _Stream(pieces)
     with tarfile.open(fileobj=cast(BinaryIO, stream), mode="r|") as archive:
-        for each in archive:
-            content = archive.extractfile(each)
+        for member in archive:
+            content = archive.extractfile(member)
             if content is not None and is_database(content.read(HEAD_BYTES)):
                 return True, ""
             if stream.given > _MOST_UNPACKED_BYTES:

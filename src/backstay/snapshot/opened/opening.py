@@ -61,8 +61,8 @@ def open_store(
 
 def lacks_its_log(path: Path) -> bool:
     """Whether `path` is the database inside a data directory, so that opening it alone would ignore newer entries in the log."""
-    place = path.absolute()
-    return place.is_file() and place.parent.name == "snap" and (place.parents[1] / "wal").is_dir()
+    absolute = path.absolute()
+    return absolute.is_file() and absolute.parent.name == "snap" and (absolute.parents[1] / "wal").is_dir()
 
 
 def open_file(path: Path, *, refuse_in_use: bool = False, unpacking: Unpacking | None = None) -> OpenedStore:

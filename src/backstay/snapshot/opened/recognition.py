@@ -156,4 +156,4 @@ def _is_text(head: bytes) -> bool:
         if problem.start < len(head) - 3:  # otherwise only the last character is incomplete
             return False
         text = head[: problem.start].decode("utf-8")
-    return all(each.isprintable() or each in "\r\n\t" for each in text)
+    return all(char.isprintable() or char in "\r\n\t" for char in text)

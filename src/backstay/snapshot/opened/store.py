@@ -270,6 +270,6 @@ class OpenedStore(Closing):
     def _records_bucket(self) -> Bucket:
         bucket = self.database.bucket(schema.KEY)
         if bucket is None:
-            names = [each.decode("utf-8", "backslashreplace") for each in self.database.buckets()]
+            names = [bucket_name.decode("utf-8", "backslashreplace") for bucket_name in self.database.buckets()]
             raise OtherDatabase(names[:_MOST_NAMED], where=str(self.path))
         return bucket

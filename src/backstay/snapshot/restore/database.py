@@ -88,7 +88,7 @@ def _prove(
         with mapped(file) as buffer:
             database = open_database(buffer)
             inspection = inspect_database(database, with_hash_kv=CURRENT_RULE)
-            faults = [str(each) for each in inspection.findings if each.severity is Severity.ERROR]
+            faults = [str(finding) for finding in inspection.findings if finding.severity is Severity.ERROR]
             if inspection.hash != checksum or len(buffer) != size:
                 faults.append("its content differs from what was written")
             if inspection.current_revision != plan.revision_after:

@@ -39,29 +39,29 @@ Filled = TypeVar("Filled")
 
 def refuse_occupied_targets(targets: tuple[Target, ...], parent: Path | None) -> None:
     """Raise `TARGET_EXISTS`, with etcd's message, unless every target is absent or an empty directory."""
-    places = [(parent, "directory")] if parent is not None else []
+    directories = [(parent, "directory")] if parent is not None else []
     for target in targets:
-        places.append((target.directory, "data-dir"))
+        directories.append((target.directory, "data-dir"))
         if target.wal_directory is not None:
-            places.append((target.wal_directory, "wal-dir"))
+            directories.append((target.wal_directory, "wal-dir"))
             _refuse_log_among_data(target.directory, target.wal_directory)
-    for place, flag in places:
-        assert place is not None
+    for path, flag in directories:
+        assert path is not None
         try:
-            if not is_volume(place):
-                refuse_occupied(place)
+            if not is_volume(path):
+                refuse_occupied(path)
         except (BackstayError, OSError) as problem:
-            what = f'{flag} "{place}" ' + ("exists" if flag == "wal-dir" else "not empty or could not be read")
-            step = _BESIDE if os.path.isdir(place / "member") else ""
-            raise errors.TARGET_EXISTS.error(what, where=str(place), why=str(problem), next_step=step) from problem
+            what = f'{flag} "{path}" ' + ("exists" if flag == "wal-dir" else "not empty or could not be read")
+            step = _BESIDE if os.path.isdir(path / "member") else ""
+            raise errors.TARGET_EXISTS.error(what, where=str(path), why=str(problem), next_step=step) from problem
 
 
-def is_volume(place: Path) -> bool:
-    """Whether `place` is the root of a volume that contains nothing except `lost+found` and temporary files."""
-    if not place.is_dir() or place.is_symlink():
+def is_volume(path: Path) -> bool:
+    """Whether `path` is the root of a volume that contains nothing except `lost+found` and temporary files."""
+    if not path.is_dir() or path.is_symlink():
         return False
-    names = {each.name for each in place.iterdir() if not is_temporary(Path(each.name))}
-    return names <= _OF_FILE_SYSTEMS and (bool(names) or place.is_mount())
+    names = {child.name for child in path.iterdir() if not is_temporary(Path(child.name))}
+    return names <= _OF_FILE_SYSTEMS and (bool(names) or path.is_mount())
 
 
 def _refuse_log_among_data(directory: Path, log_directory: Path) -> None:
@@ -79,8 +79,8 @@ def _refuse_log_among_data(directory: Path, log_directory: Path) -> None:
 def appearing(disk: Disk, directory: Path) -> Iterator[Path]:
     """Yield a temporary data directory, and rename it at the end. In the root of a volume, only `member` is renamed."""
     if not is_volume(directory):
-        with durable_directory(disk, directory, mode=DIRECTORY_MODE) as place:
-            yield place
+        with durable_directory(disk, directory, mode=DIRECTORY_MODE) as temporary:
+            yield temporary
         return
     with translated(directory):
         remove_leftovers(directory)
@@ -100,8 +100,8 @@ def _appearing_log(disk: Disk, directory: Path) -> Iterator[Path]:
     if is_volume(directory):
         yield directory
         return
-    with durable_directory(disk, directory, mode=DIRECTORY_MODE) as place:
-        yield place
+    with durable_directory(disk, directory, mode=DIRECTORY_MODE) as temporary:
+        yield temporary
 
 
 def fill_both(
@@ -120,9 +120,9 @@ def fill_both(
     """
     of_data = of_log = None
     try:
-        with appearing(disk, directory) as place:
-            filled = fill(place)
-            of_data = _identity(place / "member")
+        with appearing(disk, directory) as temporary:
+            filled = fill(temporary)
+            of_data = _identity(temporary / "member")
             with _appearing_log(disk, log_directory) as log:
                 write_log(log)
                 of_log = _identity(log / LOG_NAME)

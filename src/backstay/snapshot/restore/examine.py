@@ -198,10 +198,10 @@ def _wrong_trailer(store: OpenedStore, digest: bytes) -> errors.BackstayError:
 
 
 def _refuse_damaged(path: Path, found: Iterable[Finding]) -> None:
-    damage = [each for each in found if each.severity is Severity.ERROR and each.code not in _HARMLESS]
+    damage = [finding for finding in found if finding.severity is Severity.ERROR and finding.code not in _HARMLESS]
     if not damage:
         return
-    listed = "\n".join(str(each) for each in damage[:_MAX_LISTED])
+    listed = "\n".join(str(finding) for finding in damage[:_MAX_LISTED])
     more = f"\nand {len(damage) - _MAX_LISTED} more" if len(damage) > _MAX_LISTED else ""
     raise errors.SNAPSHOT_INVALID.error(
         "the source is damaged, so it was not restored",

@@ -23,9 +23,9 @@ from backstay.snapshot.restore.records import LOG_TERM
 LOG_NAME = str(SegmentName(0, 0))
 
 
-def write_log(disk: Disk, place: Path, member: Member, cluster: NewCluster) -> None:
-    """Write the new log of `member` into the directory `place`, and read it back."""
-    path = place / LOG_NAME
+def write_log(disk: Disk, directory: Path, member: Member, cluster: NewCluster) -> None:
+    """Write the new log of `member` into the directory `directory`, and read it back."""
+    path = directory / LOG_NAME
     wanted = new_log(member, cluster)
     with durable_file(disk, path, mode=FILE_MODE) as file:
         file.write([wanted])
@@ -37,8 +37,8 @@ def new_log(member: Member, cluster: NewCluster) -> bytes:
     """The whole log of `member` in a new cluster."""
     log = LogEncoder()
     frames = [log.crc(), log.metadata(member.id, cluster.id), log.snapshot(SnapshotRecord(0, 0))]
-    for index, each in enumerate(cluster.members, start=1):
-        change = raft.encode_conf_change(ConfChange(ConfChangeType.ADD_NODE, each.id, each))
+    for index, new_member in enumerate(cluster.members, start=1):
+        change = raft.encode_conf_change(ConfChange(ConfChangeType.ADD_NODE, new_member.id, new_member))
         frames.append(log.entry(LogEntry(LOG_TERM, index, EntryType.CONF_CHANGE, change)))
     # Every log has a vote for the same member, as if that member had won the election of term 1.
     frames.append(log.state(HardState(LOG_TERM, cluster.members[0].id, len(cluster.members))))

@@ -106,7 +106,7 @@ def new_cluster(initial_cluster: str = f"{DEFAULT_NAME}={DEFAULT_PEER_URLS}", to
 
 def check_advertised(member: Member, advertised: str) -> None:
     """Raise `MEMBERSHIP_INVALID` unless `advertised`, a comma-separated list, has exactly the peer URLs of `member`."""
-    urls = sorted(checked_url(each.strip()) for each in advertised.split(","))
+    urls = sorted(checked_url(element.strip()) for element in advertised.split(","))
     if urls == sorted(member.peer_urls):
         return
     wanted = ",".join(f"{member.name}={url}" for url in sorted(member.peer_urls))

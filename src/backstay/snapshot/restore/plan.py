@@ -115,14 +115,14 @@ def make_plan(facts: SourceFacts, changes: Changes, cluster: NewCluster, targets
             why=f"the highest possible revision is {mvcc.MAX_REVISION}, and every write needs a new one",
             next_step="specify a lower --bump-revision, or --keep-revision",
         )
-    places = {target.name: target for target in targets}
+    by_name = {target.name: target for target in targets}
     members = tuple(
         PlannedMember(
             member.name,
             hex_id(member.id),
             member.peer_urls,
-            str(places[member.name].directory) if member.name in places else "",
-            str(_log_place(places[member.name])) if member.name in places else "",
+            str(by_name[member.name].directory) if member.name in by_name else "",
+            str(_log_place(by_name[member.name])) if member.name in by_name else "",
         )
         for member in sorted(cluster.members, key=lambda member: member.name)
     )
@@ -213,7 +213,7 @@ def _changes(facts: SourceFacts, changes: Changes, cluster: NewCluster, bump: in
 def _notices(
     facts: SourceFacts, changes: Changes, cluster: NewCluster, bump: int, targets: tuple[Target, ...]
 ) -> list[str]:
-    notices = [f"{each}; {each.remedy}" for each in facts.findings if each.code in _REPORTED]
+    notices = [f"{finding}; {finding.remedy}" for finding in facts.findings if finding.code in _REPORTED]
     if facts.encrypted_with:
         notices.append(encryption_notice(facts.encrypted_with))
     if facts.auth_enabled:
@@ -255,10 +255,10 @@ def encryption_notice(keys: Sequence[str]) -> str:
 
 
 def _steps(facts: SourceFacts, targets: tuple[Target, ...]) -> list[str]:
-    places = ", ".join(str(target.directory) for target in targets)
+    directories = ", ".join(str(target.directory) for target in targets)
     return [
         f"read {facts.description} and verify it",
-        f"write a new database from its records (at most {size_text(facts.file_size)} each) for {places}",
+        f"write a new database from its records (at most {size_text(facts.file_size)} each) for {directories}",
         "read the new database back and compare it with what was read",
         f"rename the new {'directories to their final names' if len(targets) > 1 else 'directory to its final name'}",
     ]

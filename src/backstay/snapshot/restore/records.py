@@ -60,7 +60,7 @@ def _items(name: bytes, store: OpenedStore, plan: RestorePlan, cluster: NewClust
         case schema.MEMBERS:
             return sorted(membership.encode_member(member) for member in cluster.members)
         case schema.MEMBERS_REMOVED:
-            return sorted((membership.encode_member_key(each), _REMOVED) for each in cluster.removed)
+            return sorted((membership.encode_member_key(member_id), _REMOVED) for member_id in cluster.removed)
         case schema.CLUSTER:
             unwanted = (schema.CLUSTER_VERSION, schema.DOWNGRADE)
             return [item for item in store.bucket_items(name) if item[0] not in unwanted]
@@ -87,10 +87,10 @@ def _changed(items: Iterable[Item], plan: RestorePlan) -> Iterator[Item]:
         if treatment is LeaseTreatment.DROP_KEYS:
             _note_lease(leased, item)
         yield _without_lease(item) if treatment is LeaseTreatment.DROP else item
-    for sub, each in enumerate(sorted(leased)):
+    for sub, key in enumerate(sorted(leased)):
         yield (
             mvcc.encode_revision(RevisionKey(plan.revision_before + 1, sub, True)),
-            mvcc.encode_key_value(KeyValue(each)),
+            mvcc.encode_key_value(KeyValue(key)),
         )
 
 
@@ -106,7 +106,9 @@ def _note_lease(leased: dict[bytes, None], item: Item) -> None:
 def _leases(store: OpenedStore, plan: RestorePlan) -> Iterator[Item]:
     """The leases of the source, and a new lease for each missing lease, in the order of their encoded ids."""
     found = dict(store.bucket_items(schema.LEASE))
-    found |= dict(schema.encode_lease(Lease(LeaseId(each), MISSING_LEASE_SECONDS)) for each in plan.missing_leases)
+    found |= dict(
+        schema.encode_lease(Lease(LeaseId(lease_id), MISSING_LEASE_SECONDS)) for lease_id in plan.missing_leases
+    )
     for key, value in sorted(found.items()):
         lease = schema.decode_lease(key, value) if plan.leases is LeaseTreatment.REFRESH else None
         yield schema.encode_lease(replace(lease, remaining_ttl=0)) if lease and lease.remaining_ttl else (key, value)

@@ -22,8 +22,8 @@ def own_target(
     members.check_advertised(own, members.DEFAULT_PEER_URLS if advertised is None else advertised)
     if not data_directory:
         members.check_names_for_directories((own,))
-    place = Path(data_directory or f"{own.name}.etcd")
-    return Target(own.name, place, Path(wal_directory) if wal_directory else None)
+    data_dir = Path(data_directory or f"{own.name}.etcd")
+    return Target(own.name, data_dir, Path(wal_directory) if wal_directory else None)
 
 
 def all_targets(cluster: NewCluster, parent: Path) -> tuple[Target, ...]:
@@ -36,5 +36,6 @@ def all_targets(cluster: NewCluster, parent: Path) -> tuple[Target, ...]:
             next_step="list all members: --initial-cluster NAME=URL,NAME=URL",
         )
     return tuple(
-        Target(each.name, parent / f"{each.name}.etcd") for each in sorted(cluster.members, key=lambda each: each.name)
+        Target(member.name, parent / f"{member.name}.etcd")
+        for member in sorted(cluster.members, key=lambda member: member.name)
     )

@@ -53,10 +53,10 @@ def restore(
     ):
         make_parents(disk, log)
     if parent is not None:
-        with durable_directory(disk, parent, mode=DIRECTORY_MODE) as place:
+        with durable_directory(disk, parent, mode=DIRECTORY_MODE) as temporary:
             first, proven = None, None
             for member, target in members:
-                own = place / target.directory.name
+                own = temporary / target.directory.name
                 disk.make_directory(own, DIRECTORY_MODE)
                 filling = _Filling(disk, store, plan, cluster, progress, digest)
                 proven = filling.fill(own, own / "member" / "wal", member, copy_of=first) or proven
@@ -71,20 +71,20 @@ def restore(
 
 def _restore_one(filling: _Filling, member: Member, target: Target, disk: Disk) -> RestoreResult | None:
     """Write one data directory, with its log inside or in a separate directory."""
-    log_place = target.wal_directory
-    if log_place is not None and not log_place.absolute().is_relative_to(target.directory.absolute()):
+    wal_dir = target.wal_directory
+    if wal_dir is not None and not wal_dir.absolute().is_relative_to(target.directory.absolute()):
         return fill_both(
             disk,
             target.directory,
-            log_place,
-            fill=lambda place: filling.fill(place, None, member),
+            wal_dir,
+            fill=lambda directory: filling.fill(directory, None, member),
             write_log=lambda log: write_log(disk, log, member, filling.cluster),
         )
     inside = Path("member", "wal")
-    if log_place is not None:
-        inside = log_place.absolute().relative_to(target.directory.absolute())
-    with appearing(disk, target.directory) as place:
-        return filling.fill(place, place / inside, member)
+    if wal_dir is not None:
+        inside = wal_dir.absolute().relative_to(target.directory.absolute())
+    with appearing(disk, target.directory) as temporary:
+        return filling.fill(temporary, temporary / inside, member)
 
 
 class _Filling:
@@ -107,10 +107,10 @@ class _Filling:
         self._digest = digest
 
     def fill(
-        self, place: Path, log_place: Path | None, member: Member, *, copy_of: Path | None = None
+        self, directory: Path, wal_dir: Path | None, member: Member, *, copy_of: Path | None = None
     ) -> RestoreResult | None:
-        """Write database and log below `place`. If `copy_of` is set, copy that database, and return None."""
-        member_directory = place / "member"
+        """Write database and log below `directory`. If `copy_of` is set, copy that database, and return None."""
+        member_directory = directory / "member"
         snap = member_directory / "snap"
         self._make(member_directory)
         self._make(snap)
@@ -128,24 +128,26 @@ class _Filling:
         else:
             copy_database(self._disk, copy_of, snap / "db", self._progress)
         self._write_raft_snapshot(snap)
-        if log_place is not None:
+        if wal_dir is not None:
             missing = [
-                each for each in (log_place, *log_place.parents) if each.is_relative_to(place) and not each.exists()
+                parent
+                for parent in (wal_dir, *wal_dir.parents)
+                if parent.is_relative_to(directory) and not parent.exists()
             ]
-            for each in reversed(missing):
-                self._make(each)
-            write_log(self._disk, log_place, member, self.cluster)
-            for each in missing[1:]:
-                self._disk.sync_directory(each)
+            for ancestor in reversed(missing):
+                self._make(ancestor)
+            write_log(self._disk, wal_dir, member, self.cluster)
+            for ancestor in missing[1:]:
+                self._disk.sync_directory(ancestor)
         self._disk.sync_directory(member_directory)
         return proven
 
-    def _write_raft_snapshot(self, place: Path) -> None:
+    def _write_raft_snapshot(self, directory: Path) -> None:
         """Write the raft snapshot, which etcd up to 3.6 reads when it starts."""
         members = self.cluster.members
         store = raft_snapshot.encode_v2_store(V2Store(members, self.cluster.removed))
         content = raft_snapshot.encode_file(RaftSnapshot(LOG_TERM, len(members), self.cluster.conf_state, store))
-        write_durable(self._disk, place / str(RaftSnapshotName(LOG_TERM, len(members))), content, mode=FILE_MODE)
+        write_durable(self._disk, directory / str(RaftSnapshotName(LOG_TERM, len(members))), content, mode=FILE_MODE)
 
     def _make(self, path: Path) -> None:
         with translated(path):

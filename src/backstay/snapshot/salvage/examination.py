@@ -52,7 +52,7 @@ def examine(damaged: DamagedStore, progress: Progress, *, without_doubtful: bool
         salvage.tally = counted()
     if salvage.unknown_until:
         salvage.tally.missing.insert(0, Missing(1, salvage.unknown_until))
-    if not pages.reaches_the_end and salvage.replayed is None and all(each.last for each in salvage.missing):
+    if not pages.reaches_the_end and salvage.replayed is None and all(missing.last for missing in salvage.missing):
         # Only the log could show how many of the newest records are lost. If the file was truncated, some are certainly lost.
         found = 0 if damaged.database.missing_bytes else salvage.tally.counts[Origin.STRAY]
         salvage.tally.missing.append(Missing(salvage.revision + 1, 0, found=found))
@@ -79,11 +79,11 @@ def _other_buckets(
         entries[name] = {key: value for key, value in items.items() if _is_sound(name, key, value)}
         lost = [*(hole.lower for hole in holes), *(items.keys() - entries[name].keys())]
         missing += [MissingEntry(name.decode("utf-8", "backslashreplace"), key) for key in sorted(lost)]
-    absent = [each for each in schema.BUCKETS if each not in roots.headers and each != schema.KEY]
+    absent = [bucket for bucket in schema.BUCKETS if bucket not in roots.headers and bucket != schema.KEY]
     return entries, (*missing, *(MissingEntry(name.decode(), b"") for name in absent))
 
 
 def _is_sound(bucket: bytes, key: bytes, value: bytes) -> bool:
     contents = Contents()
     contents.take(bucket, key, value)
-    return not any(each.severity is Severity.ERROR for each in contents.findings)
+    return not any(finding.severity is Severity.ERROR for finding in contents.findings)

@@ -48,13 +48,13 @@ def _apply_tail(salvage: Salvage, log: LogRemains) -> None:
         return
     start = log.last_index + 1 if applied is None else max(applied + 1, log.first_index)
     if applied is not None:
-        lost = [each for each in log.lost if each.last > applied]
+        lost = [entries for entries in log.lost if entries.last > applied]
         salvage.lost_entries = tuple([LostEntries(applied + 1, start - 1)] if start > applied + 1 else []) + tuple(lost)
-    gone = _joined((each.first, max(each.first, each.last or known.last)) for each in known.missing)
+    gone = _joined((missing.first, max(missing.first, missing.last or known.last)) for missing in known.missing)
     revision = Revision(max([known.last, compact, 1, *(last for _, last in gone)]))
     reaches_the_end = pages.reaches_the_end and applied is not None
     if gone or not reaches_the_end:
-        named = {each.revision: each.user_key for each in pages.damaged.values() if each.user_key}
+        named = {damage.revision: damage.user_key for damage in pages.damaged.values() if damage.user_key}
 
         def is_lost(main: int) -> bool:
             return holds(gone, main)
@@ -107,7 +107,7 @@ def _take_state(salvage: Salvage, replayed: Replayed) -> None:
 
 def _is_same_history(replayed: Replayed, pages: PageRecords) -> bool:
     """Whether log and database have the same records. They differ if the log of the directory was replaced."""
-    from_log = ((mvcc.encode_revision(each.revision), each.item) for each in replayed.records())
+    from_log = ((mvcc.encode_revision(record.revision), record.item) for record in replayed.records())
     logged, same, different = next(from_log, None), 0, 0
     for item in pages.of_tree():
         while logged is not None and logged[0] < item.key:

@@ -25,7 +25,7 @@ def without_compacted(logged: LoggedWrites, writes: dict[int, Write], compact: i
         return writes
     mains = {write.index: main for main, write in old.items()}
     newest = {change.key: (0, 0) for write in old.values() for change in write.changes}  # log index and revision
-    last = next((each.index for each in logged.anchors if each.main > compact), logged.anchors[-1].index + 1) - 1
+    last = next((anchor.index for anchor in logged.anchors if anchor.main > compact), logged.anchors[-1].index + 1) - 1
     revoked: dict[int, int] = {}  # the log index at which a lease was revoked
     for write in logged.between(min(mains), last):
         for change in write.changes:
@@ -68,7 +68,7 @@ def make_records(
         for sub, change in enumerate(write.changes):
             revision = RevisionKey(main, sub, change.value is None)
             history = histories[change.key]
-            position = bisect_left(history, revision, key=lambda each: each.revision)
+            position = bisect_left(history, revision, key=lambda earlier: earlier.revision)
             before, after = history[:position][-1:], history[position : position + 1]
             create, version = _from_neighbours(main, write.expected.get(change.key), before, after) or from_log.get(
                 (write.index, change.key), (main, 1)

@@ -61,10 +61,10 @@ def recover_records(
             writes |= {main: write for main, write in between.items() if is_lost(main)}
             exact |= between.keys() if is_exact else set()
         before = after
-    explained = exact | {each.main for each in anchors if is_lost(each.main)}
+    explained = exact | {anchor.main for anchor in anchors if is_lost(anchor.main)}
     writes = without_compacted(logged, writes, compact)
     items, contradictory = make_records(writes, read_items(), versions_in_log(logged, writes))
-    estimated = sum(mvcc.decode_revision(each.key).main not in exact for each in items)
+    estimated = sum(mvcc.decode_revision(item.key).main not in exact for item in items)
     return Recovered(items, anchors[-1], frozenset(explained - contradictory), estimated)
 
 
@@ -116,23 +116,23 @@ def _writes_between(
         writes = _without_failed(logged, writes)
     if len(writes) > needed >= 0:
         writes = _without_contradicted(logged, writes, before)
-    if len(writes) != needed and sum(each.is_sure for each in writes) == needed:
-        writes = [each for each in writes if each.is_sure]
+    if len(writes) != needed and sum(candidate.is_sure for candidate in writes) == needed:
+        writes = [candidate for candidate in writes if candidate.is_sure]
     if len(writes) == needed:
-        return {before.main + number: each for number, each in enumerate(writes, 1)}, True
+        return {before.main + number: write for number, write in enumerate(writes, 1)}, True
     found: dict[int, Write] = {}
     if before.main >= 0:
-        for number, each in enumerate(writes, 1):
-            if not each.is_sure or number > needed:
+        for number, matched in enumerate(writes, 1):
+            if not matched.is_sure or number > needed:
                 break
-            found[before.main + number] = each
-    for number, each in enumerate(reversed(writes), 1):
-        if not each.is_sure or after.main - number in found or (needed >= 0 and number > needed):
+            found[before.main + number] = matched
+    for number, matched in enumerate(reversed(writes), 1):
+        if not matched.is_sure or after.main - number in found or (needed >= 0 and number > needed):
             break
-        found[after.main - number] = each
+        found[after.main - number] = matched
     for main in range(max(before.main + 1, after.main - len(writes)), after.main):
         key = known_keys.get(main)
-        matching = [each for each in writes if any(change.key == key for change in each.changes)]
+        matching = [candidate for candidate in writes if any(change.key == key for change in candidate.changes)]
         if len(matching) == 1:
             found[main] = matching[0]
     return found, False
@@ -140,12 +140,12 @@ def _writes_between(
 
 def _without_failed(logged: LoggedWrites, writes: Sequence[Write]) -> list[Write]:
     """Remove transactions that expected an older revision of a key than the key had. Their condition was false."""
-    wanted = {key for each in writes for key in each.expected}
+    wanted = {key for candidate in writes for key in candidate.expected}
     if not wanted:
         return list(writes)
-    mains = {each.index: each.main for each in logged.anchors}
+    mains = {anchor.index: anchor.main for anchor in logged.anchors}
     newest: dict[bytes, tuple[int, bool]] = {}  # the revision of a key, 0 if it is deleted, and whether that is exact
-    successful, candidates = [], {each.index for each in writes}
+    successful, candidates = [], {candidate.index for candidate in writes}
     for write in logged.between(logged.first_index, writes[-1].index):
         if any(_is_false(newest.get(key), expected) for key, expected in write.expected.items()):
             continue
@@ -173,7 +173,7 @@ def _without_contradicted(logged: LoggedWrites, writes: Sequence[Write], before:
                 if 0 < expected <= before.main:
                     contradicted.add(unconfirmed[key].index)
                 del unconfirmed[key]
-    return [each for each in writes if each.index not in contradicted]
+    return [candidate for candidate in writes if candidate.index not in contradicted]
 
 
 def _is_false(newest: tuple[int, bool] | None, expected: int) -> bool:

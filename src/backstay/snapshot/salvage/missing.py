@@ -95,19 +95,19 @@ def count(
         if item.key in damaged:
             intact.add(item.key)
         tally.last = revision.main
-    lost = [each for key, each in damaged.items() if key not in intact]
-    gaps.reach(max(end, *(each.revision + 1 for each in lost), 0))
-    known |= {each.revision: each.user_key for each in lost if each.user_key}
+    lost = [damage for key, damage in damaged.items() if key not in intact]
+    gaps.reach(max(end, *(damage.revision + 1 for damage in lost), 0))
+    known |= {damage.revision: damage.user_key for damage in lost if damage.user_key}
     for main, key in known.items():
         tally.missing.append(Missing(main, main, key, superseded=newest.get(key, 0) > main))
-    tally.missing += [Missing(*each) for each in gaps.without(known)]
+    tally.missing += [Missing(*gap) for gap in gaps.without(known)]
     tally.missing += old.missing(explained)
-    unnamed = {each.revision for each in lost if each.revision <= compact and each.revision not in known}
+    unnamed = {damage.revision for damage in lost if damage.revision <= compact and damage.revision not in known}
     tally.missing += [Missing(main, main) for main in unnamed if main not in explained]
     # A loss after the last record leaves no gap. The branch has the first revision of the lost page, but not its last.
     if end > max(tally.last, compact) and end not in known:
         tally.missing.append(Missing(end, 0))
-    tally.missing.sort(key=lambda each: (each.first, each.key))
+    tally.missing.sort(key=lambda missing: (missing.first, missing.key))
     return tally
 
 
@@ -141,7 +141,7 @@ class _OldHoles:
 
 def holds(ranges: Sequence[tuple[int, int]], main: int) -> bool:
     """Whether `main` is in one of `ranges`, which are sorted and include both ends."""
-    position = bisect_right(ranges, main, key=lambda each: each[0])
+    position = bisect_right(ranges, main, key=lambda span: span[0])
     return position > 0 and main <= ranges[position - 1][1]
 
 

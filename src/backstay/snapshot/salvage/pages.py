@@ -116,10 +116,10 @@ class PageRecords:
             yield from self._in_hole(_EVERYTHING)
             return
         position = 0
-        for place, hole in zip(self._places, self.holes, strict=True):
-            yield from self._on_leaves(position, place)
+        for offset, hole in zip(self._places, self.holes, strict=True):
+            yield from self._on_leaves(position, offset)
             yield from self._in_hole(hole)
-            position = place
+            position = offset
         yield from self._on_leaves(position, len(self._leaves))
 
     def of_tree(self) -> Iterator[Item]:
@@ -196,7 +196,7 @@ class PageRecords:
 
     def _in_hole(self, hole: Hole) -> Iterator[Item]:
         """Merge the records that stray pages have for `hole`."""
-        waiting = [each for each in reversed(self._strays) if _meet(each.first, each.last, hole)]
+        waiting = [candidate for candidate in reversed(self._strays) if _meet(candidate.first, candidate.last, hole)]
         # For each page: the key of its next record, the page, that record, and the records after it.
         heads: list[tuple[bytes, _Stray, Item, Iterator[Item]]] = []
         begun: set[_Stray] = set()  # pages of which at least one record was already read

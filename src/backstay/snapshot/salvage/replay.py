@@ -89,7 +89,9 @@ def expected_revision(log: LogRemains) -> int:
     newest, written = 1, 0
     for body in _bodies(log.entries(log.first_index)):
         if isinstance(body, requests.Txn):
-            expected = (each.mod_revision or 0 for each in body.compare if each.target == CompareTarget.MOD)
+            expected = (
+                comparison.mod_revision or 0 for comparison in body.compare if comparison.target == CompareTarget.MOD
+            )
             newest = max(newest, max(expected, default=0) - written)
         written += isinstance(body, requests.Put | requests.DeleteRange | requests.Txn | requests.LeaseRevoke)
     return newest
@@ -99,7 +101,7 @@ def _state_of(newest: Mapping[bytes, Item], buckets: Buckets) -> StoreState:
     """A store with the newest records of only the keys that the log needs. So it is small even for a large database."""
     whole: dict[bytes, Mapping[bytes, bytes]] = {name: {} for name in schema.BUCKETS}
     whole |= buckets
-    whole[schema.KEY] = {each.key: each.value for each in newest.values()}
+    whole[schema.KEY] = {item.key: item.value for item in newest.values()}
     pages: list[bytes] = []
     built = bbolt.build(((name, sorted(whole[name].items())) for name in sorted(whole)), pages.extend)
     return load_state(bbolt.open_database(built.meta_pages + b"".join(pages)))
@@ -125,18 +127,22 @@ def _without_lost(replayed: Replayed, body: requests.Txn) -> requests.Txn:
     state, kept = replayed.state, []
     # An estimated revision of the store is too low by at most one revision for each applied entry.
     reach = state.revision + (replayed.entry_count if replayed.is_estimated else 0)
-    changed = {part.key for each in body.success if (part := each.put or each.delete_range) is not None}
-    for each in body.compare:
-        expected = each.mod_revision or 0
-        is_plain = each.target == CompareTarget.MOD and each.result == CompareResult.EQUAL and not each.range_end
+    changed = {part.key for operation in body.success if (part := operation.put or operation.delete_range) is not None}
+    for comparison in body.compare:
+        expected = comparison.mod_revision or 0
+        is_plain = (
+            comparison.target == CompareTarget.MOD
+            and comparison.result == CompareResult.EQUAL
+            and not comparison.range_end
+        )
         if is_plain and 1 < expected <= reach:
-            there = state.read(each.key)
+            there = state.read(comparison.key)
             if there is None or there.mod_revision < expected:
                 state.revision = Revision(max(state.revision, expected))
-                if each.key not in changed:
-                    replayed.lost[expected] = each.key
+                if comparison.key not in changed:
+                    replayed.lost[expected] = comparison.key
                 continue
-        kept.append(each)
+        kept.append(comparison)
     return replace(body, compare=tuple(kept))
 
 

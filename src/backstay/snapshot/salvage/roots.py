@@ -36,9 +36,9 @@ class Roots:
 
 def find_roots(database: Database) -> Roots:
     """Find the buckets of `database`. Raises no errors; buckets that cannot be found are absent."""
-    metas = [each for each in database.metas if isinstance(each, Meta) and each.root != NO_ROOT]
-    is_whole = all(isinstance(each, Meta) for each in database.metas)
-    for number, meta in enumerate(sorted(metas, key=lambda each: -each.transaction)):
+    metas = [candidate for candidate in database.metas if isinstance(candidate, Meta) and candidate.root != NO_ROOT]
+    is_whole = all(isinstance(candidate, Meta) for candidate in database.metas)
+    for number, meta in enumerate(sorted(metas, key=lambda candidate: -candidate.transaction)):
         headers = _listed(list(walk_tree(database, meta.root)))
         if headers:
             return Roots(headers, is_whole and number == 0, True, f"transaction {meta.transaction}")

@@ -52,7 +52,7 @@ class Salvage:
     @property
     def revision(self) -> Revision:
         """The newest revision that is known to have existed."""
-        missing = max((max(each.first, each.last) for each in self.tally.missing), default=0)
+        missing = max((max(gap.first, gap.last) for gap in self.tally.missing), default=0)
         return Revision(max(self.tally.last, self.compact_revision, missing, 1))
 
     @property

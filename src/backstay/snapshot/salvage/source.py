@@ -41,8 +41,8 @@ class DamagedStore:
 
     def require_unchanged(self) -> None:
         """Raise `SOURCE_CHANGED` if any file was written to since it was opened."""
-        for each in self.files:
-            each.require_unchanged()
+        for file in self.files:
+            file.require_unchanged()
 
 
 @contextmanager
@@ -90,10 +90,10 @@ def _is_as_saved(file: Buffer, progress: Progress) -> bool:
 
 def _directory(opened: ExitStack, path: Path, unpacking: Unpacking) -> DamagedStore:
     member = member_directory(path)
-    place, notes = member / "snap" / "db", list[str]()
+    database_path, notes = member / "snap" / "db", list[str]()
     database, size, files = empty_database(), 0, list[MappedFile]()
-    if place.exists():
-        file = MappedFile(place, refuse_in_use=True)
+    if database_path.exists():
+        file = MappedFile(database_path, refuse_in_use=True)
         opened.callback(file.close)
         size = file.size
         files.append(file)
@@ -104,7 +104,7 @@ def _directory(opened: ExitStack, path: Path, unpacking: Unpacking) -> DamagedSt
     else:
         notes.append("there is no database")
     segments = list(map_segments(opened, unpacking.log_of(path) or member / "wal"))
-    log = LogRemains(Segment(each.path.name, each.buffer) for each in segments)
-    described_log = f"log {size_text(sum(each.size for each in segments))}" if segments else "no log"
+    log = LogRemains(Segment(segment.path.name, segment.buffer) for segment in segments)
+    described_log = f"log {size_text(sum(segment.size for segment in segments))}" if segments else "no log"
     description = f"{path} (database {size_text(size)}, {described_log})"
     return DamagedStore(path, description, database, log, tuple(notes), (*files, *segments))

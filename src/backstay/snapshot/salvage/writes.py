@@ -63,7 +63,7 @@ class LoggedWrites:
 
     def _latest(self, index: int) -> int:
         """The highest revision that the entry at `index` can have created."""
-        position = bisect_left(self.anchors, index, key=lambda each: each.index)
+        position = bisect_left(self.anchors, index, key=lambda candidate: candidate.index)
         anchor = self.anchors[min(position, len(self.anchors) - 1)]
         return anchor.main + max(0, index - anchor.index)
 
@@ -85,12 +85,14 @@ def write_of(entry: LogEntry) -> Write | None:
     if not isinstance(body, requests.Txn) or not any(map(_writes, (*body.success, *body.failure))):
         return None
     expected = {
-        each.key: each.mod_revision or 0
-        for each in body.compare
-        if each.target == CompareTarget.MOD and each.result == CompareResult.EQUAL and not each.range_end
+        comparison.key: comparison.mod_revision or 0
+        for comparison in body.compare
+        if comparison.target == CompareTarget.MOD
+        and comparison.result == CompareResult.EQUAL
+        and not comparison.range_end
     }
     changes = _changes(body.success) if not any(map(_writes, body.failure)) else ()
-    is_sure = any(each.value is not None or expected.get(each.key) for each in changes)
+    is_sure = any(change.value is not None or expected.get(change.key) for change in changes)
     return Write(entry.index, changes, expected, is_sure and len(expected) == len(body.compare))
 
 
@@ -101,7 +103,7 @@ def _writes(operation: Operation) -> bool:
 def _changes(operations: Iterable[Operation]) -> tuple[Change, ...]:
     """The changes of `operations`; empty if the keys and values of any operation are not in the log."""
     changes = []
-    for put, deletion, nested in ((each.put, each.delete_range, each.txn) for each in operations):
+    for put, deletion, nested in ((operation.put, operation.delete_range, operation.txn) for operation in operations):
         if put is not None and not (put.ignore_value or put.ignore_lease):
             changes.append(Change(put.key, put.value, put.lease))
         elif deletion is not None and not deletion.range_end:

@@ -52,8 +52,8 @@ def _elements(salvage: Salvage) -> Iterator[BucketElement]:
     """All buckets except `key`. Buckets that are lost become empty buckets, as in a new store."""
     entries = {name: dict(salvage.entries.get(name, {})) for name in {*schema.BUCKETS, *salvage.entries} - {schema.KEY}}
     leases = entries[schema.LEASE]
-    for each in set(salvage.tally.leases.values()) - {0}:
-        key, value = schema.encode_lease(Lease(LeaseId(each), MISSING_LEASE_SECONDS))
+    for lease in set(salvage.tally.leases.values()) - {0}:
+        key, value = schema.encode_lease(Lease(LeaseId(lease), MISSING_LEASE_SECONDS))
         leases.setdefault(key, value)
     entries[schema.META] = _meta(salvage, entries[schema.META])
     for name in sorted(entries):
@@ -76,7 +76,7 @@ def _refuse_unsound(written: Path, target: Path, progress: Progress) -> None:
     """Raise `RESTORE_UNPROVEN` if the new file fails the verification, because a server would not notice the damage."""
     with open_file(written) as store:
         verification = verify(store, Level.COHERENT, progress=progress)
-    wrong = [str(each) for each in verification.findings if each.severity is Severity.ERROR]
+    wrong = [str(finding) for finding in verification.findings if finding.severity is Severity.ERROR]
     if wrong:
         raise errors.RESTORE_UNPROVEN.error(
             "backstay deleted the salvaged file, because it failed the verification",

@@ -92,17 +92,17 @@ def _others(
     """
     statuses = {health.endpoint: health.status for health in healths if health.status is not None}
     passed_over = {own} | {status.header.member_id for status in statuses.values() if status.is_learner}
-    places: dict[MemberId, Endpoint] = {}
+    endpoints: dict[MemberId, Endpoint] = {}
     for endpoint, status in statuses.items():
         if status.header.member_id not in passed_over:
-            places.setdefault(status.header.member_id, endpoint)
+            endpoints.setdefault(status.header.member_id, endpoint)
     unknown: BackstayError | None = None
     try:
         # A serializable read, because a cluster without a quorum needs its snapshot most.
         for member in client.cluster.members(linearizable=False).members:
             if member.member_id not in passed_over and not member.is_learner and member.client_urls:
-                places.setdefault(member.member_id, Endpoint.parse(member.client_urls[0]))
+                endpoints.setdefault(member.member_id, Endpoint.parse(member.client_urls[0]))
     except BackstayError as problem:
         unknown = problem
-    asked = (clients.hashes(endpoint, member_id) for member_id, endpoint in places.items())
-    return tuple(replace(each, ask=answers_only_of(each.member_id, each.ask)) for each in asked), unknown
+    asked = (clients.hashes(endpoint, member_id) for member_id, endpoint in endpoints.items())
+    return tuple(replace(source, ask=answers_only_of(source.member_id, source.ask)) for source in asked), unknown

@@ -104,15 +104,15 @@ def _prove(
         )
         inspection = dataclasses.replace(inspection, trailer=Trailer.RIGHT)
         checks = judge(inspection, Level.COHERENT, opening=store.findings)
-        found = [each for check in checks for each in check.findings]
-        damage = [each for each in found if each.severity is Severity.ERROR]
+        found = [finding for check in checks for finding in check.findings]
+        damage = [finding for finding in found if finding.severity is Severity.ERROR]
         if damage:
             more = [f"... and {len(damage) - _SHOWN} more"] if len(damage) > _SHOWN else []
             raise _refused("\n".join([*map(str, damage[:_SHOWN]), *more]), source)
         file_hash = _hashes_of(store, inspection)
         compared = [members.compare(answer.result(), revision, compact_revision, file_hash) for answer in answers]
     _refuse_differences(source, compared[0], compared[1:])
-    found = [each for each in found if each.code != coherence.RELEASE_SUSPECT.code]
+    found = [finding for finding in found if finding.code != coherence.RELEASE_SUSPECT.code]
     found += _doubts(source, inspection, etcd_version, compared)
     return SaveProof(inspection, reached(checks, Level.COHERENT), tuple(checks), tuple(compared), tuple(found))
 
@@ -139,12 +139,12 @@ def _refuse_differences(source: HashSource, own: Comparison, others: Sequence[Co
             why=own.why,
             next_step="save from another member, and compare all members with `etcdctl endpoint hashkv --cluster`",
         )
-    different = [each for each in others if each.verdict is Verdict.DIFFERENT]
+    different = [comparison for comparison in others if comparison.verdict is Verdict.DIFFERENT]
     if different:
         raise errors.MEMBERS_DISAGREE.error(
             f"not all members have the same keys as {source}",
-            where=", ".join(each.endpoint for each in different),
-            why="\n".join(f"{each.endpoint}: {each.why}" for each in different),
+            where=", ".join(comparison.endpoint for comparison in different),
+            why="\n".join(f"{comparison.endpoint}: {comparison.why}" for comparison in different),
             next_step="do not compact or restart any member; save a snapshot of each member with "
             "`--endpoints MEMBER --skip-other-members`, and compare the snapshots to find the member that differs",
         )
@@ -156,10 +156,10 @@ def _doubts(
     doubts: list[Finding] = []
     if etcd_version and any(coherence.check_release(inspection, etcd_version)):
         doubts.append(MEMBER_RELEASE_SUSPECT.at(str(source), f"the member runs etcd {etcd_version}"))
-    for position, each in enumerate(compared):
-        if each.verdict is Verdict.NOT_COMPARED:
+    for position, comparison in enumerate(compared):
+        if comparison.verdict is Verdict.NOT_COMPARED:
             kind = MEMBER_NOT_COMPARED if position else HASH_NOT_COMPARED
-            doubts.append(kind.at(each.endpoint, each.why))
+            doubts.append(kind.at(comparison.endpoint, comparison.why))
     return doubts
 
 

@@ -87,9 +87,11 @@ class RepositorySource(Closing):
     def items_of(self, keys: Sequence[bytes], revision: Revision = NEWEST) -> Iterator[KeyValue]:
         wanted, at = frozenset(keys), self._checked(revision)
         found = (
-            each for first, last in self._view.neighbours(keys) for each in self._view.alive(at, first, last + b"\0")
+            record
+            for first, last in self._view.neighbours(keys)
+            for record in self._view.alive(at, first, last + b"\0")
         )
-        return (mvcc.decode_key_value(each.value) for each in found if each.key in wanted and self._shows(each))
+        return (mvcc.decode_key_value(record.value) for record in found if record.key in wanted and self._shows(record))
 
     def differing_items(
         self, revision: Revision, other: RepositorySource, other_revision: Revision

@@ -151,13 +151,13 @@ def grant_permission(access: AccessRules, request: requests.RoleGrantPermission)
     role = _role(access, request.name)
     permission = Permission(permission_type(given.kind), given.key, given.range_end)
     # As in etcd, only the first permission with this key is compared. If it has another range, a second permission is added.
-    same_key = [at for at, each in enumerate(role.permissions) if each.key == given.key]
+    same_key = [at for at, granted in enumerate(role.permissions) if granted.key == given.key]
     permissions = list(role.permissions)
     if same_key and permissions[same_key[0]].range_end == given.range_end:
         permissions[same_key[0]] = permission
     else:
         permissions.append(permission)
-        permissions.sort(key=lambda each: each.key)
+        permissions.sort(key=lambda granted: granted.key)
     access.roles[role.name] = replace(role, permissions=tuple(permissions))
     access.revision += 1
 
@@ -166,7 +166,7 @@ def revoke_permission(access: AccessRules, request: requests.RoleRevokePermissio
     """Remove the permissions over exactly this range from a role."""
     role = _role(access, request.role)
     wanted = (request.key, request.range_end)
-    kept = tuple(each for each in role.permissions if (each.key, each.range_end) != wanted)
+    kept = tuple(permission for permission in role.permissions if (permission.key, permission.range_end) != wanted)
     if len(kept) == len(role.permissions):
         raise Refused(refusals.PERMISSION_NOT_GRANTED)
     access.roles[role.name] = replace(role, permissions=kept)
@@ -188,7 +188,7 @@ def _role(access: AccessRules, name: str) -> Role:
 
 
 def _without_role(user: User, role: str) -> User:
-    return replace(user, roles=tuple(each for each in user.roles if each != role))
+    return replace(user, roles=tuple(granted for granted in user.roles if granted != role))
 
 
 def _password(access: AccessRules, name: str, plain: str, hashed: str) -> bytes:

@@ -95,7 +95,9 @@ def change_alarm(state: StoreState, request: requests.Alarm) -> AlarmAnswer:
     """Raise, lower or list alarms."""
     alarm = Alarm(MemberId(request.member_id), request.kind)
     if request.action == AlarmAction.GET:
-        return AlarmAnswer(tuple(sorted(each for each in state.alarms if request.kind in (AlarmType.NONE, each.kind))))
+        return AlarmAnswer(
+            tuple(sorted(raised for raised in state.alarms if request.kind in (AlarmType.NONE, raised.kind)))
+        )
     if request.action == AlarmAction.ACTIVATE:
         if request.kind == AlarmType.NONE:
             return AlarmAnswer(())
@@ -114,7 +116,7 @@ def _unknown(cluster: Membership, change: ConfChange) -> bool:
 
 
 def _refuse_used_urls(cluster: Membership, member: Member) -> None:
-    used = {url for each in cluster.members.values() if each.id != member.id for url in each.peer_urls}
+    used = {url for other in cluster.members.values() if other.id != member.id for url in other.peer_urls}
     if used & set(member.peer_urls):
         raise Refused(refusals.PEER_URL_EXISTS)
 
@@ -122,8 +124,11 @@ def _refuse_used_urls(cluster: Membership, member: Member) -> None:
 def _configure(cluster: Membership, identifier: MemberId, *, votes: bool | None) -> None:
     """Change the raft configuration: make the member a voter (True) or a learner (False), or remove it (None)."""
     before = cluster.conf_state or ConfState(
-        tuple(sorted(cluster.voters)), tuple(sorted(each.id for each in cluster.members.values() if each.is_learner))
+        tuple(sorted(cluster.voters)),
+        tuple(sorted(member.id for member in cluster.members.values() if member.is_learner)),
     )
-    voters = {each for each in before.voters if each != identifier} | ({identifier} if votes else set())
-    learners = {each for each in before.learners if each != identifier} | ({identifier} if votes is False else set())
+    voters = {voter for voter in before.voters if voter != identifier} | ({identifier} if votes else set())
+    learners = {learner for learner in before.learners if learner != identifier} | (
+        {identifier} if votes is False else set()
+    )
     cluster.conf_state = replace(before, voters=tuple(sorted(voters)), learners=tuple(sorted(learners)))

@@ -43,11 +43,11 @@ def checkpoint(state: StoreState, request: requests.LeaseCheckpoint) -> None:
     """Store the remaining times of some leases. Before cluster version 3.6, etcd keeps these times only in memory by default."""
     if not _persists_checkpoints(state.cluster.version):
         return
-    for each in request.checkpoints:
-        lease = state.leases.granted.get(LeaseId(each.id))
+    for time in request.checkpoints:
+        lease = state.leases.granted.get(LeaseId(time.id))
         if lease is None:
             raise Refused(refusals.LEASE_NOT_FOUND)
-        state.leases.granted[lease.id] = replace(lease, remaining_ttl=each.remaining_ttl)
+        state.leases.granted[lease.id] = replace(lease, remaining_ttl=time.remaining_ttl)
 
 
 def _persists_checkpoints(cluster_version: str) -> bool:

@@ -53,7 +53,11 @@ def operations_of(txn: requests.Txn) -> Iterator[requests.Operation]:
 def _choose(state: StoreState, txn: requests.Txn) -> _Path:
     succeeded = all(_holds(state, compare) for compare in txn.compare)
     operations = txn.success if succeeded else txn.failure
-    return _Path(succeeded, operations, tuple(_choose(state, each.txn) for each in operations if each.txn is not None))
+    return _Path(
+        succeeded,
+        operations,
+        tuple(_choose(state, operation.txn) for operation in operations if operation.txn is not None),
+    )
 
 
 def _holds(state: StoreState, compare: requests.Compare) -> bool:

@@ -51,14 +51,14 @@ class Founder:
 def found_store(directory: Path, founder: Founder, disk: StoreDisk) -> None:
     """Make `directory` a data directory; it must not contain `member` yet. Raises the errors of `durable_directory`."""
     with translated(directory):
-        for missing in reversed([each for each in (directory, *directory.parents) if not each.exists()]):
+        for missing in reversed([ancestor for ancestor in (directory, *directory.parents) if not ancestor.exists()]):
             disk.make_directory(missing, DIRECTORY_MODE)  # etcd also creates missing parent directories
             disk.sync_directory(missing.parent)
-        with durable_directory(disk, directory / MEMBER, mode=DIRECTORY_MODE) as place:
+        with durable_directory(disk, directory / MEMBER, mode=DIRECTORY_MODE) as temporary:
             for name in (SNAP, WAL):
-                disk.make_directory(place / name, DIRECTORY_MODE)
-            write_database(place / SNAP / DATABASE, _buckets(founder.member), disk)
-            write_durable(disk, place / WAL / FIRST_SEGMENT, first_log(founder), mode=FILE_MODE)
+                disk.make_directory(temporary / name, DIRECTORY_MODE)
+            write_database(temporary / SNAP / DATABASE, _buckets(founder.member), disk)
+            write_durable(disk, temporary / WAL / FIRST_SEGMENT, first_log(founder), mode=FILE_MODE)
 
 
 def write_database(path: Path, buckets: Buckets, disk: StoreDisk) -> None:

@@ -115,7 +115,7 @@ class Journal:
 
     def segments(self) -> list[SegmentName]:
         """The segments of the log, in order."""
-        names = (parse_segment_name(each.name) for each in self._directory.iterdir())
+        names = (parse_segment_name(path.name) for path in self._directory.iterdir())
         return sorted(name for name in names if name is not None)
 
     def close(self) -> None:

@@ -214,12 +214,12 @@ class PythonLogWriter:
 
     def _write(self, records: list[LogEntry | SnapshotRecord]) -> None:
         frames: list[bytes] = []
-        for each in records:
-            if isinstance(each, LogEntry):
-                frames.append(self._encoder.entry(each))
-                self._durable_index = each.index
+        for record in records:
+            if isinstance(record, LogEntry):
+                frames.append(self._encoder.entry(record))
+                self._durable_index = record.index
             else:
-                frames.append(self._encoder.snapshot(each))
+                frames.append(self._encoder.snapshot(record))
         if self._durable_index != self._state.commit:
             self._state = self._state._replace(commit=self._durable_index)
             frames.append(self._encoder.state(self._state))

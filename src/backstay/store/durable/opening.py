@@ -122,19 +122,19 @@ def open_store(directory: Path, *, disk: StoreDisk | None = None, options: Store
             locks.take(directory)
         _refuse_lost_log(directory)
         _rebuild_missing_database(directory / MEMBER, disk)
-        path, log_place = directory / MEMBER / SNAP / DATABASE, directory / MEMBER / WAL
-        _lock_files(locks, path, log_place)
+        path, wal_dir = directory / MEMBER / SNAP / DATABASE, directory / MEMBER / WAL
+        _lock_files(locks, path, wal_dir)
         # A killed process may have renamed a file without a sync. Sync the directories before anything is acknowledged.
-        for place in (log_place, path.parent, directory / MEMBER, directory):
-            disk.sync_directory(place)
+        for folder in (wal_dir, path.parent, directory / MEMBER, directory):
+            disk.sync_directory(folder)
         database, state, log = _read(directory, opened)
         check_keys(directory, state, options.sealing, options.given_up)
         start = _journal_start(directory, state, log)
-        _cut_torn_tail(log_place, log, disk)
-        journal = Journal(log_place, start, disk, locks, segment_size=options.segment_size)
-        found = [each for each in log.findings if each.severity is not Severity.ERROR]
+        _cut_torn_tail(wal_dir, log, disk)
+        journal = Journal(wal_dir, start, disk, locks, segment_size=options.segment_size)
+        found = [finding for finding in log.findings if finding.severity is not Severity.ERROR]
         is_foreign = any(
-            each.kind is EntryType.NORMAL and not each.data for each in log.entries
+            entry.kind is EntryType.NORMAL and not entry.data for entry in log.entries
         )  # a new leader's entry
         store = DurableStore(
             directory, database, state, journal, start.metadata, locks, disk, found, has_foreign_entries=is_foreign
@@ -163,26 +163,26 @@ def check_store(directory: Path, options: StoreOptions | None = None) -> None:
         _journal_start(directory, state, log)
 
 
-def _lock_files(locks: DirectoryLocks, database: Path, log_place: Path) -> None:
+def _lock_files(locks: DirectoryLocks, database: Path, wal_dir: Path) -> None:
     locks.take(database)
-    for name in sorted(log_place.iterdir()):
+    for name in sorted(wal_dir.iterdir()):
         if parse_segment_name(name.name) is not None:
             locks.take(name)
 
 
 def _read(directory: Path, opened: contextlib.ExitStack) -> tuple[Database, StoreState, Log]:
     """Read the database and the log, and apply the whole log to the state. The database stays mapped until `opened` closes."""
-    path, log_place = directory / MEMBER / SNAP / DATABASE, directory / MEMBER / WAL
+    path, wal_dir = directory / MEMBER / SNAP / DATABASE, directory / MEMBER / WAL
     database = open_base(path)
     opened.callback(unmap, database.buffer)
     with _errors_name(path):
         known = consistent_index(database)
-    log = read_segments(log_place, known)
+    log = read_segments(wal_dir, known)
     _refuse_damage(directory, database, log)
     with _errors_name(path):
         state = load_state(database)
     release_pages(database.buffer)
-    replay(state, log.entries, log_place)
+    replay(state, log.entries, wal_dir)
     return database, state, log
 
 
@@ -197,12 +197,12 @@ def _errors_name(path: Path) -> Iterator[None]:
 
 
 def _refuse_lost_log(directory: Path) -> None:
-    place = directory / MEMBER / WAL
-    if not place.is_dir() or not any(parse_segment_name(each.name) for each in place.iterdir()):
+    wal_dir = directory / MEMBER / WAL
+    if not wal_dir.is_dir() or not any(parse_segment_name(path.name) for path in wal_dir.iterdir()):
         raise errors.LOG_INVALID.error(
             f"the log of `{directory}` is missing",
-            where=str(place),
-            why="the directory contains no .wal files" if place.is_dir() else "the directory does not exist",
+            where=str(wal_dir),
+            why="the directory contains no .wal files" if wal_dir.is_dir() else "the directory does not exist",
             next_step="copy the .wal files back if you still have them, "
             "or restore a snapshot: `backstay snapshot restore FILE --data-dir NEW/`",
         )
@@ -263,7 +263,7 @@ def _journal_start(directory: Path, state: StoreState, log: Log) -> JournalStart
     assert log.metadata is not None and log.end is not None  # otherwise, `_refuse_damage` has raised an error
     members = state.cluster.members
     if not state.cluster.is_single:
-        names = ", ".join(each.name or hex_id(each.id) for each in members.values())
+        names = ", ".join(member.name or hex_id(member.id) for member in members.values())
         raise errors.DIRECTORY_SEVERAL_MEMBERS.error(
             f"`{directory}` belongs to a cluster of {len(members)} members",
             where=str(directory),
@@ -285,10 +285,10 @@ def _journal_start(directory: Path, state: StoreState, log: Log) -> JournalStart
     return JournalStart(log.end, log.metadata, hard_state, log.last_index)
 
 
-def _cut_torn_tail(place: Path, log: Log, disk: StoreDisk) -> None:
+def _cut_torn_tail(wal_dir: Path, log: Log, disk: StoreDisk) -> None:
     if log.torn is None:
         return
-    descriptor = disk.open(place / log.torn.segment)
+    descriptor = disk.open(wal_dir / log.torn.segment)
     try:
         disk.truncate(descriptor, log.torn.offset)
         disk.sync(descriptor)

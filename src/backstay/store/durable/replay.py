@@ -66,7 +66,7 @@ def read_segments(directory: Path, from_index: int, *, newest: Callable[[Path], 
     `newest` opens the last segment, which another process may truncate at any time: use `map_written` for a log that our own server
     writes, and `copied` for the log of any other server. Raises `SOURCE_CHANGED` if an older segment is cut short while it is read.
     """
-    names = sorted(each.name for each in directory.iterdir() if wal.parse_segment_name(each.name) is not None)
+    names = sorted(path.name for path in directory.iterdir() if wal.parse_segment_name(path.name) is not None)
     segments: list[Segment] = []
     guards: list[native.extension.MappedPages] = []
     try:
@@ -76,7 +76,7 @@ def read_segments(directory: Path, from_index: int, *, newest: Callable[[Path], 
             if native.absent is None and segment.data:
                 guards.append(native.extension.MappedPages(segment.data))
         log = wal.read_log(segments, from_index=from_index)
-        if any(each.lacks_pages for each in guards):
+        if any(pages.lacks_pages for pages in guards):
             raise errors.SOURCE_CHANGED.error(
                 f"another process changed `{directory}` while backstay read the files", where=str(directory)
             )

@@ -55,7 +55,10 @@ def is_sealed(store: DurableStore, sealing: Sealing) -> bool:
         return note is wanted
     if note.rule != wanted.rule or store.has_foreign_entries:
         return False
-    return all(each.tombstone or sealing.is_current(item.key, item.value) for each, item in store.state.records())
+    return all(
+        revision_key.tombstone or sealing.is_current(item.key, item.value)
+        for revision_key, item in store.state.records()
+    )
 
 
 def both_keys(state: StoreState, sealing: Sealing) -> SealingNote:

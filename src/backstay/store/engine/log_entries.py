@@ -54,4 +54,4 @@ def encode_update(key: bytes, mod_revision: int, value: bytes) -> bytes:
     put = protowire.bytes_field(2, point + protowire.optional_bytes(2, value))
     compare = b"".join((b"\x10\x02", protowire.bytes_field(3, key), b"\x30", protowire.varint(mod_revision)))
     parts = (b"\x0a", compare), (b"\x12", put), (b"\x1a", protowire.bytes_field(1, point))
-    return b"".join(part for mark, each in parts for part in (mark, protowire.varint(len(each)), each))
+    return b"".join(part for mark, payload in parts for part in (mark, protowire.varint(len(payload)), payload))

@@ -33,7 +33,7 @@ def check_shape(body: Message, max_operations: int) -> None:
 
 def is_read_only(txn: requests.Txn) -> bool:
     """Whether a transaction contains only ranges. A nested transaction counts as a write, as in etcd."""
-    return all(each.range is not None for each in (*txn.success, *txn.failure))
+    return all(operation.range is not None for operation in (*txn.success, *txn.failure))
 
 
 _READS = (requests.UserGet, requests.UserList, requests.RoleGet, requests.RoleList, requests.AuthStatus, requests.Range)
@@ -92,8 +92,8 @@ def _cannot_collide(operations: tuple[Operation, ...]) -> bool:
     """Whether a quick check shows that the branch writes no key twice. This is true for most transactions."""
     if len(operations) <= 1:
         return not operations or operations[0].txn is None
-    puts = [each.put.key for each in operations if each.put is not None]
-    others = sum(each.range is not None for each in operations)
+    puts = [operation.put.key for operation in operations if operation.put is not None]
+    others = sum(operation.range is not None for operation in operations)
     return len(puts) + others == len(operations) and len(set(puts)) == len(puts)
 
 
@@ -104,7 +104,7 @@ def _written(operations: tuple[Operation, ...]) -> tuple[set[bytes], RangeSet]:
     transaction are not compared with the deletes of later nested transactions, and no put is compared with a delete that has no
     upper bound.
     """
-    deleted = [RangeSet(key_range(*_deleted(each)) for each in operations if _deleted(each)[0])]
+    deleted = [RangeSet(key_range(*_deleted(request)) for request in operations if _deleted(request)[0])]
     puts: set[bytes] = set()
     for operation in operations:
         if operation.txn is None:
@@ -122,7 +122,7 @@ def _written(operations: tuple[Operation, ...]) -> tuple[set[bytes], RangeSet]:
             if key in puts or _hit({key}, deleted):
                 raise Refused(refusals.DUPLICATE_KEY)
             puts.add(key)
-    return puts, RangeSet(each for ranges in deleted for each in ranges)
+    return puts, RangeSet(deleted_range for ranges in deleted for deleted_range in ranges)
 
 
 def _deleted(operation: Operation) -> tuple[bytes, bytes]:

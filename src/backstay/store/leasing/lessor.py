@@ -42,7 +42,7 @@ class Lessor:
         self._deadlines.pop(lease, None)
         # Make a new heap if most of its entries belong to revoked leases.
         if len(self._alarms) > 2 * len(self._deadlines) + _SPARE_ALARMS:
-            self._alarms = [(deadline, each) for each, deadline in self._deadlines.items()]
+            self._alarms = [(deadline, lease_id) for lease_id, deadline in self._deadlines.items()]
             heapify(self._alarms)
 
     def remaining(self, lease: LeaseId) -> float:

@@ -59,7 +59,7 @@ class Sealing:
         self._choose = choose
         self._wraps = wraps
         self._is_outdated = is_outdated
-        self._labels = tuple(each.label for each in ciphers)
+        self._labels = tuple(cipher.label for cipher in ciphers)
         newest = self.writers[0] if self.writers else None
         self._encode = (
             newest.encode_opened if native.absent is None and isinstance(newest, native.extension.ValueCipher) else None
@@ -73,7 +73,7 @@ class Sealing:
     @property
     def writer_names(self) -> list[str]:
         """The names of the keys that seal new values."""
-        return [name_of(each.label) for each in self.writers]
+        return [name_of(writer.label) for writer in self.writers]
 
     @property
     def lost_names(self) -> tuple[str, ...]:
@@ -140,7 +140,7 @@ class Sealing:
 
     def note(self) -> SealingNote | None:
         """The note for a store whose values are all sealed as the rule demands; None if all are plain."""
-        probes = (*(each.seal(_PROBE_KEY, _PROBE) for each in self.writers), *self._lost_probes)
+        probes = (*(writer.seal(_PROBE_KEY, _PROBE) for writer in self.writers), *self._lost_probes)
         return SealingNote(probes, self.rule) if probes else None
 
     def unopened(self, note: SealingNote) -> list[bytes]:
@@ -160,5 +160,5 @@ class Sealing:
 def _native(ciphers: Sequence[ValueCipher]) -> list[native.extension.ValueCipher] | None:
     if native.absent is not None:
         return None
-    found = [each for each in ciphers if isinstance(each, native.extension.ValueCipher)]
+    found = [cipher for cipher in ciphers if isinstance(cipher, native.extension.ValueCipher)]
     return found if len(found) == len(ciphers) else None

@@ -142,9 +142,9 @@ class WatchHub:
             if self._state.sealing is not None:
                 group = [(self._opened(item), before and self._opened(before)) for item, before in group]
             main = Revision(group[-1][0].mod_revision)
-            for each in ranges:
-                each.last_event = self._count
-                without_previous, with_previous = each.for_puts()
+            for watchers in ranges:
+                watchers.last_event = self._count
+                without_previous, with_previous = watchers.for_puts()
                 if without_previous:
                     events = [_new_event(WatchEvent, (False, item, None)) for item, _ in group]
                     self._ready.append((without_previous, WatchBatch(main, tuple(events))))
@@ -163,7 +163,7 @@ class WatchHub:
         self._count += 1
         for revision, item in records:
             event: dict[bool, WatchEvent] = {}  # the event with the previous value, and without it
-            for watcher in chain.from_iterable(each.watchers for each in self._index.matching(item.key)):
+            for watcher in chain.from_iterable(watchers.watchers for watchers in self._index.matching(item.key)):
                 if watcher.wants(is_deletion=revision.tombstone):
                     previous = watcher.spec.previous
                     if previous not in event:
@@ -178,7 +178,7 @@ class WatchHub:
     def _start_future(self, main: int) -> None:
         """Change the state of watchers from future to synced if they start at revision `main`."""
         if self._future:
-            for watcher in [each for each in self._future if each.next_revision <= main]:
+            for watcher in [waiting for waiting in self._future if waiting.next_revision <= main]:
                 del self._future[watcher]
                 self._index.add(watcher)
 
@@ -253,7 +253,7 @@ class WatchHub:
     def _drop_ready(self, watcher: Watcher) -> None:
         """Remove the watcher from all batches that are ready to be sent."""
         if any(watcher in watchers for watchers, _ in self._ready):
-            kept = (([each for each in watchers if each is not watcher], batch) for watchers, batch in self._ready)
+            kept = (([other for other in watchers if other is not watcher], batch) for watchers, batch in self._ready)
             self._ready = [delivery for delivery in kept if delivery[0]]
 
     def _is_caught_up(self, watcher: Watcher) -> bool:

@@ -68,13 +68,13 @@ def lines(*texts: str) -> str:
 
 def box(header: tuple[str, ...], rows: list[tuple[object, ...]]) -> str:
     """A table as etcdctl 3.7 prints it: headers are in capitals, with spaces instead of underscores."""
-    return etcd_tables.table([each.upper().replace("_", " ") for each in header], rows, NEWEST_STYLE)
+    return etcd_tables.table([title.upper().replace("_", " ") for title in header], rows, NEWEST_STYLE)
 
 
 def header_lines(header: rpc.ResponseHeader, *, is_hex: bool) -> list[str]:
     """The lines that begin every answer in the format `fields`; a revision of 0 is left out."""
     numbers = (header.cluster_id, header.member_id)
-    cluster, member = (hex_id(each) if is_hex else str(each) for each in numbers)
+    cluster, member = (hex_id(number) if is_hex else str(number) for number in numbers)
     rows = [f'"ClusterID" : {cluster}', f'"MemberID" : {member}']
     if header.revision > 0:
         rows.append(f'"Revision" : {header.revision}')
@@ -95,7 +95,7 @@ def key_value_lines(item: kv.KeyValue, *, is_hex: bool, prefix: str = "") -> lis
 
 def key_value_text(item: kv.KeyValue, *, is_hex: bool, value_only: bool = False) -> list[str]:
     """A key with its value in the format `simple`: two lines."""
-    written = [_in_hex(each) if is_hex else text_of(each) for each in (item.key, item.value)]
+    written = [_in_hex(data) if is_hex else text_of(data) for data in (item.key, item.value)]
     return written[1:] if value_only else written
 
 

@@ -44,12 +44,13 @@ class Health:
 def health_answer(healths: Sequence[Health]) -> Printable:
     """For `endpoint health`. With `simple`, unhealthy endpoints go to stderr: see `unhealthy_lines`."""
     return Printable(
-        lambda: lines(*(_healthy_line(each) for each in healths if each.is_healthy)),
-        fields=lambda: lines(*(row for each in healths for row in _health_lines(each))),
+        lambda: lines(*(_healthy_line(health) for health in healths if health.is_healthy)),
+        fields=lambda: lines(*(row for health in healths for row in _health_lines(health))),
         table=lambda: box(
-            HEALTH_HEADER, [(each.endpoint, truth(each.is_healthy), each.took, each.problem) for each in healths]
+            HEALTH_HEADER,
+            [(health.endpoint, truth(health.is_healthy), health.took, health.problem) for health in healths],
         ),
-        json=lambda: [_health_json(each) for each in healths],
+        json=lambda: [_health_json(health) for health in healths],
     )
 
 
@@ -60,30 +61,32 @@ def _healthy_line(health: Health) -> str:
 def unhealthy_lines(healths: Sequence[Health]) -> list[str]:
     """The lines about unhealthy endpoints, which the format `simple` prints on stderr."""
     return [
-        f"{each.endpoint} is unhealthy: failed to commit proposal: {each.problem}"
-        for each in healths
-        if not each.is_healthy
+        f"{health.endpoint} is unhealthy: failed to commit proposal: {health.problem}"
+        for health in healths
+        if not health.is_healthy
     ]
 
 
 def status_answer(statuses: Sequence[tuple[str, rpc.StatusResponse]], *, is_hex: bool) -> Printable:
     """For `endpoint status`."""
     return Printable(
-        lambda: lines(*(etcd_tables.simple(_status_row(*each)) for each in statuses)),
-        fields=lambda: lines(*(row for each in statuses for row in _status_lines(*each, is_hex))),
-        table=lambda: box(STATUS_HEADER, [_status_row(*each) for each in statuses]),
+        lambda: lines(*(etcd_tables.simple(_status_row(*endpoint_status)) for endpoint_status in statuses)),
+        fields=lambda: lines(*(row for endpoint_status in statuses for row in _status_lines(*endpoint_status, is_hex))),
+        table=lambda: box(STATUS_HEADER, [_status_row(*endpoint_status) for endpoint_status in statuses]),
         json=lambda: [{"Endpoint": endpoint, "Status": go.json_of(status)} for endpoint, status in statuses] or None,
     )
 
 
 def hash_answer(hashes: Sequence[tuple[str, rpc.HashKVResponse]], *, is_hex: bool) -> Printable:
     """For `endpoint hashkv`."""
-    rows: list[tuple[object, ...]] = [(endpoint, each.hash, each.hash_revision) for endpoint, each in hashes]
+    rows: list[tuple[object, ...]] = [
+        (endpoint, response.hash, response.hash_revision) for endpoint, response in hashes
+    ]
     return Printable(
         lambda: lines(*(etcd_tables.simple(row) for row in rows)),
-        fields=lambda: lines(*(row for each in hashes for row in _hash_lines(*each, is_hex))),
+        fields=lambda: lines(*(row for hash_row in hashes for row in _hash_lines(*hash_row, is_hex))),
         table=lambda: box(HASH_HEADER, rows),
-        json=lambda: [{"Endpoint": endpoint, "HashKV": go.json_of(each)} for endpoint, each in hashes] or None,
+        json=lambda: [{"Endpoint": endpoint, "HashKV": go.json_of(response)} for endpoint, response in hashes] or None,
     )
 
 

@@ -133,7 +133,7 @@ def json_of(message: Message) -> dict[str, Any]:
         if field.is_repeated:
             if value:
                 one = json_of if field.message_type is not None else _json_value
-                plain[field.name] = [one(each) for each in value]
+                plain[field.name] = [one(element) for element in value]
         elif field.message_type is not None:
             if message.HasField(field.name):
                 plain[field.name] = json_of(value)

@@ -238,13 +238,13 @@ def leases_answer(response: rpc.LeaseLeasesResponse, *, is_hex: bool) -> Printab
     """For `lease list`."""
     ids = [lease.ID for lease in response.leases]
     return Printable(
-        lambda: lines(f"found {len(ids)} leases", *(_lease_id(each) for each in ids)),
+        lambda: lines(f"found {len(ids)} leases", *(_lease_id(lease_id) for lease_id in ids)),
         response,
         lambda: lines(
             *header_lines(response.header, is_hex=is_hex),
-            *(f'"ID" : {lease_text(each, is_hex=is_hex)}' for each in ids),
+            *(f'"ID" : {lease_text(lease_id, is_hex=is_hex)}' for lease_id in ids),
         ),
-        json=lambda: {**go.json_of(response.header), "leases": [{"id": each} for each in ids]},
+        json=lambda: {**go.json_of(response.header), "leases": [{"id": lease_id} for lease_id in ids]},
     )
 
 

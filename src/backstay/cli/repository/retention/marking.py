@@ -62,21 +62,21 @@ def plan(call: RepositoryCall, *, wish: RetentionOptions, now: str) -> int:
 def as_plain(plan: Plan, policy_source: str) -> dict[str, Plain]:
     """A plan for JSON and YAML."""
     decision = plan.decision
-    fading = {each.id for each in plan.fading}
+    fading = {point.id for point in plan.fading}
     return {
         "hash": plan.hash,
         "policy": policy_text(plan.policy),
         "policy_from": policy_source,
         "points": [
             {
-                "id": each.id,
-                "cluster": each.cluster,
-                "time": time_plain(decision.times[each.id]),
-                "keep": bool(decision.reasons[each.id]),
-                "reasons": list(decision.reasons[each.id]),
-                "loses_history": each.id in fading,
+                "id": point.id,
+                "cluster": point.cluster,
+                "time": time_plain(decision.times[point.id]),
+                "keep": bool(decision.reasons[point.id]),
+                "reasons": list(decision.reasons[point.id]),
+                "loses_history": point.id in fading,
             }
-            for each in decision.points
+            for point in decision.points
         ],
         "kept": len(decision.keep),
         "dropped": len(decision.drop),
@@ -86,8 +86,8 @@ def as_plain(plan: Plan, policy_source: str) -> dict[str, Plain]:
         "link_objects": len(plan.links),
         "link_bytes": plan.link_bytes,
         "merges": plan.merges,
-        "guards": [each.value for each in plan.guards],
-        "refused": [each.value for each in plan.refused],
+        "guards": [guard.value for guard in plan.guards],
+        "refused": [guard.value for guard in plan.refused],
     }
 
 
@@ -96,16 +96,16 @@ def as_text(plan: Plan, policy_source: str) -> str:
     decision = plan.decision
     if not decision.points:
         return "No backups yet."
-    fading = {each.id for each in plan.fading}
+    fading = {point.id for point in plan.fading}
     rows = [
         (
-            each.id,
-            time_plain(decision.times[each.id]),
-            each.cluster,
-            "fade" if each.id in fading else "keep" if decision.reasons[each.id] else "drop",
-            "; ".join(decision.reasons[each.id]),
+            point.id,
+            time_plain(decision.times[point.id]),
+            point.cluster,
+            "fade" if point.id in fading else "keep" if decision.reasons[point.id] else "drop",
+            "; ".join(decision.reasons[point.id]),
         )
-        for each in decision.points
+        for point in decision.points
     ]
     lines = [
         columns(("ID", "TIME", "CLUSTER", "", "WHY"), rows),
@@ -113,7 +113,7 @@ def as_text(plan: Plan, policy_source: str) -> str:
         f"{len(decision.keep)} backups stay, {f'{len(fading)} of them without their history, ' if fading else ''}"
         f"{len(decision.drop)} can be deleted; that frees {len(plan.frees)} objects, {size_text(plan.freed_bytes)}",
         *_links(plan),
-        *(f"refused: {_WHY_REFUSED[each]} ({suggest('--allow {}', each.value)})" for each in plan.refused),
+        *(f"refused: {_WHY_REFUSED[guard]} ({suggest('--allow {}', guard.value)})" for guard in plan.refused),
         f"policy {', '.join(map(str, plan.policy.rules))}, from {policy_source}",
         f"plan {plan.hash}",
     ]
@@ -170,7 +170,7 @@ def apply_plan(call: RepositoryCall, *, wish: RetentionOptions, wanted: str) -> 
             raise errors.RETENTION_REFUSED.error(
                 "a safety check refused the plan, so nothing was marked for deletion",
                 where=call.location,
-                why="; ".join(f"{_WHY_REFUSED[each]} ({each.value})" for each in plan.refused),
+                why="; ".join(f"{_WHY_REFUSED[guard]} ({guard.value})" for guard in plan.refused),
             )
         if not call.dry_run:
             apply(opened, plan, call.state(opened).maintaining_key(), now=now)
@@ -216,18 +216,18 @@ def undelete_backups(call: RepositoryCall, *, points: tuple[str, ...], everythin
         raise errors.USAGE.error("give either the ids of the backups to keep, or --all")
     with call.opened() as opened:
         catalogue = read_catalogue(opened).require_sound()
-        marked = {each.id: each for each in recallable(catalogue, stored_runs(opened))}
-        for each in points:
-            if each not in marked:
+        marked = {manifest.id: manifest for manifest in recallable(catalogue, stored_runs(opened))}
+        for point_id in points:
+            if point_id not in marked:
                 raise errors.POINT_NOT_EXPIRED.error(
-                    f"the backup {each} is not marked for deletion", where=call.location
+                    f"the backup {point_id} is not marked for deletion", where=call.location
                 )
-        chosen = list(marked.values()) if everything else [marked[each] for each in dict.fromkeys(points)]
+        chosen = list(marked.values()) if everything else [marked[point] for point in dict.fromkeys(points)]
         if not call.dry_run and chosen:
             key = call.state(opened).maintaining_key()
             undelete(opened, catalogue, chosen, reason, key, now=call.now())
     word = "Would bring back" if call.dry_run else "Brought back"
-    names = [each.id for each in chosen]
+    names = [manifest.id for manifest in chosen]
     call.show(
         {"points": names, "changed": not call.dry_run and bool(chosen)},
         lambda: f"{word} {counted(len(names), 'backup')}" + (f": {', '.join(names)}" if names else ""),

@@ -84,7 +84,7 @@ class RetentionOptions:
         try:
             return replace(
                 base,
-                rules=tuple(rule for each in self.keep for rule in read_rules(each)) or base.rules,
+                rules=tuple(rule for spec in self.keep for rule in read_rules(spec)) or base.rules,
                 all_within=base.all_within
                 if self.all_within is None
                 else parse_period(self.all_within, "--all-within"),
@@ -122,7 +122,7 @@ def policy_options(function: CommandBody) -> CommandBody:
                help=f"Keep at least this many backups; {DEFAULT.minimum_points} unless given."),
         Option(["--zone"], metavar="NAME", section=POLICY,
                help="The time zone in which days, weeks and months begin; UTC unless given."),
-        Option(["--allow"], multiple=True, type=click.Choice([each.value for each in Guard]), section=POLICY,
+        Option(["--allow"], multiple=True, type=click.Choice([guard.value for guard in Guard]), section=POLICY,
                help="Ignore this safety check; may be repeated."),
         Option(["--requires-copy"], default="", metavar="REPO", section=POLICY,
                help="Delete a backup only if the repository REPO has a copy of it that was verified as `intact`."),
@@ -141,10 +141,10 @@ def _wish(
     allow: tuple[str, ...],
     requires_copy: str,
 ) -> RetentionOptions:
-    guards = tuple(Guard(each) for each in allow)
-    wish = RetentionOptions(keep, all_within, minimum_points, zone, cluster, guards, requires_copy)
-    wish.check()
-    return wish
+    guards = tuple(Guard(guard_name) for guard_name in allow)
+    options = RetentionOptions(keep, all_within, minimum_points, zone, cluster, guards, requires_copy)
+    options.check()
+    return options
 
 
 def parse_period(text: str, where: str) -> timedelta:

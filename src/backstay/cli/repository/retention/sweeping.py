@@ -155,11 +155,13 @@ def sweep_marked(call: RepositoryCall, *, grace: str, allow_many: bool, only_dec
 
 def _plan_plain(plan: SweepPlan) -> dict[str, Plain]:
     return {
-        "points": [point.id for each in plan.lineages for point in (*each.going, *each.again)],
-        "faded": [point.id for each in plan.lineages for point in each.fading],
-        "waiting": [{"id": name, "why": why} for each in plan.lineages for name, why in each.waiting],
-        "runs": [blob.name for each in plan.lineages for blob in each.runs],
-        "manifests": [name for each in plan.lineages for name in each.manifests],
+        "points": [
+            point.id for lineage_sweep in plan.lineages for point in (*lineage_sweep.going, *lineage_sweep.again)
+        ],
+        "faded": [point.id for lineage_sweep in plan.lineages for point in lineage_sweep.fading],
+        "waiting": [{"id": name, "why": why} for lineage_sweep in plan.lineages for name, why in lineage_sweep.waiting],
+        "runs": [blob.name for lineage_sweep in plan.lineages for blob in lineage_sweep.runs],
+        "manifests": [name for lineage_sweep in plan.lineages for name in lineage_sweep.manifests],
         "batches": [blob.name for blob in plan.batches],
         "others": [*plan.orphans, *plan.leftovers],
         "freed_bytes": plan.freed_bytes,
@@ -168,11 +170,11 @@ def _plan_plain(plan: SweepPlan) -> dict[str, Plain]:
 
 
 def _plan_text(plan: SweepPlan) -> str:
-    runs = sum(len(each.runs) for each in plan.lineages)
-    points = sum(len(each.going) + len(each.again) for each in plan.lineages)
+    runs = sum(len(lineage_sweep.runs) for lineage_sweep in plan.lineages)
+    points = sum(len(lineage_sweep.going) + len(lineage_sweep.again) for lineage_sweep in plan.lineages)
     others = len(plan.orphans) + len(plan.leftovers)
-    waiting = [f"{name} waits: {why}" for each in plan.lineages for name, why in each.waiting]
-    fading = sum(len(each.fading) for each in plan.lineages)
+    waiting = [f"{name} waits: {why}" for lineage_sweep in plan.lineages for name, why in lineage_sweep.waiting]
+    fading = sum(len(lineage_sweep.fading) for lineage_sweep in plan.lineages)
     history = f" and the history of {fading}" if fading else ""
     batches = f"{len(plan.batches)} files of the archive that no listed moment needs, " if plan.batches else ""
     first = (

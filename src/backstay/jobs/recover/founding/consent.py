@@ -32,7 +32,7 @@ def refuse_unasked(facts: RecoverFacts, cluster_name: str, gone: tuple[str, ...]
         _refuse_running(facts)
         if (problem := _better(facts) or _disagreement(facts)) is not None:
             raise problem
-    given_up = {name_of(each.member) for each in facts.running}  # the user typed the name, or no member is running
+    given_up = {name_of(member.member) for member in facts.running}  # the user typed the name, or no member is running
     _refuse_second_founder(facts, given_up.union(gone))
 
 
@@ -41,11 +41,11 @@ def refuse_living_majority(facts: RecoverFacts) -> None:
 
     If their disks were emptied, they serve a new cluster without history. Then the error names the command that stops them.
     """
-    serving = [each for each in facts.running if each.serves]
+    serving = [member for member in facts.running if member.serves]
     if not serving:
         return
-    names, url = ", ".join(name_of(each.member) for each in serving), client_url_of(serving[0].member, facts.etcd)
-    newest = max(each.revision for each in serving)
+    names, url = ", ".join(name_of(member.member) for member in serving), client_url_of(serving[0].member, facts.etcd)
+    newest = max(member.revision for member in serving)
     if newest < FRESH_SHARE * facts.source.revision:
         raise errors.CLUSTER_HEALTHY.error(
             f"etcd runs again on {names}, but with less data than you want to recover",
@@ -69,7 +69,7 @@ def refuse_living_majority(facts: RecoverFacts) -> None:
 
 def _refuse_running(facts: RecoverFacts) -> None:
     if facts.running:
-        names = ", ".join(name_of(each.member) for each in facts.running)
+        names = ", ".join(name_of(member.member) for member in facts.running)
         raise errors.MEMBERS_RUNNING.error(
             f"members of the old cluster still run: {names}",
             where=client_url_of(facts.running[0].member, facts.etcd),
@@ -80,8 +80,8 @@ def _refuse_running(facts: RecoverFacts) -> None:
 
 
 def _refuse_unknown(facts: RecoverFacts, gone: tuple[str, ...]) -> None:
-    names = [name_of(each) for each in facts.old.others]
-    if unknown := [each for each in gone if each not in names]:
+    names = [name_of(member) for member in facts.old.others]
+    if unknown := [name for name in gone if name not in names]:
         raise errors.USAGE.error(
             f"the cluster has no other member with the name `{unknown[0]}`",
             where="--gone",
@@ -91,11 +91,11 @@ def _refuse_unknown(facts: RecoverFacts, gone: tuple[str, ...]) -> None:
 
 def _refuse_second_founder(facts: RecoverFacts, gone: set[str]) -> None:
     refuse_bound(facts.voter, facts.votes, gone, facts.now)
-    members = [facts.voter.name, *(name_of(each) for each in facts.old.others)]
+    members = [facts.voter.name, *(name_of(member) for member in facts.old.others)]
     missing = missing_votes(facts.voter, members, facts.votes, gone, facts.now)
     if not missing:
         return
-    votes = {vote.host: vote for vote in sorted(facts.votes, key=lambda each: each.at)}
+    votes = {vote.host: vote for vote in sorted(facts.votes, key=lambda vote: vote.at)}
     reasons = [_why_not_counted(facts, votes[name]) for name in missing if name in votes]
     if facts.voter.is_open and any(vote.founder == facts.voter.name for vote in facts.votes):
         reasons.append(
@@ -126,7 +126,7 @@ def _why_not_counted(facts: RecoverFacts, vote: Vote) -> str:
 
 def _way_to_agree(facts: RecoverFacts, missing: tuple[str, ...], gone: set[str]) -> str:
     """The commands for the missing votes. If several members have equal data, every host proposes the same one as the founder."""
-    equal = [each for each in facts.seen if each.log.last == facts.last_entry and each.name not in gone]
+    equal = [survivor for survivor in facts.seen if survivor.log.last == facts.last_entry and survivor.name not in gone]
     first = best(equal) if facts.adopts_log else None
     if first is not None and first.founder != facts.voter.name and first.log.owner.node_id < facts.old.own.id:
         return (
@@ -157,7 +157,7 @@ def _vote_for(other: Survivor) -> str:
 
 def _better(facts: RecoverFacts) -> BackstayError | None:
     """The error if the directory of another host is a better source, else None."""
-    other = best(each for each in facts.seen if not _is_outdated(facts, each))
+    other = best(survivor for survivor in facts.seen if not _is_outdated(facts, survivor))
     if other is None:
         return None
     if facts.adopts_log:
@@ -185,7 +185,7 @@ def _is_outdated(facts: RecoverFacts, other: Survivor) -> bool:
 
     The log of a recovered cluster begins again, so it is shorter than the old logs. But its revision is far higher.
     """
-    members = {each.id for each in facts.source.members}
+    members = {member.id for member in facts.source.members}
     return other.log.owner.node_id not in members and other.revision < facts.source.revision
 
 

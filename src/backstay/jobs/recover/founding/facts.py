@@ -128,7 +128,7 @@ def gather_facts(
         unpacking=unpacking_for(options.unpacking, adopts_log=adopts_log),
     ) as store:
         source = restoring.examine(store, skip_hash_check=options.skip_hash_check, progress=progress)
-        disagreeing = tuple(each.name for each in options.seen if adopts_log and disagrees(each, store))
+        disagreeing = tuple(survivor.name for survivor in options.seen if adopts_log and disagrees(survivor, store))
     progress.begin("asking the members", None)
     with ThreadPoolExecutor(1, thread_name_prefix="backstay-own-member") as pool:
         # An etcd that is starting delays this answer, so the other members are asked meanwhile.
@@ -219,7 +219,7 @@ def _running(old: OldCluster, etcd: Installation, clock: Clock) -> tuple[Running
     while True:
         running = who_runs(old.others, etcd, clock)
         is_majority = 2 * len(running) > len(old.others) + 1
-        if not is_majority or any(each.serves for each in running) or clock.monotonic() > deadline:
+        if not is_majority or any(member.serves for member in running) or clock.monotonic() > deadline:
             return running
 
 
@@ -239,7 +239,9 @@ def _other_directories(data_directory: Path) -> tuple[Path, ...]:
         beside = sorted(data_directory.parent.iterdir())
     except OSError:
         return ()
-    return tuple(each for each in beside if each != data_directory and (each / "member" / "snap").is_dir())
+    return tuple(
+        directory for directory in beside if directory != data_directory and (directory / "member" / "snap").is_dir()
+    )
 
 
 def refuse_healthy(facts: RecoverFacts, cluster_name: str) -> None:

@@ -91,13 +91,18 @@ def find_old_cluster(
     log = end_of_log(log_place(facts)).owner
     own = _own_member(etcd, known)
     own = replace(own, id=log.node_id or own.id)  # etcd takes its id from the log
-    elsewhere = [each for each in known if each.name != own.name and not set(each.peer_urls) & set(own.peer_urls)]
+    elsewhere = [
+        member for member in known if member.name != own.name and not set(member.peer_urls) & set(own.peer_urls)
+    ]
     others = tuple(sorted(elsewhere, key=name_of))
-    ids = {each.id for each in (*present, *source_members)} | {log.node_id, *(each.log.owner.node_id for each in seen)}
-    clusters = [log.cluster_id, *(each.log.owner.cluster_id for each in seen), _usual_cluster_id(known)]
+    ids = {member.id for member in (*present, *source_members)} | {
+        log.node_id,
+        *(survivor.log.owner.node_id for survivor in seen),
+    }
+    clusters = [log.cluster_id, *(survivor.log.owner.cluster_id for survivor in seen), _usual_cluster_id(known)]
     if was_emptied:  # the log is that of the new cluster
         clusters = [*clusters[1:], clusters[0]]
-    cluster_id = next((each for each in clusters if each), None)
+    cluster_id = next((candidate for candidate in clusters if candidate), None)
     is_fenced = bool(others) and cluster_id is not None and ignores_strangers(etcd.version)
     fence = Fence(ClusterId(cluster_id or 0), tuple(sorted(ids - {0}))) if is_fenced else None
     return OldCluster(own, others, fence, was_emptied)
@@ -136,14 +141,14 @@ def who_runs(members: Sequence[Member], etcd: Installation, clock: Clock) -> tup
     A member that accepts connections but does not answer is watched for a while: an etcd that starts and fails again and again also
     listens for a moment.
     """
-    clients = {url for each in members if (url := client_url_of(each, etcd))}
-    urls = sorted(clients.union(*(each.peer_urls for each in members)))
+    clients = {url for member in members if (url := client_url_of(member, etcd))}
+    urls = sorted(clients.union(*(member.peer_urls for member in members)))
     if not urls:
         return ()
     with ThreadPoolExecutor(len(urls), thread_name_prefix="backstay-members") as pool:
         listening = frozenset(url for url, listens in zip(urls, pool.map(accepts, urls), strict=True) if listens)
         found = pool.map(lambda member: _how_it_runs(member, etcd, clock, listening), members)
-        return tuple(each for each in found if each is not None)
+        return tuple(member for member in found if member is not None)
 
 
 def first_answering(urls: Sequence[str], clock: Clock) -> str:
@@ -180,10 +185,10 @@ def _how_it_runs(member: Member, etcd: Installation, clock: Clock, listening: fr
             return RunningMember(
                 member,
                 health.problem is None,
-                frozenset(each.member_id for each in listed),
+                frozenset(survivor.member_id for survivor in listed),
                 header.cluster_id if header is not None else 0,
                 header.revision if header is not None else 0,
-                tuple(each.name or hex_id(each.member_id) for each in listed),
+                tuple(survivor.name or hex_id(survivor.member_id) for survivor in listed),
             )
         except BackstayError:
             pass
@@ -206,7 +211,10 @@ def present_store(etcd: Installation, data_directory: Path, clock: Clock) -> Pre
     except BackstayError:
         store = stored(data_directory)
         return store if store.revision > FIRST_REVISION else PresentStore()
-    members = [Member(each.member_id, each.peer_urls, each.name, each.client_urls, each.is_learner) for each in listed]
+    members = [
+        Member(member.member_id, member.peer_urls, member.name, member.client_urls, member.is_learner)
+        for member in listed
+    ]
     return PresentStore(tuple(members), revision)
 
 
@@ -224,7 +232,7 @@ def stored(data_directory: Path) -> PresentStore:
 
 def known_ids(data_directory: Path) -> dict[str, MemberId]:
     """The ids of members by name, from the data of this host; empty if it has no data."""
-    return {each.name: each.id for each in stored(data_directory).members if each.name}
+    return {member.name: member.id for member in stored(data_directory).members if member.name}
 
 
 def _was_emptied(store: PresentStore, source_members: Sequence[Member], source_revision: int) -> bool:
@@ -236,7 +244,7 @@ def _was_emptied(store: PresentStore, source_members: Sequence[Member], source_r
     if len(store.members) != 1 or store.revision >= source_revision:
         return False
     own = set(store.members[0].peer_urls)
-    return any(own & set(each.peer_urls) for each in source_members)
+    return any(own & set(member.peer_urls) for member in source_members)
 
 
 def _named_members(etcd: Installation) -> Iterator[Member]:
@@ -246,7 +254,7 @@ def _named_members(etcd: Installation) -> Iterator[Member]:
         name, equals, url = part.strip().partition("=")
         if equals:
             urls.setdefault(name, []).append(url)
-    return (Member(MemberId(0), tuple(sorted(each)), name) for name, each in urls.items())
+    return (Member(MemberId(0), tuple(sorted(peer_urls)), name) for name, peer_urls in urls.items())
 
 
 def known_members(
@@ -265,7 +273,7 @@ def _once_each(members: Iterable[Member]) -> tuple[Member, ...]:
     """The members without duplicates, by name and by address. The first one counts."""
     kept: list[Member] = []
     for member in members:
-        if not any(name_of(each) == name_of(member) or set(each.peer_urls) & set(member.peer_urls) for each in kept):
+        if not any(name_of(other) == name_of(member) or set(other.peer_urls) & set(member.peer_urls) for other in kept):
             kept.append(member)
     return tuple(kept)
 
@@ -273,7 +281,7 @@ def _once_each(members: Iterable[Member]) -> tuple[Member, ...]:
 def _own_member(etcd: Installation, known: Sequence[Member]) -> Member:
     """This host's member. Its name and peer addresses come from the flags; without such flags, `known` has the addresses."""
     name = etcd.name or DEFAULT_NAME
-    was = next((each for each in known if each.name == name), None)
+    was = next((member for member in known if member.name == name), None)
     advertised = etcd.flags.get("initial-advertise-peer-urls", "")
     urls = tuple(url.strip() for url in advertised.split(",") if url.strip())
     if was is not None:
@@ -283,5 +291,5 @@ def _own_member(etcd: Installation, known: Sequence[Member]) -> Member:
 
 def _usual_cluster_id(members: Sequence[Member]) -> ClusterId | None:
     """The id of a cluster that was founded with the default token, as kubeadm does. A wrong guess does no harm."""
-    founders = [each.id for each in members if each.id == membership.member_id(each.peer_urls, DEFAULT_TOKEN)]
+    founders = [member.id for member in members if member.id == membership.member_id(member.peer_urls, DEFAULT_TOKEN)]
     return membership.cluster_id(founders) if founders else None

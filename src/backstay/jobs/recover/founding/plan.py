@@ -140,10 +140,10 @@ def make_plan(facts: RecoverFacts, options: RecoverOptions, began: datetime, hos
         old_member=hex_id(facts.old.own.id) if facts.old.own.id else "",
         fence_cluster=hex_id(fence.cluster_id) if fence is not None else "",
         fenced=tuple(map(hex_id, fence.removed)) if fence is not None else (),
-        others=tuple(OtherHost(name_of(each), client_url_of(each, facts.etcd)) for each in facts.old.others),
+        others=tuple(OtherHost(name_of(other), client_url_of(other, facts.etcd)) for other in facts.old.others),
         join_url=facts.join_url,
         addresses=tuple(_addresses(facts)),
-        given_up=tuple(name_of(each.member) for each in facts.running),
+        given_up=tuple(name_of(running_member.member) for running_member in facts.running),
     )
 
 
@@ -166,7 +166,9 @@ def places_of(facts: HostFacts, identifier: str) -> tuple[Path, Path | None, tup
         target, exchanges = exchange.restored, [exchange]
     if log is None:
         return target, None, tuple(exchanges)
-    inside = next((each for each in exchanges if log.is_relative_to(each.live)), None)
+    inside = next(
+        (directory_exchange for directory_exchange in exchanges if log.is_relative_to(directory_exchange.live)), None
+    )
     if inside is not None:
         return target, inside.restored / log.relative_to(inside.live), tuple(exchanges)
     exchanges.append(DirectoryExchange.of(log, identifier))
@@ -211,9 +213,9 @@ def _steps(
     aside: Path,
 ) -> list[PlannedStep]:
     size = restore.source_size
-    names = [each.name for each in facts.components]
-    with_pods = any(each.supervisor is Supervisor.STATIC_POD for each in facts.components)
-    running = any(each.was_running for each in facts.components)
+    names = [component.name for component in facts.components]
+    with_pods = any(component.supervisor is Supervisor.STATIC_POD for component in facts.components)
+    running = any(component.was_running for component in facts.components)
     how = f"move their manifests to {aside}" if with_pods else "stop their units"
     stopping = (_STOP_POD_SECONDS if with_pods else _STOP_UNIT_SECONDS) if running else 1.0
     check = PlannedStep("check", f"check that {restore.source} is unchanged and that there is room for it", 1.0)
@@ -232,7 +234,9 @@ def _steps(
         steps.append(PlannedStep("prove", what, 4.0 + size / _COPY_BYTES_PER_SECOND + size / _RESTORE_BYTES_PER_SECOND))
     # Restore while everything still runs, so that a failure stops nothing. If etcd writes to the source, stop it first.
     steps = [check, stop, *steps] if facts.is_source_in_use else [check, *steps, stop]
-    swapped = "; ".join(f"{each.live} to {each.kept}, the restored one into its place" for each in exchanges)
+    swapped = "; ".join(
+        f"{exchange.live} to {exchange.kept}, the restored one into its place" for exchange in exchanges
+    )
     steps.append(PlannedStep("exchange", f"move {swapped}", 1.0))
     if facts.old.others and ETCD in names:
         steps.append(sealing_step(facts))
@@ -254,7 +258,7 @@ def _notices(facts: RecoverFacts, restore: RestorePlan, why_offline: str) -> lis
         )
     if why_offline:
         notices.append(f"backstay checks the restored data without starting an etcd program on a copy: {why_offline}")
-    if not any(each.name == API_SERVER for each in facts.components):
+    if not any(component.name == API_SERVER for component in facts.components):
         notices.append(
             "this host runs no API server: stop all API servers elsewhere first, and restart them afterwards"
         )
@@ -271,18 +275,18 @@ def _notices(facts: RecoverFacts, restore: RestorePlan, why_offline: str) -> lis
             f"there are other data directories beside the one of etcd, which this recovery does not use: {listed}"
         )
     # A recovery always clears the alarms and raises the revision, so the restore's notice about API servers does not apply.
-    notices += [each for each in restore.notices if "API servers before the start" not in each]
+    notices += [notice for notice in restore.notices if "API servers before the start" not in notice]
     return notices
 
 
 def _of_others(facts: RecoverFacts) -> Iterator[str]:
-    names = ", ".join(name_of(each) for each in facts.old.others)
+    names = ", ".join(name_of(member) for member in facts.old.others)
     yield (
         f"the new cluster begins with this host alone: until {names} have joined, everything depends on this disk; the command "
         "with which they join is at the end of the report"
     )
     if facts.adopts_log:
-        looked = 1 + len([each for each in facts.seen if each.log.last != (0, 0)])
+        looked = 1 + len([survivor for survivor in facts.seen if survivor.log.last != (0, 0)])
         total = len(facts.old.others) + 1
         if looked <= total // 2:
             yield (
@@ -291,7 +295,7 @@ def _of_others(facts: RecoverFacts) -> Iterator[str]:
                 "was printed to this command, with --seen"
             )
     if facts.running:
-        running = ", ".join(name_of(each.member) for each in facts.running)
+        running = ", ".join(name_of(member.member) for member in facts.running)
         yield f"these members still run, and will be removed from the cluster with all their writes since the snapshot: {running}"
     if facts.cluster.fence is None:
         why = "no log has the id of the old cluster"
@@ -310,7 +314,7 @@ def plan_from_json(fields: Mapping[str, Any]) -> RecoverPlan:
     for name in ("changes", "fenced"):
         values[name] = tuple(values.get(name, ()))
     for name in ("others", "addresses"):
-        values[name] = tuple(OtherHost(**each) for each in values.get(name, ()))
+        values[name] = tuple(OtherHost(**host) for host in values.get(name, ()))
     values["given_up"] = tuple(values.get("given_up", ()))
     return RecoverPlan(**values)
 
@@ -320,5 +324,5 @@ def cluster_of(plan: RecoverPlan) -> restoring.NewCluster:
     cluster = restoring.new_cluster(plan.initial_cluster, plan.cluster_token)
     if not plan.fenced:
         return cluster
-    removed = tuple(MemberId(int(each, 16)) for each in plan.fenced)
+    removed = tuple(MemberId(int(fenced_id, 16)) for fenced_id in plan.fenced)
     return replace(cluster, fence=Fence(ClusterId(int(plan.fence_cluster, 16)), removed))

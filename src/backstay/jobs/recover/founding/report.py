@@ -83,9 +83,9 @@ def report(work: Work[RecoverPlan]) -> RecoverReport:
     proved, asked = journal.result("prove") or {}, journal.result(ETCD) or {}
     served = journal.result(API_SERVER) or {}
     comparisons = [*proved.get("comparisons", ()), *asked.get("comparisons", ())]
-    unique = {each["what"]: ServerAnswer(**each) for each in comparisons}
+    unique = {comparison["what"]: ServerAnswer(**comparison) for comparison in comparisons}
     sealed = journal.result("seal") or {}
-    notes = [note for each in (proved, asked, served, sealed) for note in each.get("notes", ())]
+    notes = [note for result in (proved, asked, served, sealed) for note in result.get("notes", ())]
     exchanged = journal.result("exchange") or {}
     kept = tuple(exchanged.get("kept", ()))
     aside = plan.aside
@@ -113,7 +113,7 @@ def report(work: Work[RecoverPlan]) -> RecoverReport:
         kept=kept,
         reminders=reminders,
         journal=str(journal.path),
-        next_hosts=tuple(each.name for each in plan.others),
+        next_hosts=tuple(host.name for host in plan.others),
         next_command=plan.join_command if plan.others else "",
     )
 
@@ -144,7 +144,7 @@ def _loss(plan: RecoverPlan, unpacking: Unpacking | None) -> Loss:
 
 def _place_now(path: Path, plan: RecoverPlan) -> Path:
     """Where `path` is after the exchange. If it was inside the old data directory, it has moved with that directory."""
-    for each in plan.exchanges:
-        if path.resolve().is_relative_to(each.live):
-            return each.kept / path.resolve().relative_to(each.live)
+    for exchange in plan.exchanges:
+        if path.resolve().is_relative_to(exchange.live):
+            return exchange.kept / path.resolve().relative_to(exchange.live)
     return path

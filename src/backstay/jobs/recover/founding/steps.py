@@ -103,7 +103,7 @@ def exchange(work: Work[RecoverPlan]) -> Result:
     """
     plan = work.plan
     work.progress.begin("asking the other hosts", None)
-    others = {each.url: each.name for each in plan.addresses if each.name not in plan.given_up}
+    others = {host.url: host.name for host in plan.addresses if host.name not in plan.given_up}
     if url := first_answering(tuple(others), work.clock):
         name = others[url]
         vote = suggest("sudo backstay recover --stand-by --for {}", plan.cluster_name)
@@ -172,14 +172,14 @@ def undo(work: Work[RecoverPlan]) -> tuple[str, ...]:
 def _remove_leftovers(work: Work[RecoverPlan]) -> None:
     """Remove directories that only an etcd in quarantine has used. The directories of the real etcd stay."""
     plan = work.plan
-    targets = [each for each in (plan.data_target, plan.log_target) if each is not None]
+    targets = [directory for directory in (plan.data_target, plan.log_target) if directory is not None]
     # Early releases wrote to NAME.part first. The name contains the id of this plan, so no other program uses it.
-    leftovers = [verify.copy_place(plan), *(each.with_name(f"{each.name}.part") for each in targets)]
+    leftovers = [verify.copy_place(plan), *(directory.with_name(f"{directory.name}.part") for directory in targets)]
     etcd = plan.component(ETCD)
     # If the host boots between the exchange and its line in the journal, systemd starts etcd on the restored data.
     may_be_used = etcd is not None and etcd.supervisor is Supervisor.UNIT and work.journal.has_begun("exchange")
     if work.journal.result("exchange") is None and not may_be_used:
-        leftovers += [each.rejected for each in plan.exchanges]
+        leftovers += [directory_exchange.rejected for directory_exchange in plan.exchanges]
     for leftover in leftovers:
         remove_tree(leftover, work.disk)
     for target in targets:

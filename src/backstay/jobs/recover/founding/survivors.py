@@ -153,7 +153,7 @@ def log_place(host: HasData) -> Path:
 def end_of_log(directory: Path) -> LogEnd:
     """The last entry of the log in `directory`, as far as it can be read."""
     try:
-        names = sorted(each.name for each in directory.iterdir() if parse_segment_name(each.name) is not None)
+        names = sorted(path.name for path in directory.iterdir() if parse_segment_name(path.name) is not None)
         log = read_segments(directory, _BEHIND_ALL, newest=copied)
         if not log.last_term and len(names) > 1:  # the newest segment has no entry yet
             newest = parse_segment_name(names[-1])
@@ -163,14 +163,14 @@ def end_of_log(directory: Path) -> LogEnd:
         return NO_LOG
     # If a member has joined later, its log begins with a snapshot from the leader instead of the older entries.
     ends = [(log.last_term, log.last_index)] if log.last_term else []
-    ends += [(each.term, each.index) for each in log.usable_snapshots]
+    ends += [(snapshot.term, snapshot.index) for snapshot in log.usable_snapshots]
     return LogEnd(log.metadata or NO_LOG.owner, max(ends, default=(0, 0)))
 
 
 def best(survivors: Iterable[Survivor]) -> Survivor | None:
     """The member with whole data and the greatest last entry. Among equal members, this is the member with the lowest id."""
-    whole = [each for each in survivors if each.is_whole]
-    return max(whole, key=lambda each: (each.log.last, -each.log.owner.node_id), default=None)
+    whole = [survivor for survivor in survivors if survivor.is_whole]
+    return max(whole, key=lambda survivor: (survivor.log.last, -survivor.log.owner.node_id), default=None)
 
 
 def disagrees(survivor: Survivor, store: OpenedStore) -> bool:

@@ -93,12 +93,14 @@ def compare(options: ConnectionOptions, prediction: Prediction, clock: Clock) ->
             compared = ask(client, prediction.result, prediction.resources)
     except _WANTS_USER as problem:
         return RecoveryProof((), (f"the server needs a user, so its content was not compared: {problem}",))
-    differing = [each for each in compared if not each.agrees]
+    differing = [answer for answer in compared if not answer.agrees]
     if differing:
         raise errors.RECOVERY_UNPROVEN.error(
             "etcd returns other data than the snapshot contains",
             where=str(options.endpoints[0]),
-            why="; ".join(f"{each.what}: {each.answered} instead of {each.predicted}" for each in differing[:5]),
+            why="; ".join(
+                f"{answer.what}: {answer.answered} instead of {answer.predicted}" for answer in differing[:5]
+            ),
         )
     return RecoveryProof(compared, ())
 

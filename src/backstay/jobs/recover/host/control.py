@@ -60,14 +60,14 @@ def stop(work: Work[HostPlan]) -> Result:
     plan = work.plan
     port, address = plan.api_server_port, plan.api_server_address
     is_in_use = port is not None and (readiness(port, address, IN_USE_SECONDS) or 500) < 500
-    pods = [each for each in plan.components if each.supervisor is Supervisor.STATIC_POD]
+    pods = [candidate for candidate in plan.components if candidate.supervisor is Supervisor.STATIC_POD]
     if pods and not plan.aside.exists():
         with translated(plan.aside):
             work.disk.make_directory(plan.aside, 0o700)
             work.disk.sync_directory(plan.aside.parent)
     for component in pods:
         static_pods.take_rivals_away(work.host, component, plan.aside)
-    for component in sorted(plan.components, key=lambda each: STOP_ORDER.index(each.name)):
+    for component in sorted(plan.components, key=lambda candidate: STOP_ORDER.index(candidate.name)):
         work.progress.begin(f"stopping {component.name}", None)
         if component.supervisor is Supervisor.STATIC_POD:
             static_pods.take_away(component, plan.aside)
@@ -89,7 +89,9 @@ def stop_and_hold(work: Work[HostPlan]) -> Result:
 
 
 def _etcd_units(plan: HostPlan) -> list[Component]:
-    return [each for each in plan.components if each.supervisor is Supervisor.UNIT and each.name == ETCD]
+    return [
+        component for component in plan.components if component.supervisor is Supervisor.UNIT and component.name == ETCD
+    ]
 
 
 def start(work: Work[HostPlan], component: Component) -> None:
@@ -154,7 +156,7 @@ def start_all_again(work: Work[HostPlan], left: Collection[str] = ()) -> tuple[s
             started.append(component.name)
     for component in _etcd_units(plan):
         services.release_unit(work.host, component)
-    if pods := [each for each in plan.components if each.supervisor is Supervisor.STATIC_POD]:
+    if pods := [candidate for candidate in plan.components if candidate.supervisor is Supervisor.STATIC_POD]:
         static_pods.put_rivals_back(plan.aside, Path(pods[0].place).parent, left)
     remove_empty(plan.aside)
     return tuple(started)
@@ -162,13 +164,13 @@ def start_all_again(work: Work[HostPlan], left: Collection[str] = ()) -> tuple[s
 
 def exchange(work: Work[HostPlan]) -> Result:
     """Exchange the directories, the log first: etcd founds a new cluster if it finds a database without a log."""
-    if any(processes_of(work.host, each) for each in work.plan.components):
+    if any(processes_of(work.host, component) for component in work.plan.components):
         stop(work)  # the host has booted since, and systemd has started its units again
     refuse_locked(work)
-    for each in reversed(work.plan.exchanges):
-        put_in_place(each, work.disk)
+    for directory_exchange in reversed(work.plan.exchanges):
+        put_in_place(directory_exchange, work.disk)
     remove_empty(work.plan.data_target)
-    return {"kept": [str(each.kept) for each in work.plan.exchanges if each.kept.exists()]}
+    return {"kept": [str(swap.kept) for swap in work.plan.exchanges if swap.kept.exists()]}
 
 
 def put_old_data_back(work: Work[HostPlan], made: str) -> None:
@@ -180,12 +182,14 @@ def put_old_data_back(work: Work[HostPlan], made: str) -> None:
     plan, journal = work.plan, work.journal
     if not journal.has_begun(made) or journal.has_old_data_back:
         return
-    has_exchanged = journal.has_begun("exchange") and not all(each.is_untouched for each in plan.exchanges)
+    has_exchanged = journal.has_begun("exchange") and not all(
+        directory_exchange.is_untouched for directory_exchange in plan.exchanges
+    )
     if has_exchanged:
         stop(work)
-    for each in plan.exchanges:
-        if has_exchanged or not each.is_done:
-            take_out(each, work.disk)
+    for swap in plan.exchanges:
+        if has_exchanged or not swap.is_done:
+            take_out(swap, work.disk)
     journal.add("old-data-back")
 
 
@@ -225,7 +229,7 @@ def _wait_settled(work: Work[HostPlan], pods: Sequence[Component]) -> None:
     since = work.clock.monotonic()
     while pods and work.clock.monotonic() - since < SETTLED_SECONDS:
         work.clock.sleep(2 * _POLL_SECONDS)
-        if returned := next((each for each in pods if processes_of(work.host, each)), None):
+        if returned := next((pod for pod in pods if processes_of(work.host, pod)), None):
             _wait_gone(work, returned)
             since = work.clock.monotonic()
 
@@ -258,7 +262,7 @@ def _wait_gone(work: Work[HostPlan], component: Component, *, is_in_use: bool = 
             static_pods.stop_containers(work.host, component)
             was_helped = True
         if waited > work.deadlines.stop:
-            pids = ", ".join(f"process {each.pid}" for each in processes) or "its container"
+            pids = ", ".join(f"process {process.pid}" for process in processes) or "its container"
             is_pod = component.supervisor is Supervisor.STATIC_POD
             raise errors.COMPONENT_STUCK.error(
                 f"{component.name} did not stop within {work.deadlines.stop:.0f} s",

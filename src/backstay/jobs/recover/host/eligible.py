@@ -33,19 +33,27 @@ def choose_etcd(found: EtcdHost, named: Path | None) -> Installation:
     if found.manifests.is_dir():
         refuse_unwritable(found.manifests)
     _refuse_unreadable_manifests(found)
-    own = [each for each in found.found if each.kind in _RECOVERABLE and each.data_dir is not None]
+    own = [
+        installation
+        for installation in found.found
+        if installation.kind in _RECOVERABLE and installation.data_dir is not None
+    ]
     if named is not None:
         return _with_directory(own, named)
     if not own:
         raise _nothing_recoverable(found)
-    with_data = [each for each in own if each.data_dir is not None and (each.data_dir / "member").is_dir()]
+    with_data = [
+        installation
+        for installation in own
+        if installation.data_dir is not None and (installation.data_dir / "member").is_dir()
+    ]
     if len(with_data) > 1:
         raise errors.INSTALLATION_UNCLEAR.error(
             "this host has two etcd data directories",
-            where=", ".join(str(each.data_dir) for each in with_data),
-            why="; ".join(f"{each} keeps its data in {each.data_dir}" for each in with_data),
+            where=", ".join(str(installation.data_dir) for installation in with_data),
+            why="; ".join(f"{installation} keeps its data in {installation.data_dir}" for installation in with_data),
             next_step="specify the directory to recover: "
-            + " or ".join(suggest("--data-dir {}", str(each.data_dir)) for each in with_data),
+            + " or ".join(suggest("--data-dir {}", str(installation.data_dir)) for installation in with_data),
         )
     return (with_data or own)[0]
 
@@ -77,10 +85,10 @@ def refuse_unmounted(etcd: Installation) -> None:
 
 
 def _with_directory(own: list[Installation], named: Path) -> Installation:
-    for each in own:
-        if each.data_dir is not None and each.data_dir.resolve() == named.resolve():
-            return each
-    known = ", ".join(str(each.data_dir) for each in own) or "none"
+    for candidate in own:
+        if candidate.data_dir is not None and candidate.data_dir.resolve() == named.resolve():
+            return candidate
+    known = ", ".join(str(installation.data_dir) for installation in own) or "none"
     raise errors.INSTALLATION_UNCLEAR.error(
         f"`{named}` is not a data directory of an etcd on this host",
         where="--data-dir",
@@ -90,7 +98,7 @@ def _with_directory(own: list[Installation], named: Path) -> Installation:
 
 
 def _refuse_unreadable_manifests(found: EtcdHost) -> None:
-    unreadable = [each for each in found.findings if each.subject.startswith(f"{found.manifests}/")]
+    unreadable = [finding for finding in found.findings if finding.subject.startswith(f"{found.manifests}/")]
     if unreadable:
         raise errors.INSTALLATION_UNCLEAR.error(
             "a manifest of the control plane cannot be read",
@@ -103,12 +111,12 @@ def _refuse_unreadable_manifests(found: EtcdHost) -> None:
 
 def _refuse_foreign(found: EtcdHost) -> None:
     """Raise `LAYOUT_UNSUPPORTED` for the distributions that manage etcd themselves."""
-    for each in found.found:
-        if each.kind in _OWN_WAYS:
+    for installation in found.found:
+        if installation.kind in _OWN_WAYS:
             raise errors.LAYOUT_UNSUPPORTED.error(
-                f"this command cannot be used on a host with {each.kind.value}",
-                where=str(each.found_in),
-                why=_OWN_WAYS[each.kind],
+                f"this command cannot be used on a host with {installation.kind.value}",
+                where=str(installation.found_in),
+                why=_OWN_WAYS[installation.kind],
                 next_step=_PREPARE,
             )
     openshift = found.manifests / OPENSHIFT_MANIFEST
@@ -122,9 +130,9 @@ def _refuse_foreign(found: EtcdHost) -> None:
 
 
 def _nothing_recoverable(found: EtcdHost) -> BackstayError:
-    kinds = {each.kind for each in found.found}
+    kinds = {installation.kind for installation in found.found}
     if InstallationKind.EXTERNAL in kinds and InstallationKind.KUBEADM_FILES not in kinds:
-        external = next(each for each in found.found if each.kind is InstallationKind.EXTERNAL)
+        external = next(installation for installation in found.found if installation.kind is InstallationKind.EXTERNAL)
         return errors.NO_ETCD_FOUND.error(
             "etcd does not run on this host",
             where=str(external.found_in),

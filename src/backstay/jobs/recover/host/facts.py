@@ -135,7 +135,11 @@ def _urls(etcd: Installation, flag: str) -> list[str]:
 
 def files_of(host: Host, stopped: HostPlan | None) -> HostFiles:
     """The files of the host. If the plan `stopped` has moved manifests away, they appear at their usual places."""
-    pods = [each for each in stopped.components if each.supervisor is Supervisor.STATIC_POD] if stopped else []
+    pods = (
+        [component for component in stopped.components if component.supervisor is Supervisor.STATIC_POD]
+        if stopped
+        else []
+    )
     if stopped is None or not pods:
         return HostFiles(host.root)
     return FilesOfStoppedHost(host.root, Path(pods[0].place).parent, stopped.aside)
@@ -170,7 +174,7 @@ def _owner(host: Host, etcd: Installation, data_directory: Path) -> Owner:
 
 def _api_server(files: HostFiles, components: tuple[Component, ...]) -> tuple[int | None, str]:
     """The port and address of this host's API server; the port is None if this host has no API server."""
-    component = next((each for each in components if each.name == API_SERVER), None)
+    component = next((candidate for candidate in components if candidate.name == API_SERVER), None)
     if component is None:
         return None, LOOPBACK
     flags = {}
@@ -192,4 +196,4 @@ def _api_server(files: HostFiles, components: tuple[Component, ...]) -> tuple[in
 def _rivals(found: EtcdHost, components: tuple[Component, ...]) -> Iterator[Path]:
     for component in components:
         if component.supervisor is Supervisor.STATIC_POD:
-            yield from (each.path for each in found.rivals_of(Path(component.place), component.name))
+            yield from (rival.path for rival in found.rivals_of(Path(component.place), component.name))

@@ -54,7 +54,7 @@ def refuse_obstacles(
 
 def _of_kubelet(host: Host, components: tuple[Component, ...], clock: Clock) -> Iterator[tuple[str, str]]:
     units = host.units
-    if units is None or not any(each.supervisor is Supervisor.STATIC_POD for each in components):
+    if units is None or not any(component.supervisor is Supervisor.STATIC_POD for component in components):
         return
     if units.state(KUBELET) in (UnitState.INACTIVE, UnitState.FAILED):
         yield "the kubelet does not run, so static pods cannot start", "start the kubelet: `systemctl start kubelet`"
@@ -72,9 +72,13 @@ def _of_port(
     if found.copies():
         return
     endpoint = Endpoint.parse(etcd.endpoint)
-    listeners = [each for each in host.listeners() if each.port == endpoint.port and each.pid is not None]
+    listeners = [
+        candidate for candidate in host.listeners() if candidate.port == endpoint.port and candidate.pid is not None
+    ]
     # List the processes after the listeners. Then a listener that is etcd is in `own`, or it has crashed and is not in `names`.
-    own = {process.pid for each in components if each.name == ETCD for process in processes_of(host, each)}
+    own = {
+        process.pid for component in components if component.name == ETCD for process in processes_of(host, component)
+    }
     names = {process.pid: process.name for process in host.processes()}
     for listener in listeners:
         if listener.pid is not None and listener.pid not in own and listener.pid in names:
@@ -86,11 +90,11 @@ def _of_mounts(host: Host, etcd: Installation) -> Iterator[tuple[str, str]]:
     """A file system that is mounted inside the data directory. After the next boot, it would hide the new data."""
     assert etcd.data_dir is not None
     data = etcd.data_dir.resolve()
-    for place in (data / "member", data / "member" / "snap", data / "member" / "wal"):
-        disk = host.disk(place) if place.is_dir() else None
-        if disk is not None and disk.mount_point == str(place):
+    for path in (data / "member", data / "member" / "snap", data / "member" / "wal"):
+        disk = host.disk(path) if path.is_dir() else None
+        if disk is not None and disk.mount_point == str(path):
             yield (
-                f"a file system with the old data is mounted at {place}, and would hide the restored data after a reboot",
+                f"a file system with the old data is mounted at {path}, and would hide the restored data after a reboot",
                 f"mount this file system at {data} instead, with `member` as a directory in it",
             )
 
@@ -106,17 +110,17 @@ def _of_flags(etcd: Installation) -> Iterator[tuple[str, str]]:
 
 def _of_certificates(found: EtcdHost, etcd: Installation, now: datetime) -> Iterator[tuple[str, str]]:
     """Missing or expired certificates, without which etcd does not start or clients cannot connect."""
-    places = certificate_files.places(etcd.paths, frozenset())
+    certificate_paths = certificate_files.places(etcd.paths, frozenset())
     if etcd.credentials.cert:
-        places.append(certificate_files.CertificatePlace("client certificate", Path(etcd.credentials.cert)))
+        certificate_paths.append(certificate_files.CertificatePlace("client certificate", Path(etcd.credentials.cert)))
     renew = (
         "renew the certificates: `kubeadm certs renew all`"
         if found.manifests.is_dir()
         else "get a new certificate from its certificate authority"
     )
-    for place in places:
-        certificate = certificate_files.read(place)
+    for paths in certificate_paths:
+        certificate = certificate_files.read(paths)
         if certificate.problem and not certificate.may_need_sudo:
-            yield f"{place.what} {place.certificate}: {certificate.problem}", f"repair or replace {place.certificate}"
+            yield f"{paths.what} {paths.certificate}: {certificate.problem}", f"repair or replace {paths.certificate}"
         elif certificate.not_after is not None and certificate.not_after <= now:
-            yield f"{place.what} {place.certificate} expired on {certificate.not_after:%Y-%m-%d}", renew
+            yield f"{paths.what} {paths.certificate} expired on {certificate.not_after:%Y-%m-%d}", renew

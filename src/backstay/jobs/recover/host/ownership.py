@@ -31,21 +31,24 @@ def owner_of_restored(directory: Path) -> tuple[int, int] | None:
     """
     if os.geteuid() != 0:
         return None
-    place = directory.absolute()
-    user = next((each for each in discover().found if each.data_dir == place and each.user), None)
+    absolute = directory.absolute()
+    user = next(
+        (installation for installation in discover().found if installation.data_dir == absolute and installation.user),
+        None,
+    )
     if user is not None and (ids := ids_of(Path("/"), user.user, user.group)) is not None:
         return ids if ids[0] else None
-    status = place.parent.stat()
+    status = absolute.parent.stat()
     return (status.st_uid, status.st_gid) if status.st_uid else None
 
 
-def give_restored(directory: Path, *places: Path | None) -> None:
-    """Give `places`, which were restored, to the owner for the data directory `directory`. Raises `TARGET_UNWRITABLE`."""
+def give_restored(directory: Path, *paths: Path | None) -> None:
+    """Give `paths`, which were restored, to the owner for the data directory `directory`. Raises `TARGET_UNWRITABLE`."""
     owner = owner_of_restored(directory)
-    for place in places:
-        if owner is not None and place is not None:
-            with translated(place):
-                give_tree(place, *owner)
+    for path in paths:
+        if owner is not None and path is not None:
+            with translated(path):
+                give_tree(path, *owner)
 
 
 def give_tree(root: Path, user: int, group: int, *, mode: int | None = None, label: str = "") -> None:
@@ -56,10 +59,10 @@ def give_tree(root: Path, user: int, group: int, *, mode: int | None = None, lab
     held = os.open(root, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC)
     try:
         if os.geteuid() == 0 == os.fstat(held).st_uid:  # otherwise, an earlier run has already changed the owner
-            for _, folders, files, place in os.fwalk(".", topdown=False, dir_fd=held):
+            for _, folders, files, dir_fd in os.fwalk(".", topdown=False, dir_fd=held):
                 for name in (*folders, *files):
-                    _label(f"/proc/self/fd/{place}/{name}", label)
-                    os.chown(name, user, group, dir_fd=place, follow_symlinks=False)
+                    _label(f"/proc/self/fd/{dir_fd}/{name}", label)
+                    os.chown(name, user, group, dir_fd=dir_fd, follow_symlinks=False)
             _label(f"/proc/self/fd/{held}/.", label)
             os.fchown(held, user, group)
         if mode is not None:

@@ -81,7 +81,7 @@ class HostPlan:
 
     def component(self, name: str) -> Component | None:
         """The component with this name; None if this host has no such component."""
-        return next((each for each in self.components if each.name == name), None)
+        return next((component for component in self.components if component.name == name), None)
 
 
 def plan_to_json(plan: HostPlan) -> dict[str, Any]:
@@ -98,20 +98,20 @@ def host_from_json(fields: Mapping[str, Any]) -> dict[str, Any]:
         values[name] = optional_path(values[name])
     values["components"] = tuple(
         Component(
-            each["name"],
-            Supervisor(each["supervisor"]),
-            each["place"],
-            each["was_running"],
-            tuple(each["data_directories"]),
+            component["name"],
+            Supervisor(component["supervisor"]),
+            component["place"],
+            component["was_running"],
+            tuple(component["data_directories"]),
         )
-        for each in values["components"]
+        for component in values["components"]
     )
     values["exchanges"] = tuple(
-        DirectoryExchange(*(Path(each[name]) for name in ("live", "restored", "kept", "rejected")))
-        for each in values["exchanges"]
+        DirectoryExchange(*(Path(exchange[name]) for name in ("live", "restored", "kept", "rejected")))
+        for exchange in values["exchanges"]
     )
     values["owner"] = Owner(**values["owner"])
-    values["steps"] = tuple(PlannedStep(**each) for each in values["steps"])
+    values["steps"] = tuple(PlannedStep(**step) for step in values["steps"])
     values["notices"] = tuple(values["notices"])
     return values
 
@@ -127,7 +127,7 @@ def _plain(value: object) -> Any:
     if isinstance(value, Supervisor):
         return value.value
     if isinstance(value, dict):
-        return {name: _plain(each) for name, each in value.items()}
+        return {name: _plain(element) for name, element in value.items()}
     if isinstance(value, list | tuple):
-        return [_plain(each) for each in value]
+        return [_plain(element) for element in value]
     return value

@@ -49,20 +49,20 @@ def unseal(work: Work[HostPlan]) -> None:
         return
     is_unit = component.supervisor is Supervisor.UNIT
     try:
-        place = changed_by_sealing(_files(work), component.place) if is_unit else _waiting(work.plan, component)
+        path = changed_by_sealing(_files(work), component.place) if is_unit else _waiting(work.plan, component)
     except (OSError, ValueError):  # `seal` has failed with the same error, and has changed nothing
         return
     original = _original(work)
-    if not (original.exists() and place.exists()):
+    if not (original.exists() and path.exists()):
         return
     before = original.read_text(encoding="utf-8")
     if before:
-        if place.read_bytes() != before.encode():
-            rewrite(work.disk, place, before.encode())
+        if path.read_bytes() != before.encode():
+            rewrite(work.disk, path, before.encode())
     else:
-        place.unlink()
+        path.unlink()
         with contextlib.suppress(OSError):  # the directory may have other drop-ins
-            place.parent.rmdir()
+            path.parent.rmdir()
     if is_unit:
         _reload(work)
 
@@ -101,9 +101,9 @@ def _waiting(plan: HostPlan, component: Component) -> Path:
     return plan.aside / Path(component.place).name
 
 
-def _keep_original(work: Work[HostPlan], place: Path) -> str:
-    """The content of `place`, "" if it does not exist. The first call saves this content beside the journal."""
-    before = place.read_text(encoding="utf-8") if place.exists() else ""
+def _keep_original(work: Work[HostPlan], path: Path) -> str:
+    """The content of `path`, "" if it does not exist. The first call saves this content beside the journal."""
+    before = path.read_text(encoding="utf-8") if path.exists() else ""
     if not _original(work).exists():
         write_durable(work.disk, _original(work), before.encode())
     return before

@@ -82,7 +82,9 @@ def gather_join(
     old = find_old_cluster(found, (), (), clock)
     replaced = _replaced(options, old, answer.members)
     others = tuple(
-        each for each in answer.members if each is not replaced and set(each.peer_urls).isdisjoint(old.own.peer_urls)
+        member
+        for member in answer.members
+        if member is not replaced and set(member.peer_urls).isdisjoint(old.own.peer_urls)
     )
     if not others:
         raise errors.JOIN_REFUSED.error(
@@ -141,8 +143,8 @@ def _unanswered(options: JoinOptions, problem: BackstayError) -> BackstayError:
 
 
 def _refuse_stranger(options: JoinOptions, members: Sequence[Member], *, waits: bool) -> None:
-    known = ", ".join(f"{each.name or 'not started'} {hex_id(each.member_id)}" for each in members)
-    if options.founder and options.founder not in {hex_id(each.member_id) for each in members}:
+    known = ", ".join(f"{member.name or 'not started'} {hex_id(member.member_id)}" for member in members)
+    if options.founder and options.founder not in {hex_id(member.member_id) for member in members}:
         raise errors.FOUNDER_UNKNOWN.error(
             f"the cluster at this URL is not the recovered cluster: no member has the id {options.founder}",
             where=options.url,
@@ -159,7 +161,7 @@ def _refuse_stranger(options: JoinOptions, members: Sequence[Member], *, waits: 
 def _refuse_old_cluster(options: JoinOptions, members: Sequence[Member], host: Host, found: HostFacts) -> None:
     """Raise `HOST_BOUND` if this host has voted for a founder, but would join the old cluster again: the vote still counts."""
     founder, old = voter_of(host, found.cluster_name).founder, set(known_ids(found.data_directory).values())
-    if founder and (left := [each for each in members if each.member_id in old]):
+    if founder and (left := [member for member in members if member.member_id in old]):
         raise errors.HOST_BOUND.error(
             f"this host must not join the old cluster, because {founder} may create a new one",
             where=options.url,
@@ -171,11 +173,11 @@ def _refuse_old_cluster(options: JoinOptions, members: Sequence[Member], host: H
 def _replaced(options: JoinOptions, old: OldCluster, members: Sequence[Member]) -> Member | None:
     """The old member that this host replaces. None if there is no old member, or only a learner that was added for this host."""
     own_urls = set(old.own.peer_urls)
-    own = next((each for each in members if own_urls & set(each.peer_urls)), None)
+    own = next((member for member in members if own_urls & set(member.peer_urls)), None)
     if own is not None:
         return None if own.is_learner and not own.name else own
     name = options.replaces or old.own.name
-    named = next((each for each in members if each.name == name), None)
+    named = next((member for member in members if member.name == name), None)
     if named is not None and named.member_id == old.own.id:  # this very host has moved to another address
         return named
     if named is not None and not options.replaces:
@@ -190,7 +192,7 @@ def _replaced(options: JoinOptions, old: OldCluster, members: Sequence[Member]) 
         raise errors.USAGE.error(
             f"the cluster has no member `{name}`",
             where="--replaces",
-            why=f"its members are {', '.join(each.name or hex_id(each.member_id) for each in members)}",
+            why=f"its members are {', '.join(member.name or hex_id(member.member_id) for member in members)}",
         )
     return named
 
@@ -204,7 +206,11 @@ def _refuse_halving(replaced: Member | None, others: Sequence[Member]) -> None:
 
     A join stops the old member first. The other voter alone has no majority, so it could not remove the old member.
     """
-    if replaced is not None and not replaced.is_learner and len([each for each in others if not each.is_learner]) == 1:
+    if (
+        replaced is not None
+        and not replaced.is_learner
+        and len([member for member in others if not member.is_learner]) == 1
+    ):
         raise errors.JOIN_REFUSED.error(
             f"the old member {replaced.name} must be removed from the cluster before this host can join",
             where=", ".join(replaced.peer_urls),
@@ -230,18 +236,18 @@ def _refuse_release(facts: HostFacts, release: str) -> None:
 
 def _refuse_at_risk(others: Sequence[Member], credentials: Credentials, clock: Clock) -> list[str]:
     """Raise an error unless all other members are voters that serve equal data. Returns the releases of these members."""
-    unstarted = [each for each in others if not each.client_urls]
-    learners = [each for each in others if each.is_learner]
+    unstarted = [other for other in others if not other.client_urls]
+    learners = [other for other in others if other.is_learner]
     if unstarted or learners:
-        each = (unstarted or learners)[0]
+        candidate = (unstarted or learners)[0]
         raise errors.JOIN_REFUSED.error(
-            f"another member is still joining the cluster: {each.name or each.peer_urls[0]}",
-            where=each.peer_urls[0],
+            f"another member is still joining the cluster: {candidate.name or candidate.peer_urls[0]}",
+            where=candidate.peer_urls[0],
             next_step="wait until `backstay ctl member list` shows that member as started, and not as a learner; if its join "
             "was interrupted, finish the join on the host of that member; if that host is gone, remove it with "
-            f"`{_leave(each)}` on a healthy host; then let this host join again",
+            f"`{_leave(candidate)}` on a healthy host; then let this host join again",
         )
-    options = with_short_deadline([each.client_urls[0] for each in others], credentials)
+    options = with_short_deadline([other.client_urls[0] for other in others], credentials)
     healths = check_health(options, clock=clock)
     silent = [
         (member, health.problem) for member, health in zip(others, healths, strict=True) if health.problem is not None
@@ -257,13 +263,13 @@ def _refuse_at_risk(others: Sequence[Member], credentials: Credentials, clock: C
         )
     with contextlib.ExitStack() as opened:
         clients = {
-            each.name: opened.enter_context(
-                Client(ConnectionOptions.of([each.client_urls[0]], credentials), clock=clock)
+            other.name: opened.enter_context(
+                Client(ConnectionOptions.of([other.client_urls[0]], credentials), clock=clock)
             )
-            for each in others
+            for other in others
         }
         agreed(clients, clock, ", ".join(clients))
-    return [each.status.version for each in healths if each.status is not None]
+    return [health.status.version for health in healths if health.status is not None]
 
 
 def _why_healthy(facts: HostFacts, own: Member | None, old: OldCluster, cluster_id: ClusterId, clock: Clock) -> str:

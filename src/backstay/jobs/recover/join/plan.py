@@ -62,8 +62,8 @@ def plan_join(facts: JoinFacts, began: datetime, host_root: Path) -> JoinPlan:
     identifier = began.strftime(ID_FORMAT)
     data_target, log_target, exchanges = places_of(facts, identifier)
     replaced, host = facts.replaced, of_host(facts, began, host_root)
-    others = [each for each in facts.members if each is not replaced and each.client_urls]
-    present = {each.name for each in facts.members} | {facts.old.own.name}
+    others = [member for member in facts.members if member is not replaced and member.client_urls]
+    present = {member.name for member in facts.members} | {facts.old.own.name}
     return JoinPlan(
         **host,
         cluster_name=facts.old.own.name,
@@ -74,11 +74,11 @@ def plan_join(facts: JoinFacts, began: datetime, host_root: Path) -> JoinPlan:
         founder=facts.founder,
         cluster=hex_id(facts.cluster_id),
         peer_urls=facts.old.own.peer_urls,
-        endpoints=tuple(dict.fromkeys([facts.url, *(each.client_urls[0] for each in others)])),
+        endpoints=tuple(dict.fromkeys([facts.url, *(member.client_urls[0] for member in others)])),
         replaced=hex_id(replaced.member_id) if replaced is not None else "",
         replaced_name=(replaced.name or hex_id(replaced.member_id)) if replaced is not None else "",
         old_member=hex_id(facts.old.own.id) if facts.old.own.id else "",
-        remaining=tuple(name for each in facts.old.others if (name := name_of(each)) not in present),
+        remaining=tuple(name for member in facts.old.others if (name := name_of(member)) not in present),
         data_target=data_target,
         log_target=log_target,
     )
@@ -93,7 +93,7 @@ def plan_from_json(fields: Mapping[str, Any]) -> JoinPlan:
 
 
 def _steps(facts: JoinFacts, aside: Path, exchanges: tuple[DirectoryExchange, ...]) -> Iterator[PlannedStep]:
-    names = [each.name for each in facts.components]
+    names = [component.name for component in facts.components]
     own = facts.old.own
     yield PlannedStep("check", f"check that the cluster at {facts.url} can still accept this host", 1.0)
     yield PlannedStep(
@@ -103,7 +103,7 @@ def _steps(facts: JoinFacts, aside: Path, exchanges: tuple[DirectoryExchange, ..
         yield PlannedStep("remove", f"remove the old member {facts.replaced.name or own.name} from the cluster", 1.0)
     yield PlannedStep("add", f"add {own.name} at {', '.join(own.peer_urls)} as a learner, which has no vote", 5.0)
     yield PlannedStep("write", f"write {exchanges[0].restored}: a log with the id of this member, and no data", 1.0)
-    swapped = "; ".join(f"{each.live} to {each.kept}, the new one into its place" for each in exchanges)
+    swapped = "; ".join(f"{exchange.live} to {exchange.kept}, the new one into its place" for exchange in exchanges)
     yield PlannedStep("exchange", f"move {swapped}", 1.0)
     if ETCD in names:
         yield sealing_step(facts)
@@ -117,7 +117,7 @@ def _steps(facts: JoinFacts, aside: Path, exchanges: tuple[DirectoryExchange, ..
 
 
 def _notices(facts: JoinFacts) -> Iterator[str]:
-    voters = len([each for each in facts.members if not each.is_learner and each is not facts.replaced])
+    voters = len([member for member in facts.members if not member.is_learner and member is not facts.replaced])
     if voters < 3:
         yield (
             "until this host has joined as a voting member, do not stop or restart the other members: if one of them fails, the "

@@ -45,7 +45,7 @@ def report(work: Work[JoinPlan]) -> JoinReport:
     ready = journal.ended(last)
     assert ready is not None
     notes = [note for step in ("seal", API_SERVER) for note in (journal.result(step) or {}).get("notes", ())]
-    present = {each["name"] for each in compared["members"]}
+    present = {member["name"] for member in compared["members"]}
     return JoinReport(
         id=plan.id,
         joined=plan.cluster_name,
@@ -58,7 +58,7 @@ def report(work: Work[JoinPlan]) -> JoinReport:
         hash=compared["hash"],
         notes=tuple(notes),
         kept=tuple((journal.result("exchange") or {}).get("kept", ())),
-        next_hosts=tuple(each for each in plan.remaining if each not in present),
+        next_hosts=tuple(host for host in plan.remaining if host not in present),
         next_command=plan.join_command(compared["members"][0]["id"]),
         journal=str(journal.path),
     )

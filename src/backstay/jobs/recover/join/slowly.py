@@ -42,10 +42,12 @@ def start_and_copy(
         return
     work.progress.begin("waiting until etcd has copied everything", None)
     _wait_copied(work, membership, look)
-    before = {each.pid for each in processes_of(work.host, component)}
+    before = {process.pid for process in processes_of(work.host, component)}
     control.start(work, component)
     deadline = work.clock.monotonic() + RESTART_SECONDS
-    while before & {each.pid for each in processes_of(work.host, component)} and work.clock.monotonic() < deadline:
+    while (
+        before & {process.pid for process in processes_of(work.host, component)} and work.clock.monotonic() < deadline
+    ):
         work.clock.sleep(_POLL_SECONDS)
 
 

@@ -37,7 +37,7 @@ from backstay.values import ClusterId, MemberId, hex_id
 def check(work: Work[JoinPlan]) -> Result:
     """Raise an error unless a majority answers and the planned founder is a member."""
     with _membership(work) as membership:
-        known = {hex_id(each.member_id) for each in membership.members()}
+        known = {hex_id(member.member_id) for member in membership.members()}
     if work.plan.founder and work.plan.founder not in known:
         raise errors.FOUNDER_UNKNOWN.error(
             f"the cluster no longer has a member with the id {work.plan.founder}",
@@ -113,15 +113,15 @@ def compare(work: Work[JoinPlan]) -> Result:
     work.progress.begin("comparing the members", None)
     with _membership(work) as membership, contextlib.ExitStack() as opened:
         membership.settle()
-        members = sorted(membership.members(), key=lambda each: each.name)
+        members = sorted(membership.members(), key=lambda member: member.name)
         clients = {
-            each.name: opened.enter_context(Client(_options(work.plan, each.client_urls[0]), clock=work.clock))
-            for each in members
-            if each.client_urls
+            member.name: opened.enter_context(Client(_options(work.plan, member.client_urls[0]), clock=work.clock))
+            for member in members
+            if member.client_urls
         }
         same = agreed(clients, work.clock, work.plan.url)
     return {
-        "members": [_described(each) for each in members],
+        "members": [_described(member) for member in members],
         "revision": same.revision if same is not None else None,
         "hash": same.hash if same is not None else None,
     }
@@ -156,7 +156,7 @@ def undo(work: Work[JoinPlan]) -> tuple[str, ...]:
 def _refuse_removed(membership: Membership, plan: JoinPlan) -> None:
     """Raise `MEMBERSHIP_STUCK` if somebody has removed this member since it was added: a removed id can never be used again."""
     members = membership.members()
-    if any(set(plan.peer_urls) & set(each.peer_urls) for each in members):
+    if any(set(plan.peer_urls) & set(member.peer_urls) for member in members):
         return
     founder = plan.founder or hex_id(members[0].member_id)
     raise errors.MEMBERSHIP_STUCK.error(

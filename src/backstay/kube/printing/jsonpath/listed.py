@@ -78,7 +78,7 @@ def print_listed(
             paths = _of_each(path)
             if not paths:
                 return None
-            questions += (_Question(number, each, body) for each in paths)
+            questions += (_Question(number, candidate, body) for candidate in paths)
     return _printed(template.parts, questions, items, arrange, as_json=as_json)
 
 
@@ -96,7 +96,7 @@ def _printed(
                     yield number, [str(part), *map(write, found)]
 
     by_part = itertools.groupby(arrange(answers()), lambda answer: int(answer[0]))
-    asked = {each.part for each in questions}
+    asked = {question.part for question in questions}
     found = next(by_part, None)  # now every object has been read
     for number, part in enumerate(parts):
         if found is not None and found[0] == number:
@@ -138,13 +138,13 @@ def _of_each(path: Path) -> list[Path]:
 
 
 def _without_unions(nodes: tuple[Any, ...]) -> list[Path]:
-    if any(isinstance(each, Constant) for each in nodes):
+    if any(isinstance(node, Constant) for node in nodes):
         return []  # text is printed once, however many values were found before it
-    places = [place for place, each in enumerate(nodes) if isinstance(each, Union)]
-    if not places:
+    indexes = [position for position, node in enumerate(nodes) if isinstance(node, Union)]
+    if not indexes:
         return [Path(nodes)]
-    if len(places) > 1:
+    if len(indexes) > 1:
         return []
-    place = places[0]
-    found = [_without_unions((*nodes[:place], *path.nodes, *nodes[place + 1 :])) for path in nodes[place].paths]
+    index = indexes[0]
+    found = [_without_unions((*nodes[:index], *path.nodes, *nodes[index + 1 :])) for path in nodes[index].paths]
     return list(itertools.chain.from_iterable(found)) if all(found) else []

@@ -197,7 +197,7 @@ class _Action:
             return [Slice(None, None, None, is_one=False)]
         several = inside.split(",")
         if len(several) > 1:
-            return [Union(tuple(self._inner(f"[{each.strip(' ')}]") for each in several))]
+            return [Union(tuple(self._inner(f"[{selector.strip(' ')}]") for selector in several))]
         key = _KEY.fullmatch(inside)
         if key is not None:
             return list(self._inner(f".{key[1]}").nodes)
@@ -207,7 +207,7 @@ class _Action:
         found = _SLICE.fullmatch(inside)
         if found is None:
             raise self._problem(f"invalid array index {inside[:40]}")
-        start, stop, step = (self._index(each) for each in found.groups())
+        start, stop, step = (self._index(bound) for bound in found.groups())
         if found[2] is None:
             return Slice(start or 0, None, step, is_one=True)
         return Slice(start, stop, step, is_one=False)

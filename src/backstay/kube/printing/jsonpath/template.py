@@ -44,7 +44,7 @@ class Template:
 
     def print(self, value: Any) -> str:
         """The text that `kubectl -o jsonpath` prints for `value`, without a final line break."""
-        return "".join(" ".join(value_text(each) for each in found) for found in self.find(value))
+        return "".join(" ".join(value_text(result) for result in found) for found in self.find(value))
 
     def print_json(self, value: Any) -> str:
         """What `kubectl -o jsonpath-as-json` prints: a list with the results of each part."""
@@ -71,15 +71,15 @@ def go_text(value: Any) -> str:
     if isinstance(value, dict):
         return "map[" + " ".join(f"{name}:{go_text(value[name])}" for name in sorted(value)) + "]"
     if isinstance(value, list):
-        return "[" + " ".join(go_text(each) for each in value) + "]"
+        return "[" + " ".join(go_text(element) for element in value) + "]"
     return value_text(value)
 
 
 def _found(parts: tuple[Part, ...], value: Any) -> Iterator[list[Any]]:
     for part in parts:
         if isinstance(part, Range):
-            for each in walk(part.path, [value]):
-                yield from _found(part.body, each)
+            for result in walk(part.path, [value]):
+                yield from _found(part.body, result)
         else:
             yield walk(part, [value])
 
@@ -93,19 +93,19 @@ def walk(path: Path, values: list[Any]) -> list[Any]:
 
 def _apply(node: Node, values: list[Any]) -> list[Any]:
     if isinstance(node, Field):
-        return [each[node.name] for each in values if isinstance(each, dict) and node.name in each]
+        return [value[node.name] for value in values if isinstance(value, dict) and node.name in value]
     if isinstance(node, Constant):
         # A string is printed once. A number or a boolean is printed once for each value that was found before it.
         return [node.value] if isinstance(node.value, str) else [node.value] * len(values)
     if isinstance(node, Wildcard):
-        return [child for each in values for child in _children(each)]
+        return [child for value in values for child in _children(value)]
     if isinstance(node, Recursive):
         return list(_descendants(values))
     if isinstance(node, Slice):
-        return [child for each in values if each is not None for child in _sliced(node, each)]
+        return [child for value in values if value is not None for child in _sliced(node, value)]
     if isinstance(node, Union):
         return [child for path in node.paths for child in walk(path, values)]
-    return [child for each in values for child in _fitting(node, each)]
+    return [child for value in values for child in _fitting(node, value)]
 
 
 def _children(value: Any) -> list[Any]:
@@ -149,16 +149,16 @@ def _sliced(node: Slice, value: Any) -> list[Any]:
 def _fitting(node: Filter, value: Any) -> Iterator[Any]:
     if not isinstance(value, list):
         raise FormatError(f"JSONPath: {_kind(value)} is not a list and cannot be filtered", offset=0)
-    for each in value:
+    for element in value:
         if not node.operator:
-            if _has(node.left, each):
-                yield each
+            if _has(node.left, element):
+                yield element
             continue
-        lefts, rights = walk(node.left, [each]), walk(node.right, [each])
+        lefts, rights = walk(node.left, [element]), walk(node.right, [element])
         if len(lefts) > 1 or len(rights) > 1:
             raise FormatError("JSONPath: can only compare one element at a time", offset=0)
         if lefts and rights and _compares(node.operator, lefts[0], rights[0]):
-            yield each
+            yield element
 
 
 def _has(path: Path, value: Any) -> bool:

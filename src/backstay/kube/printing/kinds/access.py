@@ -28,10 +28,10 @@ def _role(item: JsonObject, _: Context) -> str:
 
 
 def _subjects(kind: str, item: JsonObject) -> str:
-    found = [each for each in items(item, "subjects") if each.get("kind") == kind]
+    found = [subject for subject in items(item, "subjects") if subject.get("kind") == kind]
     if kind == "ServiceAccount":
-        return ", ".join(f"{text(each, 'namespace')}/{text(each, 'name')}" for each in found)
-    return ", ".join(text(each, "name") for each in found)
+        return ", ".join(f"{text(subject, 'namespace')}/{text(subject, 'name')}" for subject in found)
+    return ", ".join(text(subject, "name") for subject in found)
 
 
 BINDING = (
@@ -50,7 +50,7 @@ def _requested(item: JsonObject, _: Context) -> str:
 
 
 def _signing_state(item: JsonObject, _: Context) -> str:
-    types = {text(each, "type") for each in items(item, "status", "conditions")}
+    types = {text(condition, "type") for condition in items(item, "status", "conditions")}
     state = "Denied" if "Denied" in types else "Approved" if "Approved" in types else "Pending"
     failed = ",Failed" if "Failed" in types else ""
     return f"{state}{failed}{',Issued' if text(item, 'status', 'certificate') else ''}"
@@ -70,9 +70,9 @@ TRUST_BUNDLE = (NAME, _SIGNER)
 
 def _pod_certificate_state(item: JsonObject, _: Context) -> str:
     state = "Pending"
-    for each in items(item, "status", "conditions"):
-        if each.get("type") in ("Issued", "Denied", "Failed"):
-            state = text(each, "type")
+    for condition in items(item, "status", "conditions"):
+        if condition.get("type") in ("Issued", "Denied", "Failed"):
+            state = text(condition, "type")
     return state
 
 
@@ -107,9 +107,9 @@ def _go_selector(selector: Any) -> str:
     labels, expressions = part(selector, "matchLabels"), items(selector, "matchExpressions")
     pairs = "".join(f"{name}: {labels[name]}," for name in sorted(labels)) if isinstance(labels, dict) else ""
     requirements = "".join(
-        f"LabelSelectorRequirement{{Key:{text(each, 'key')},Operator:{text(each, 'operator')},"
-        f"Values:[{' '.join(words(each, 'values'))}],}},"
-        for each in expressions
+        f"LabelSelectorRequirement{{Key:{text(expression, 'key')},Operator:{text(expression, 'operator')},"
+        f"Values:[{' '.join(words(expression, 'values'))}],}},"
+        for expression in expressions
     )
     return (
         f"&LabelSelector{{MatchLabels:map[string]string{{{pairs}}},"

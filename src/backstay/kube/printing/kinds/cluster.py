@@ -51,7 +51,7 @@ def _roles(node: JsonObject, _: Context) -> str:
 
 
 def _node_address(kind: str, node: JsonObject) -> str:
-    found = (each for each in items(node, "status", "addresses") if each.get("type") == kind)
+    found = (address for address in items(node, "status", "addresses") if address.get("type") == kind)
     first = next(found, None)
     return NONE if first is None else text(first, "address")
 
@@ -82,7 +82,7 @@ NODE = (
     Column("Container-Runtime", lambda item, _: _node_info("containerRuntimeVersion", item), wide=True),
 )
 NODE_WITHOUT_ARCHITECTURE = tuple(
-    Column(each.title, _kernel_alone, wide=True) if each.title == "Kernel-Version" else each for each in NODE
+    Column(column.title, _kernel_alone, wide=True) if column.title == "Kernel-Version" else column for column in NODE
 )
 NAMESPACE = (NAME, Column("Status", at("status", "phase", default="Active")), AGE)
 
@@ -189,9 +189,9 @@ def _distinguisher(item: JsonObject, _: Context) -> str:
 
 
 def _missing_level(item: JsonObject, _: Context) -> str:
-    for each in items(item, "status", "conditions"):
-        if each.get("type") == "Dangling":
-            return text(each, "status")
+    for condition in items(item, "status", "conditions"):
+        if condition.get("type") == "Dangling":
+            return text(condition, "status")
     return "?"
 
 
@@ -239,8 +239,10 @@ API_SERVICE = (NAME, Column("Service", _service), Column("Available", _available
 
 
 def _versions(item: JsonObject, _: Context) -> str:
-    served = [each for each in items(item, "spec", "versions") if flag(each, "served")]
-    return ",".join(sorted(text(each, "name") + ("(storage)" if flag(each, "storage") else "") for each in served))
+    served = [version for version in items(item, "spec", "versions") if flag(version, "served")]
+    return ",".join(
+        sorted(text(version, "name") + ("(storage)" if flag(version, "storage") else "") for version in served)
+    )
 
 
 CUSTOM_RESOURCE_DEFINITION = (
@@ -257,7 +259,7 @@ CUSTOM_RESOURCE_DEFINITION = (
 
 def _storage_versions(item: JsonObject, _: Context) -> str:
     versions = items(item, "status", "storageVersions")
-    return first_few(f"{text(each, 'apiServerID')}={text(each, 'encodingVersion')}" for each in versions)
+    return first_few(f"{text(version, 'apiServerID')}={text(version, 'encodingVersion')}" for version in versions)
 
 
 STORAGE_VERSION = (
@@ -276,9 +278,9 @@ def _migrated(item: JsonObject, _: Context) -> str:
 
 def _migration_status(item: JsonObject, _: Context) -> str:
     word = "Unknown"
-    for each in items(item, "status", "conditions"):
-        if is_true(each) and each.get("type") in ("Running", "Failed", "Succeeded"):
-            word = text(each, "type")
+    for condition in items(item, "status", "conditions"):
+        if is_true(condition) and condition.get("type") in ("Running", "Failed", "Succeeded"):
+            word = text(condition, "type")
     return word
 
 

@@ -13,9 +13,9 @@ from backstay.kube.values import JsonObject
 
 def custom_columns(definition: JsonObject | None, version: str) -> tuple[Column, ...]:
     """The columns that a CustomResourceDefinition has for `version`; by default name and age."""
-    for each in items(definition, "spec", "versions"):
-        if each.get("name") == version:
-            columns = tuple(_column(column) for column in items(each, "additionalPrinterColumns"))
+    for entry in items(definition, "spec", "versions"):
+        if entry.get("name") == version:
+            columns = tuple(_column(column) for column in items(entry, "additionalPrinterColumns"))
             return (NAME, *columns) if columns else (NAME, AGE)
     return (NAME, AGE)
 

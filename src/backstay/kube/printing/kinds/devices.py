@@ -67,9 +67,9 @@ TAINT_RULE = (
 
 def _is_failed(item: JsonObject) -> bool:
     """Whether the request has failed. If both `Complete` and `Failed` are true, the first condition in the list counts."""
-    for each in items(item, "status", "conditions"):
-        if is_true(each) and each.get("type") in ("Complete", "Failed"):
-            return each.get("type") == "Failed"
+    for condition in items(item, "status", "conditions"):
+        if is_true(condition) and condition.get("type") in ("Complete", "Failed"):
+            return condition.get("type") == "Failed"
     return False
 
 
@@ -78,8 +78,8 @@ def _pool_sum(name: str, item: JsonObject) -> str:
         return "-"
     pools = items(item, "status", "pools")
     if name == "validationError":
-        return str(sum(each.get(name) is not None for each in pools))
-    return str(sum(number(each, name) for each in pools))
+        return str(sum(pool.get(name) is not None for pool in pools))
+    return str(sum(number(pool, name) for pool in pools))
 
 
 def _pool_status(item: JsonObject, _: Context) -> str:
@@ -154,8 +154,8 @@ def _targets(item: JsonObject, _: Context) -> str:
         return NONE
     known = statuses if isinstance(statuses, list) else []
     shown = [
-        _metric(each, known[index] if index < len(known) and isinstance(known[index], dict) else None)
-        for index, each in enumerate(specs)
+        _metric(spec, known[index] if index < len(known) and isinstance(known[index], dict) else None)
+        for index, spec in enumerate(specs)
     ]
     return first_few(shown, _MOST_METRICS, ", ")
 
@@ -211,8 +211,8 @@ def _active_responder(item: JsonObject) -> tuple[JsonObject | None, int, int]:
     If no responder is active, the first result is the last responder that has finished; None if no responder has started.
     """
     every = items(item, "status", "targetResponders")
-    active = [each for each in every if each.get("state") == "Active"]
-    done = [each for each in every if each.get("state") in _DONE]
+    active = [entry for entry in every if entry.get("state") == "Active"]
+    done = [entry for entry in every if entry.get("state") in _DONE]
     last = active[-1] if active else done[-1] if done else None
     return last, len(active) + len(done), len(every)
 
@@ -222,7 +222,9 @@ def _responder(item: JsonObject) -> tuple[str, JsonObject | None]:
     active, _, _ = _active_responder(item)
     if active is None:
         return "", None
-    reports = (each for each in items(item, "status", "responders") if each.get("name") == active.get("name"))
+    reports = (
+        responder for responder in items(item, "status", "responders") if responder.get("name") == active.get("name")
+    )
     return text(active, "state"), next(reports, None)
 
 
@@ -257,7 +259,7 @@ def _responder_finish(item: JsonObject, context: Context) -> str:
 
 def _requesters(item: JsonObject, _: Context) -> str:
     every = items(item, "status", "requesters")
-    names = sorted(text(each, "name") for each in every if each.get("intent") != "Withdrawn")
+    names = sorted(text(requester, "name") for requester in every if requester.get("intent") != "Withdrawn")
     return first_few(names, 1) if names else "<withdrawn>" if every else NONE
 
 

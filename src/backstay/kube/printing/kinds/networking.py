@@ -26,7 +26,7 @@ _MOST = 3
 def _balancer(item: JsonObject) -> str:
     """The addresses of the load balancer, sorted."""
     ingress = items(item, "status", "loadBalancer", "ingress")
-    return ",".join(sorted({text(each, "ip") or text(each, "hostname") for each in ingress} - {""}))
+    return ",".join(sorted({text(entry, "ip") or text(entry, "hostname") for entry in ingress} - {""}))
 
 
 def _cluster_address(service: JsonObject, _: Context) -> str:
@@ -46,10 +46,10 @@ def _external_address(service: JsonObject, _: Context) -> str:
 
 def _ports(service: JsonObject, _: Context) -> str:
     pieces = []
-    for each in items(service, "spec", "ports"):
-        node_port = number(each, "nodePort")
+    for port in items(service, "spec", "ports"):
+        node_port = number(port, "nodePort")
         middle = f":{node_port}" if node_port > 0 else ""
-        pieces.append(f"{number(each, 'port')}{middle}/{text(each, 'protocol')}")
+        pieces.append(f"{number(port, 'port')}{middle}/{text(port, 'protocol')}")
     return ",".join(pieces) or NONE
 
 
@@ -74,7 +74,7 @@ def _endpoints(item: JsonObject, _: Context) -> str:
         return NONE
     every = []
     for subset in subsets:
-        addresses = [text(each, "ip") for each in items(subset, "addresses")]
+        addresses = [text(address, "ip") for address in items(subset, "addresses")]
         ports = items(subset, "ports")
         if ports:
             every += [_host_port(address, number(port, "port")) for port in ports for address in addresses]
@@ -93,11 +93,11 @@ def _slice_ports(item: JsonObject, _: Context) -> str:
             return str(port["port"])
         return str(port["name"]) if port.get("name") is not None else "*"
 
-    return first_few(shown(each) for each in items(item, "ports"))
+    return first_few(shown(port) for port in items(item, "ports"))
 
 
 def _slice_endpoints(item: JsonObject, _: Context) -> str:
-    return first_few(address for each in items(item, "endpoints") for address in words(each, "addresses"))
+    return first_few(address for endpoint in items(item, "endpoints") for address in words(endpoint, "addresses"))
 
 
 ENDPOINT_SLICE = (
@@ -170,7 +170,7 @@ def _parent(item: JsonObject, _: Context) -> str:
         return NONE
     group, namespace = text(reference, "group"), text(reference, "namespace")
     resource = f"{text(reference, 'resource')}{f'.{group}' if group else ''}".lower()
-    return "/".join(each for each in (resource, namespace) if each) + f"/{text(reference, 'name')}"
+    return "/".join(segment for segment in (resource, namespace) if segment) + f"/{text(reference, 'name')}"
 
 
 # The API server's table of IPAddresses has two headings, but three cells in each row. The third cell is not shown.

@@ -44,13 +44,15 @@ class PodState(NamedTuple):
 def pod_state(pod: JsonObject) -> PodState:
     """The state of `pod` in `kubectl`'s words."""
     init_containers = items(pod, "spec", "initContainers")
-    sidecars = {text(each, "name") for each in init_containers if each.get("restartPolicy") == "Always"}
-    containers = len(items(pod, "spec", "containers")) + sum(text(each, "name") in sidecars for each in init_containers)
+    sidecars = {text(container, "name") for container in init_containers if container.get("restartPolicy") == "Always"}
+    containers = len(items(pod, "spec", "containers")) + sum(
+        text(container, "name") in sidecars for container in init_containers
+    )
     phase = text(pod, "status", "phase")
     word = text(pod, "status", "reason", default=phase)
     if any(
-        each.get("type") == "PodScheduled" and each.get("reason") == "SchedulingGated"
-        for each in items(pod, "status", "conditions")
+        condition.get("type") == "PodScheduled" and condition.get("reason") == "SchedulingGated"
+        for condition in items(pod, "status", "conditions")
     ):
         word = "SchedulingGated"
     first = _initializing(pod, sidecars, word, len(init_containers))
@@ -133,8 +135,8 @@ def _running(pod: JsonObject, first: _Initializing) -> tuple[int, str, int, str]
 
 
 def _first(pod: JsonObject, condition: str) -> JsonObject | None:
-    found = (each for each in items(pod, "status", "conditions") if each.get("type") == condition)
-    return next((each for each in found if is_true(each)), None)
+    found = (entry for entry in items(pod, "status", "conditions") if entry.get("type") == condition)
+    return next((entry for entry in found if is_true(entry)), None)
 
 
 def _ending(terminated: JsonObject) -> str:
@@ -184,19 +186,19 @@ def _gates(pod: JsonObject, _: Context) -> str:
     if not gates:
         return NONE
     first: dict[str, JsonObject] = {}
-    for each in items(pod, "status", "conditions"):
-        first.setdefault(text(each, "type"), each)
-    return f"{sum(is_true(first.get(text(each, 'conditionType'))) for each in gates)}/{len(gates)}"
+    for condition in items(pod, "status", "conditions"):
+        first.setdefault(text(condition, "type"), condition)
+    return f"{sum(is_true(first.get(text(gate, 'conditionType'))) for gate in gates)}/{len(gates)}"
 
 
 def container_names(holder: object, *path: str) -> str:
     """The names of the containers of the pod spec at `path`."""
-    return ",".join(text(each, "name") for each in items(holder, *path, "containers"))
+    return ",".join(text(container, "name") for container in items(holder, *path, "containers"))
 
 
 def container_images(holder: object, *path: str) -> str:
     """The images of the containers of the pod spec at `path`."""
-    return ",".join(text(each, "image") for each in items(holder, *path, "containers"))
+    return ",".join(text(container, "image") for container in items(holder, *path, "containers"))
 
 
 POD = (

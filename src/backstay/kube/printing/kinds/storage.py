@@ -112,9 +112,10 @@ def storage_class(listed: Sequence[JsonObject]) -> tuple[Column, ...]:
     Only the newest default class is marked. If several are equally old, the first of them in alphabetical order is marked.
     """
     defaults = sorted(
-        (each for each in listed if is_default_class(each)), key=lambda each: text(each, "metadata", "name")
+        (candidate for candidate in listed if is_default_class(candidate)),
+        key=lambda candidate: text(candidate, "metadata", "name"),
     )
-    effective = max(defaults, key=lambda each: text(each, "metadata", "creationTimestamp"), default=None)
+    effective = max(defaults, key=lambda default: text(default, "metadata", "creationTimestamp"), default=None)
 
     def name(item: JsonObject, _: Context) -> str:
         return text(item, "metadata", "name") + (" (default)" if item is effective else "")
@@ -137,7 +138,7 @@ VOLUME_ATTACHMENT = (
 def _token_requests(item: JsonObject, _: Context) -> str:
     if part(item, "spec", "tokenRequests") is None:
         return UNSET
-    return ",".join(text(each, "audience") for each in items(item, "spec", "tokenRequests"))
+    return ",".join(text(request, "audience") for request in items(item, "spec", "tokenRequests"))
 
 
 CSI_DRIVER = (

@@ -117,4 +117,6 @@ def in_order(group_resource: str, listed: Iterable[JsonObject]) -> Iterable[Json
     """Objects in the order of the API server's table: FlowSchemas by precedence, and all other objects by key."""
     if group_resource != "flowschemas.flowcontrol.apiserver.k8s.io":
         return listed
-    return sorted(listed, key=lambda each: (number(each, "spec", "matchingPrecedence"), text(each, "metadata", "name")))
+    return sorted(
+        listed, key=lambda schema: (number(schema, "spec", "matchingPrecedence"), text(schema, "metadata", "name"))
+    )

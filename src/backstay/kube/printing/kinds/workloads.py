@@ -100,8 +100,8 @@ def _duration(job: JsonObject, context: Context) -> str:
 
 def _job_status(job: JsonObject, _: Context) -> str:
     first: dict[str, JsonObject] = {}
-    for each in items(job, "status", "conditions"):
-        first.setdefault(text(each, "type"), each)
+    for entry in items(job, "status", "conditions"):
+        first.setdefault(text(entry, "type"), entry)
     for condition, word in (("Complete", "Complete"), ("Failed", "Failed")):
         if is_true(first.get(condition)):
             return word

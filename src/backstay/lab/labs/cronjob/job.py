@@ -45,18 +45,19 @@ def run_job(scene: Scene, *, port: int | None = None, backup: Path | None = None
     with tempfile.TemporaryDirectory(prefix="job-", dir=scene.place.behind) as container:
         scripts = Path(container) / "scripts"
         scripts.mkdir()
-        places = {inside: str(scene.path(outside.lstrip("/"))) for inside, outside in mounts.items()}
+        host_paths = {inside: str(scene.path(outside.lstrip("/"))) for inside, outside in mounts.items()}
         if backup is not None:
-            places = {
-                inside: str(backup) if place == str(scene.path("backup")) else place for inside, place in places.items()
+            host_paths = {
+                inside: str(backup) if host_path == str(scene.path("backup")) else host_path
+                for inside, host_path in host_paths.items()
             }
-        places["/scripts"] = str(scripts)
+        host_paths["/scripts"] = str(scripts)
         for path in scene.path("cronjob").glob("*.sh"):
-            text = _mapped(path.read_text(errors="replace"), places, container)
+            text = _mapped(path.read_text(errors="replace"), host_paths, container)
             if port is not None:
                 text = text.replace(f":{scene.settings.ports['client']}", f":{port}")
             (scripts / path.name).write_text(text)
-        words = [_mapped(word, places, container) for word in command]
+        words = [_mapped(word, host_paths, container) for word in command]
         return _run(words, container, _environment(scene, port), seconds)
 
 
@@ -98,9 +99,9 @@ def _read(path: Path) -> tuple[list[str], dict[str, str]]:
     body: dict[str, Any] = yaml.safe_load(path.read_text("utf-8"))
     spec = body["spec"]["jobTemplate"]["spec"]["template"]["spec"]
     container = spec["containers"][0]
-    volumes = {each["name"]: (each.get("hostPath") or {}).get("path", "") for each in spec.get("volumes") or ()}
+    volumes = {volume["name"]: (volume.get("hostPath") or {}).get("path", "") for volume in spec.get("volumes") or ()}
     mounts = {
-        each["mountPath"].rstrip("/"): volumes.get(each["name"], "") for each in container.get("volumeMounts") or ()
+        mount["mountPath"].rstrip("/"): volumes.get(mount["name"], "") for mount in container.get("volumeMounts") or ()
     }
     words = [str(word) for part in ("command", "args") for word in container.get(part) or ()]
     if not words:
@@ -108,11 +109,11 @@ def _read(path: Path) -> tuple[list[str], dict[str, str]]:
     return words, {inside: outside for inside, outside in mounts.items() if outside}
 
 
-def _mapped(text: str, places: dict[str, str], container: str) -> str:
+def _mapped(text: str, host_paths: dict[str, str], container: str) -> str:
     """`text` with the container's paths replaced by those of this machine."""
-    known = sorted({*places, *_SEEN}, key=len, reverse=True)
+    known = sorted({*host_paths, *_SEEN}, key=len, reverse=True)
     pattern = re.compile(rf"(?<![\w./-])({'|'.join(map(re.escape, known))})(?![\w.-])")
-    return pattern.sub(lambda found: places.get(found[1], f"{container}{found[1]}"), text)
+    return pattern.sub(lambda found: host_paths.get(found[1], f"{container}{found[1]}"), text)
 
 
 def _environment(scene: Scene, port: int | None) -> dict[str, str]:

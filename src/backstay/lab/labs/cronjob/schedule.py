@@ -23,15 +23,15 @@ NONE_LEFT = "none-left"
 
 def main(directory: str) -> int:
     """Run jobs until the lab ends."""
-    place = LabPlace(Path(directory))
-    settings = read_settings(place)
+    lab_dir = LabPlace(Path(directory))
+    settings = read_settings(lab_dir)
     assert settings is not None
-    scene = Scene(place, settings)
+    scene = Scene(lab_dir, settings)
     last = 0.0
     while True:
         time.sleep(0.2)
-        attempt = read_attempt(place)
-        request = place.behind / REQUEST
+        attempt = read_attempt(lab_dir)
+        request = lab_dir.behind / REQUEST
         if request.exists():
             name = request.read_text().strip() or "manual"
             request.unlink()
@@ -40,9 +40,9 @@ def main(directory: str) -> int:
         else:
             name, last = f"etcd-backup-{int(now()) // 60}", time.monotonic()
         note(scene, name, run_job(scene))
-        (place.behind / "jobs-done").write_text(name)
+        (lab_dir.behind / "jobs-done").write_text(name)
         if not any(not problem_of(path) for path in scene.path("backup").glob("*.db")):
-            (place.behind / NONE_LEFT).write_text(time.strftime("%H:%M"))
+            (lab_dir.behind / NONE_LEFT).write_text(time.strftime("%H:%M"))
 
 
 if __name__ == "__main__":

@@ -18,7 +18,7 @@ _WANTED_SHARE = 0.1
 def answer(scene: Scene, word: str) -> str:
     """A hint if the answer `word` is wrong; "" if it is right: the disk, or the quota if the lab has no disk of its own."""
     lowered = word.lower()
-    if any(each in lowered for each in ("disk", "var/lib", "file system", "filesystem", "platte")):
+    if any(phrase in lowered for phrase in ("disk", "var/lib", "file system", "filesystem", "platte")):
         return ""
     if "quota" in lowered and not has_disk(scene):
         return ""

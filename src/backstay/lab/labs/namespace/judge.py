@@ -43,9 +43,9 @@ def is_back(scene: Scene) -> str:
         ]
     if not found:
         return ""
-    names = [f"{each.identity.group_resource} {each.identity.name}" for each in found]
+    names = [f"{change.identity.group_resource} {change.identity.name}" for change in found]
     back = OBJECTS - len(found)
-    if all(each.identity.resource == "secrets" for each in found):
+    if all(change.identity.resource == "secrets" for change in found):
         return f"{back} of {OBJECTS}: {names[0]} is missing. Exports leave Secrets out unless asked: --show-secrets"
     if back <= 0:
         return "production does not exist yet; Monday's backup has all of it"

@@ -34,13 +34,15 @@ def why_not_all_serve(scene: Scene) -> str:
                     silent.append(number)
         except BackstayError:
             silent.append(number)
-    logs = {each.host.name: each.recent_log("etcd") for each in hosts(scene)}
-    if len(set(identities.values())) > 1 or (silent and any("cluster ID mismatch" in each for each in logs.values())):
+    logs = {host.host.name: host.recent_log("etcd") for host in hosts(scene)}
+    if len(set(identities.values())) > 1 or (
+        silent and any("cluster ID mismatch" in output for output in logs.values())
+    ):
         return "`cluster ID mismatch`: there are two clusters. Stop all three, and restore all of them from one file"
     if len(silent) == len(NUMBERS):
         return "no member has a leader: one of three is no majority. Bring two back, or create a new cluster"
     if silent:
-        log = next((each.last_words("etcd") for each in hosts(scene) if each.host.name == f"etcd-{silent[0]}"), "")
+        log = next((host.last_words("etcd") for host in hosts(scene) if host.host.name == f"etcd-{silent[0]}"), "")
         return f"etcd-{silent[0]} does not serve; its last line: {log}"
     return ""
 
@@ -69,7 +71,7 @@ def agree(scene: Scene) -> str:
 
 def old_is_kept(scene: Scene) -> str:
     """The survivor's directory, or a copy of it, still exists under some name."""
-    if any(each.stat().st_ino == scene.truth["survivor"] for each in scene.place.host.glob("**/member")):
+    if any(path.stat().st_ino == scene.truth["survivor"] for path in scene.place.host.glob("**/member")):
         return ""
     if sum(1 for _ in scene.place.host.glob("etcd-1/**/member/snap/db")) > 1 or list(
         scene.place.host.glob("*/member/snap/db")

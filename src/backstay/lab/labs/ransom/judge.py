@@ -79,7 +79,7 @@ def evidence_kept(scene: Scene) -> str:
         path = scene.path(name)
         if not path.is_file() or hashlib.sha256(path.read_bytes()).hexdigest() != digest:
             return f"{name} is not as it was found: it is evidence. `lab reset` brings it back"
-    for path in (each for each in scene.host.rglob("*.db") if str(each.relative_to(scene.host)) not in known):
+    for path in (file for file in scene.host.rglob("*.db") if str(file.relative_to(scene.host)) not in known):
         if path.is_file() and value_in(path, BINDING) is not None:
             return f"the intruder's binding is in a new backup: {path.relative_to(scene.host)}"
     return ""

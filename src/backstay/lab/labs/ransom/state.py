@@ -35,13 +35,13 @@ def build(scene: Scene) -> None:
     with scene.client() as client:
         client.kv.delete_range(b"\0", range_end=b"\0")
     control_plane.take_snapshot(scene, _file(scene, "backups", today + timedelta(hours=6)))
-    files = sorted(each for folder in ("tape", "backups") for each in scene.path(folder).iterdir())
-    for each in files:
-        at = datetime.strptime(each.name, _NAME).timestamp()
-        os.utime(each, (min(at, time.time()),) * 2)
+    files = sorted(path for folder in ("tape", "backups") for path in scene.path(folder).iterdir())
+    for backup in files:
+        at = datetime.strptime(backup.name, _NAME).timestamp()
+        os.utime(backup, (min(at, time.time()),) * 2)
     scene.remember(
         values={key: value for key, value in truth.items() if key != BINDING},
-        files={str(each.relative_to(scene.host)): hashlib.sha256(each.read_bytes()).hexdigest() for each in files},
+        files={str(file.relative_to(scene.host)): hashlib.sha256(file.read_bytes()).hexdigest() for file in files},
         tape=str(tape.relative_to(scene.host)),
         night=str(night.relative_to(scene.host)),
     )

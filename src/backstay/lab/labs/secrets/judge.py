@@ -54,7 +54,7 @@ def why_not_sealed(scene: Scene) -> str:
         opened = decryption.open(item.key, "secrets", item.value)
         if not isinstance(opened, bytes):
             return f"{item.key.decode()} cannot be decrypted with the API server's keys: {opened}"
-        if not any(_has(opened, each) for each in PASSWORDS):
+        if not any(_has(opened, password) for password in PASSWORDS):
             return f"{item.key.decode()} can be decrypted, but its content has changed"
     return ""
 
@@ -81,7 +81,7 @@ def file_tells_nothing(scene: Scene) -> str:
     if why_past_remains(scene) or directory is None:
         return "remove the older revisions first"
     content = (directory / "member/snap/db").read_bytes()
-    if any(_has(content, each) for each in PASSWORDS):
+    if any(_has(content, password) for password in PASSWORDS):
         return "`strings` still finds a password in member/snap/db: compacted pages stay until the file is rewritten"
     return ""
 

@@ -14,4 +14,4 @@ def build(scene: Scene) -> None:
     control_plane.set_up(scene, "before")
     with scene.client() as client:
         found = [client.kv.get(key.encode()) for key in KEYS]
-    scene.remember(revisions=[each.mod_revision for each in found if each is not None])
+    scene.remember(revisions=[stored.mod_revision for stored in found if stored is not None])

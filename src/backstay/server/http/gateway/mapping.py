@@ -47,7 +47,7 @@ _BASE64_LINE_ENDS = str.maketrans("", "", "\r\n")
 _TO_STANDARD_ALPHABET = str.maketrans("-_", "+/")
 _ESCAPED = re.compile(r'[\x00-\x1f"\\]')
 _ESCAPES = {'"': '\\"', "\\": "\\\\", "\b": "\\b", "\f": "\\f", "\n": "\\n", "\r": "\\r", "\t": "\\t"}
-_FOR_WEB_PAGES = {ord(each): f"\\u{ord(each):04x}" for each in "<>&\u2028\u2029"}
+_FOR_WEB_PAGES = {ord(char): f"\\u{ord(char):04x}" for char in "<>&\u2028\u2029"}
 
 
 class MappingError(Exception):
@@ -75,7 +75,7 @@ def quoted(text: str) -> str:
 def _members(message: Message, separator: str) -> Iterator[str]:
     for field, value in message.ListFields():
         if field.is_repeated:
-            shown = "[" + separator.join(_value(field, each, separator) for each in value) + "]"
+            shown = "[" + separator.join(_value(field, element, separator) for element in value) + "]"
         else:
             shown = _value(field, value, separator)
         yield f'"{field.name}":{shown}'
@@ -159,10 +159,10 @@ class _Filler:
         try:
             self._data.decode()
         except UnicodeDecodeError as problem:
-            strings = [each for each in node.strings() if each.at <= problem.start]
+            strings = [string for string in node.strings() if string.at <= problem.start]
             if strings:
-                place = self._place(max(strings, key=lambda each: each.at))
-                raise MappingError(f"proto:\u00a0syntax error {place}: invalid UTF-8 in string") from problem
+                field_path = self._place(max(strings, key=lambda string: string.at))
+                raise MappingError(f"proto:\u00a0syntax error {field_path}: invalid UTF-8 in string") from problem
 
     def _list(self, node: Node, field: FieldDescriptor, target: Any) -> None:
         if node.kind is not JsonType.ARRAY:
@@ -240,15 +240,15 @@ def _integer(node: Node, kind: str) -> int | None:
     sign, whole, fraction, exponent = found.groups(default="")
     shift = int(exponent or "0") if len(exponent) <= 3 else _LARGEST_EXPONENT + 1
     digits = whole + fraction
-    places = len(fraction) - shift
+    decimals = len(fraction) - shift
     if not digits.strip("0"):
         value = 0
     elif abs(shift) > _LARGEST_EXPONENT or len(digits) > 2 * _LARGEST_EXPONENT:
         return None
-    elif places <= 0:
-        value = int(digits + "0" * -places)
+    elif decimals <= 0:
+        value = int(digits + "0" * -decimals)
     else:
-        kept, dropped = digits[:-places] or "0", digits[-places:]
+        kept, dropped = digits[:-decimals] or "0", digits[-decimals:]
         if dropped.strip("0"):
             return None
         value = int(kept)
