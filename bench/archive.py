@@ -27,7 +27,7 @@ from backstay.repository.archive.index import batches_in
 from bench.measure import BenchFailed
 from tests.support import peers
 from tests.support.archiving import CLUSTER, local_place, state_of
-from tests.support.backing_up import Place
+from tests.support.backing_up import SampleRepository
 from tests.support.etcd_process import EtcdProcess
 
 GOALS = {"lag p99, seconds": 12.0, "follower, % of a processor": 5.0, "etcd, processor time for each put": 1.05}
@@ -110,7 +110,7 @@ def _write(endpoint: str, number: int, end: float, rate: float) -> int:
     return count
 
 
-def _lag(place: Place) -> float:
+def _lag(place: SampleRepository) -> float:
     """The seconds from a second to the storage of the batch that tells it, which 99 of 100 do not exceed."""
     repository = place.repository()
     lags = []

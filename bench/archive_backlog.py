@@ -21,7 +21,7 @@ from backstay.repository.archive.batches import open_batch
 from bench.measure import BenchFailed, memory, run
 from tests.support import peers
 from tests.support.archiving import CLUSTER, local_place, state_of
-from tests.support.backing_up import Place
+from tests.support.backing_up import SampleRepository
 from tests.support.etcd_process import EtcdProcess
 
 GOAL_MIB = 200
@@ -98,7 +98,7 @@ def _follow(command: Sequence[str], is_done: Callable[[], bool]) -> tuple[float,
     return time.monotonic() - begun, private
 
 
-def _stored(place: Place, *, is_taken_over: bool = False) -> int:
+def _stored(place: SampleRepository, *, is_taken_over: bool = False) -> int:
     """The last revision of the newest batch, or of the changes that a backup has taken over; 0 if there are none."""
     repository = place.repository()
     logs = [blob for blob in repository.store.list("runs/") if "/log/" in blob.name]

@@ -18,8 +18,8 @@ from backstay.crypto.sealing import ObjectClass
 from backstay.repository import names
 from bench.busy import INTERVAL_SECONDS, PARTS, BusyCluster, Write
 from bench.places import Restic
-from tests.support.archiving import Writing
-from tests.support.backing_up import Cluster, Place
+from tests.support.archiving import BatchWriter
+from tests.support.backing_up import Cluster, SampleRepository
 
 BATCH_SECONDS = 8
 INTERVALS = 2
@@ -42,12 +42,12 @@ def main(arguments: Sequence[str]) -> int:
 def measure(directory: Path, scale: int | float) -> dict[str, float]:
     """The bytes that each way adds in one interval."""
     (directory / "repository").mkdir()
-    archived = Place(LocalStore(directory / "repository"), spill=directory)
+    archived = SampleRepository(LocalStore(directory / "repository"), spill=directory)
     restic = Restic(directory / "restic")
     busy, cluster = BusyCluster(scale=scale), Cluster()
     for write in busy.preload():
         _apply(cluster, write)
-    writing, copied = Writing(archived, archived.back_up(cluster)), list[int]()
+    writing, copied = BatchWriter(archived, archived.back_up(cluster)), list[int]()
     known, batches, taken = _stored(archived), 0, 0
     theirs = restic.backup(cluster.file(directory / "snapshot.db"))
     for _ in range(INTERVALS):
@@ -65,7 +65,7 @@ def measure(directory: Path, scale: int | float) -> dict[str, float]:
         known |= written
         batches += sum(written[name] for name in writing.names)
         taken += sum(written.values()) - sum(written[name] for name in writing.names)
-        writing = Writing(archived, point)
+        writing = BatchWriter(archived, point)
         copied.append(cluster.file(directory / "snapshot.db").stat().st_size)
         theirs_before, theirs = theirs, restic.backup(directory / "snapshot.db")
     return {
@@ -84,7 +84,7 @@ def _apply(cluster: Cluster, write: Write) -> None:
         cluster.put(key, value)
 
 
-def _stored(place: Place) -> dict[str, int]:
+def _stored(place: SampleRepository) -> dict[str, int]:
     """The size of each run."""
     return {
         blob.name: blob.size for blob in place.store.list(names.RUNS) if ObjectClass.COMPANIONS.label not in blob.name

@@ -13,7 +13,7 @@ from backstay.repository.notes.facts import Fact, PointFact, put_fact
 from bench import kubernetes_store
 from bench.places import Place as Repository
 from bench.stores import cache_directory
-from tests.support.backing_up import Cluster, Place
+from tests.support.backing_up import Cluster, SampleRepository
 
 CLUSTERS = 100
 BACKUPS_OF_EACH = 48
@@ -63,9 +63,9 @@ def many_clusters() -> Path:
     return _made("console-many-clusters", make)
 
 
-def _repository(directory: Path, name: str, hours: list[int]) -> Place:
+def _repository(directory: Path, name: str, hours: list[int]) -> SampleRepository:
     directory.mkdir()
-    place, cluster = Place(LocalStore(directory), spill=directory.parent), Cluster()
+    place, cluster = SampleRepository(LocalStore(directory), spill=directory.parent), Cluster()
     place.cluster, begin = name, datetime.now(UTC) - timedelta(hours=hours[-1])
     for hour in hours:
         cluster.put(b"/registry/leases/kube-node-lease/node-%d" % (hour % 7), b"%d" % hour)
@@ -76,7 +76,7 @@ def _repository(directory: Path, name: str, hours: list[int]) -> Place:
     return place
 
 
-def _write_identity(path: Path, place: Place) -> None:
+def _write_identity(path: Path, place: SampleRepository) -> None:
     path.write_text(f"{place.operator.secret}\n")
     path.chmod(0o600)
 

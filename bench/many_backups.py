@@ -21,7 +21,7 @@ from backstay.repository.lineage.commit import put_slots
 from backstay.repository.lineage.manifest import BACKUP, Manifest, RunReference, encode_manifest, seal_facts
 from backstay.repository.repository import sha256_text
 from bench.measure import run
-from tests.support.backing_up import Cluster, Place
+from tests.support.backing_up import Cluster, SampleRepository
 
 DAY = 96
 """Backups between two bases."""
@@ -61,10 +61,10 @@ def measure(directory: Path, count: int) -> dict[str, float]:
     return {name: run([*backstay, *map(str, command)]).processor_seconds for name, command in commands.items()}
 
 
-def make(directory: Path, count: int) -> tuple[Place, str]:
+def make(directory: Path, count: int) -> tuple[SampleRepository, str]:
     """A repository with `count` backups, and the id of the last but one."""
     directory.mkdir()
-    place, cluster = Place(LocalStore(directory), spill=directory.parent), Cluster()
+    place, cluster = SampleRepository(LocalStore(directory), spill=directory.parent), Cluster()
     cluster.put(b"/registry/pods/default/web", b"1")
     first = place.back_up(cluster)
     repository, epoch = place.repository(readable=False), place.epoch
@@ -95,7 +95,7 @@ def make(directory: Path, count: int) -> tuple[Place, str]:
     return place, ids[-2]
 
 
-def _run(place: Place, lineage: str, kind: ObjectClass) -> RunReference:
+def _run(place: SampleRepository, lineage: str, kind: ObjectClass) -> RunReference:
     name = names.run(lineage, kind, place.now, place.entropy(8), place.entropy(32).hex())
     return RunReference(kind, name, 1000)
 

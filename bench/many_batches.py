@@ -30,7 +30,7 @@ from backstay.repository.archive.notes import Notes
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.records import StoredRecord, record_of
 from tests.support.archiving import local_place
-from tests.support.backing_up import Cluster, Place
+from tests.support.backing_up import Cluster, SampleRepository
 
 BATCHES_PER_HOUR, SECONDS_PER_BATCH = 450, 8
 RUNS = 3
@@ -63,7 +63,7 @@ def main() -> None:
             sys.stdout.write(f"{' '.join(command[:2]):18} {medians[0]:.2f} s{beside}\n")
 
 
-def _fill(place: Place, root: Path, hours: int, *, is_dated: bool) -> None:
+def _fill(place: SampleRepository, root: Path, hours: int, *, is_dated: bool) -> None:
     cluster = Cluster()
     cluster.put(b"a", b"")
     for hour in range(hours):
@@ -74,7 +74,9 @@ def _fill(place: Place, root: Path, hours: int, *, is_dated: bool) -> None:
         place.now = point.time + timedelta(hours=1)
 
 
-def _hour(place: Place, root: Path, cluster: Cluster, point: Manifest, *, is_dated: bool, links: bool) -> list[Batch]:
+def _hour(
+    place: SampleRepository, root: Path, cluster: Cluster, point: Manifest, *, is_dated: bool, links: bool
+) -> list[Batch]:
     """Write the batches of the hour after `point`, with the modification times that they would have had."""
     repository, batches, before = place.repository(), list[Batch](), ""
     sealing = Sealing(repository.id, place.epoch, place.writer)

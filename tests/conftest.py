@@ -10,7 +10,7 @@ import threading
 from collections.abc import Iterator
 from contextlib import ExitStack
 from pathlib import Path
-from typing import Any, Protocol
+from typing import Any
 
 import hypothesis
 import pytest
@@ -18,7 +18,7 @@ import pytest
 from backstay import native
 from backstay.https import aws_credentials
 from tests.support import peers, sampling, serving
-from tests.support.etcd_process import EtcdProcess
+from tests.support.etcd_process import EtcdProcess, StartEtcd
 from tests.support.etcd_server import BackstayServer
 from tests.support.peers import Peer
 from tests.support.sampling import Sample
@@ -160,12 +160,6 @@ def each_transport(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPat
 def sample() -> Sample:
     """Choose the cases of a long proof: one in so many for `make test`, all for `make soak`."""
     return sampling.all_of if IS_SOAK else sampling.one_in
-
-
-class StartEtcd(Protocol):
-    """Start an etcd that ends with the test. Takes what `EtcdProcess` takes; the directory is new unless given."""
-
-    def __call__(self, peer: Peer, data_dir: Path | None = None, **settings: Any) -> EtcdProcess: ...
 
 
 @pytest.fixture

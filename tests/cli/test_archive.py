@@ -10,16 +10,16 @@ from pathlib import Path
 import pytest
 
 from backstay.cli.main import run
-from tests.support.archiving import Writing, local_place
+from tests.support.archiving import BatchWriter, local_place
 from tests.support.backing_up import small_history
 
 
-class Typed:
+class ArchiveCli:
     """A repository with an archive of five batches, and the commands with it."""
 
     def __init__(self, directory: Path, capsys: pytest.CaptureFixture[str]) -> None:
         self.place, cluster = local_place(directory), small_history()
-        self.writing = Writing(self.place, self.place.back_up(cluster))
+        self.writing = BatchWriter(self.place, self.place.back_up(cluster))
         for number in range(5):
             cluster.put(b"a", b"%d" % number)
             self.writing.cut(cluster, seconds=[(int(self.place.now.timestamp()) + number, cluster.revision)])
@@ -37,8 +37,8 @@ class Typed:
 
 
 @pytest.fixture
-def typed(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> Typed:
-    return Typed(tmp_path, capsys)
+def cli(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> ArchiveCli:
+    return ArchiveCli(tmp_path, capsys)
 
 
 @pytest.fixture
@@ -51,48 +51,48 @@ def berlin(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     time.tzset()
 
 
-def test_verify_and_list_name_a_missing_file_of_the_archive(typed: Typed) -> None:
-    status, text = typed("verify", "--all")
+def test_verify_and_list_name_a_missing_file_of_the_archive(cli: ArchiveCli) -> None:
+    status, text = cli("verify", "--all")
     assert (status, "archive" in text) == (0, False)
-    missing = typed.writing.names[2]
-    typed.place.store.delete(missing)
-    status, text = typed("verify", "--all")
+    missing = cli.writing.names[2]
+    cli.place.store.delete(missing)
+    status, text = cli("verify", "--all")
     assert status == 4
-    for said in (text, typed("list")[1], typed("list", "--archive")[1]):
+    for said in (text, cli("list")[1], cli("list", "--archive")[1]):
         assert missing.rpartition("-")[2] in said
         assert "run `backstay backup REPO`" in said
 
 
-def test_a_restore_without_a_time_returns_and_describes_the_newest_state(typed: Typed, tmp_path: Path) -> None:
+def test_a_restore_without_a_time_returns_and_describes_the_newest_state(cli: ArchiveCli, tmp_path: Path) -> None:
     def restored(name: str, *options: str) -> tuple[int, str, int]:
-        status, text = typed("restore", "--to", str(tmp_path / name), "-o", "json", "-q", *options)
+        status, text = cli("restore", "--to", str(tmp_path / name), "-o", "json", "-q", *options)
         assert status == 0
         result = json.loads(text)
         return result["revision"], result["time"], result["keys"]
 
-    cluster = typed.cluster
+    cluster = cli.cluster
     cluster.put(b"new", b"1")
-    typed.writing.cut(cluster, seconds=[(int(typed.place.now.timestamp()) + 5, cluster.revision)])
+    cli.writing.cut(cluster, seconds=[(int(cli.place.now.timestamp()) + 5, cluster.revision)])
     keys = len(cluster.live())
     assert restored("newest.db") == (cluster.revision, "2026-11-25T00:15:05Z", keys)
     assert restored("latest.db", "--at", "latest") == (cluster.revision - 6, "2026-11-25T00:00:00Z", keys - 1)
 
 
 def test_a_missing_file_makes_restore_and_status_warn_with_the_last_time_before_it(
-    typed: Typed, tmp_path: Path
+    cli: ArchiveCli, tmp_path: Path
 ) -> None:
-    typed.place.store.delete(typed.writing.names[2])
-    for status, text in (typed("restore", "--to", str(tmp_path / "restored.db")), typed("status")):
+    cli.place.store.delete(cli.writing.names[2])
+    for status, text in (cli("restore", "--to", str(tmp_path / "restored.db")), cli("status")):
         assert status == 3
         assert "2026-11-25T00:15:01Z" in text
-        assert typed.writing.names[2].rpartition("-")[2] in text
+        assert cli.writing.names[2].rpartition("-")[2] in text
     assert (tmp_path / "restored.db").exists()
-    assert typed("restore", "--to", str(tmp_path / "now.db"), "--at", "before 2026-11-26")[0] == 5
+    assert cli("restore", "--to", str(tmp_path / "now.db"), "--at", "before 2026-11-26")[0] == 5
 
 
 @pytest.mark.usefixtures("berlin")
-def test_a_restore_tells_a_host_in_another_time_zone_how_it_read_a_time(typed: Typed, tmp_path: Path) -> None:
-    at = f"{typed.place.now:%Y-%m-%d %H:%M}"
-    _, text = typed("restore", "--to", str(tmp_path / "one.db"), "--at", at)
+def test_a_restore_tells_a_host_in_another_time_zone_how_it_read_a_time(cli: ArchiveCli, tmp_path: Path) -> None:
+    at = f"{cli.place.now:%Y-%m-%d %H:%M}"
+    _, text = cli("restore", "--to", str(tmp_path / "one.db"), "--at", at)
     assert f"--at '{at}+0100'" in text
-    assert "+0100" not in typed("restore", "--to", str(tmp_path / "two.db"), "--at", f"{at}Z")[1]
+    assert "+0100" not in cli("restore", "--to", str(tmp_path / "two.db"), "--at", f"{at}Z")[1]

@@ -28,7 +28,7 @@ identity = "{root}/operator.key"
 """
 
 
-class Typed:
+class UserSession:
     """A person in a directory with a repository `near`, which backstay.toml names too."""
 
     def __init__(self, root: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -42,49 +42,49 @@ class Typed:
 
 
 @pytest.fixture
-def person(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> Typed:
+def user(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> UserSession:
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("HOME", str(tmp_path))
     (tmp_path / "backstay.toml").write_text(TEXT.format(root=tmp_path))
-    person = Typed(tmp_path, capsys)
-    person.type("init", "near", "--new-identity", "operator.key", "--recovery-kit", "kit.txt")
-    person.type("backup", "near", "--from", shop().file(tmp_path / "backup.db"), "--cluster", "shop")
-    return person
+    user = UserSession(tmp_path, capsys)
+    user.type("init", "near", "--new-identity", "operator.key", "--recovery-kit", "kit.txt")
+    user.type("backup", "near", "--from", shop().file(tmp_path / "backup.db"), "--cluster", "shop")
+    return user
 
 
-def test_a_name_means_the_same_in_all_commands(person: Typed) -> None:
+def test_a_name_means_the_same_in_all_commands(user: UserSession) -> None:
     for command in (
         ("kube", "get", "near", "pods", "-A"),
         ("keys", "near"),
         ("kube", "get", "near@latest", "pods", "-A"),
     ):
-        assert "web-1" in person.type(*command)[0]
-    person.type("restore", "near", "--to", "restored.db")
+        assert "web-1" in user.type(*command)[0]
+    user.type("restore", "near", "--to", "restored.db")
 
 
-def test_commands_that_only_read_take_the_first_repository_of_the_configuration(person: Typed) -> None:
+def test_commands_that_only_read_take_the_first_repository_of_the_configuration(user: UserSession) -> None:
     for command in ("list", "show", "verify"):
-        assert "shop" in person.type(command)[0]
-    (person.root / "backstay.toml").unlink()
-    assert "Missing argument 'REPO'" in person.type("list", status=2)[1]
+        assert "shop" in user.type(command)[0]
+    (user.root / "backstay.toml").unlink()
+    assert "Missing argument 'REPO'" in user.type("list", status=2)[1]
 
 
 @pytest.mark.parametrize("form", ["    {}", "> {}", "`{}`"])
-def test_the_recovery_kit_opens_backups_as_it_was_pasted(person: Typed, form: str) -> None:
-    lines = (person.root / "kit.txt").read_text().lower().splitlines()
-    (person.root / "pasted").write_text("\n".join(form.format(each) for each in lines))
-    (person.root / "operator.key").unlink()
-    person.type("restore", "near", "--to", "restored.db", "--identity=~/pasted")
-    person.type("recipient", "remove", "near", "operator", "--root-key=~/pasted", "--dry-run", status=2)
+def test_the_recovery_kit_opens_backups_as_it_was_pasted(user: UserSession, form: str) -> None:
+    lines = (user.root / "kit.txt").read_text().lower().splitlines()
+    (user.root / "pasted").write_text("\n".join(form.format(each) for each in lines))
+    (user.root / "operator.key").unlink()
+    user.type("restore", "near", "--to", "restored.db", "--identity=~/pasted")
+    user.type("recipient", "remove", "near", "operator", "--root-key=~/pasted", "--dry-run", status=2)
 
 
 def test_no_arguments_and_a_full_disk_give_no_traceback() -> None:
     assert not wants_json(OSError("No space left on device"), [], {})
 
 
-def test_variables_are_read_as_docker_and_windows_write_them(person: Typed) -> None:
+def test_variables_are_read_as_docker_and_windows_write_them(user: UserSession) -> None:
     for written in ('"{}/operator.key"', "{}/operator.key\r", "~/operator.key"):
-        person.type("restore", "./near", "--to", f"{len(written)}.db", BACKSTAY_IDENTITY=written.format(person.root))
+        user.type("restore", "./near", "--to", f"{len(written)}.db", BACKSTAY_IDENTITY=written.format(user.root))
 
 
 @pytest.fixture(scope="module")
@@ -118,12 +118,12 @@ def test_certificates_work_as_they_were_saved(
     assert "is not signed by the CA in" in capsys.readouterr().err
 
 
-def test_a_configuration_error_is_reported_even_if_a_directory_has_the_repositorys_name(person: Typed) -> None:
-    file = person.root / "backstay.toml"
+def test_a_configuration_error_is_reported_even_if_a_directory_has_the_repositorys_name(user: UserSession) -> None:
+    file = user.root / "backstay.toml"
     file.write_text(f"{file.read_text()}\n[clusters.etcd\n")
-    assert "the configuration file has 1 mistake" in person.type("backup", "near", status=2)[1]
+    assert "the configuration file has 1 mistake" in user.type("backup", "near", status=2)[1]
     file.write_text("[clusters.etcd\n")
-    assert "shop" in person.type("list", "near")[0]
+    assert "shop" in user.type("list", "near")[0]
 
 
 SLIPS = [
@@ -181,28 +181,26 @@ SLIPS = [
 ]
 
 
-def test_a_common_mistake_is_answered_with_its_cause(person: Typed) -> None:
+def test_a_common_mistake_is_answered_with_its_cause(user: UserSession) -> None:
     for words, status, said in SLIPS:
-        assert said in person.type(*words.split("|"), status=status)[1], words
+        assert said in user.type(*words.split("|"), status=status)[1], words
 
 
 @pytest.mark.parametrize("typed", ["{:.0f}", "1999-12-31T07:11:40Z"])
-def test_the_suggestion_for_a_time_without_a_backup_finds_a_backup(person: Typed, typed: str) -> None:
-    said = person.type("show", "near", "--at", typed.format(min(time.time() + 60, 1_999_999_999)), status=5)[1]
+def test_the_suggestion_for_a_time_without_a_backup_finds_a_backup(user: UserSession, typed: str) -> None:
+    said = user.type("show", "near", "--at", typed.format(min(time.time() + 60, 1_999_999_999)), status=5)[1]
     (meant,) = re.findall(r"`--at '?([^'`]+)", said)
-    person.type("show", "near", "--at", meant)
+    user.type("show", "near", "--at", meant)
 
 
-def test_an_option_is_only_suggested_if_it_is_nearly_the_same_word(person: Typed) -> None:
-    said = person.type("backup", "near", "--stanza-name", "main", status=2)[1]
+def test_an_option_is_only_suggested_if_it_is_nearly_the_same_word(user: UserSession) -> None:
+    said = user.type("backup", "near", "--stanza-name", "main", status=2)[1]
     assert re.search(r"No such option:? '?--stanza-name\b", said), "click's words differ by release"
     assert "Did you mean" not in said
 
 
-def test_an_error_names_variables_that_have_no_effect(person: Typed) -> None:
-    said = person.type("backup", status=2, BACKSTAY_REPO="near", BACKSTAY_IDENTITY_FILE="k", BACKSTAY_SERVICE_HOST="a")[
-        1
-    ]
+def test_an_error_names_variables_that_have_no_effect(user: UserSession) -> None:
+    said = user.type("backup", status=2, BACKSTAY_REPO="near", BACKSTAY_IDENTITY_FILE="k", BACKSTAY_SERVICE_HOST="a")[1]
     assert "BACKSTAY_REPO has no effect: write the repository behind the command" in said
     assert "BACKSTAY_IDENTITY_FILE has no effect: did you mean BACKSTAY_IDENTITY?" in said
     assert "SERVICE" not in said
@@ -216,24 +214,22 @@ def test_every_variable_of_backstay_is_known() -> None:
     assert not [name for name in used - of_tests_and_alerts if list(remarks({f"BACKSTAY_{name}": "x"}, errors.USAGE))]
 
 
-def test_a_passphrase_that_is_missing_is_named_and_docker_may_keep_its_quotes(person: Typed) -> None:
+def test_a_passphrase_that_is_missing_is_named_and_docker_may_keep_its_quotes(user: UserSession) -> None:
     given = {"BACKSTAY_PASSPHRASE": "correct horse battery"}
-    person.type("init", "./phrase", "--passphrase", "--recovery-kit", "kit-2.txt", **given)
-    person.type("backup", "./phrase", "--from", "backup.db", "--cluster", "shop")
-    (person.root / "operator.key").rename(person.root / "elsewhere")
-    assert (
-        "only key files open this repository" in person.type("restore", "./near", "--to", "a.db", status=7, **given)[1]
-    )
-    assert "`export BACKSTAY_PASSPHRASE=...`" in person.type("restore", "./phrase", "--to", "a.db", status=7)[1]
-    person.type("restore", "./phrase", "--to", "a.db", BACKSTAY_PASSPHRASE='"correct horse battery"')
+    user.type("init", "./phrase", "--passphrase", "--recovery-kit", "kit-2.txt", **given)
+    user.type("backup", "./phrase", "--from", "backup.db", "--cluster", "shop")
+    (user.root / "operator.key").rename(user.root / "elsewhere")
+    assert "only key files open this repository" in user.type("restore", "./near", "--to", "a.db", status=7, **given)[1]
+    assert "`export BACKSTAY_PASSPHRASE=...`" in user.type("restore", "./phrase", "--to", "a.db", status=7)[1]
+    user.type("restore", "./phrase", "--to", "a.db", BACKSTAY_PASSPHRASE='"correct horse battery"')
 
 
-def test_a_host_that_lost_its_state_gets_a_new_key_by_the_printed_command(person: Typed) -> None:
-    (person.root / "state").rename(person.root / "lost")
-    said = person.type("backup", "near", "--from", "backup.db", "--cluster", "shop", status=7)[1]
+def test_a_host_that_lost_its_state_gets_a_new_key_by_the_printed_command(user: UserSession) -> None:
+    (user.root / "state").rename(user.root / "lost")
+    said = user.type("backup", "near", "--from", "backup.db", "--cluster", "shop", status=7)[1]
     assert "`backstay admit REPO --root-key KIT`" in said
-    assert "if it was lost: `backstay revoke REPO" in person.type("admit", "near", "--root-key", "kit.txt")[1]
-    person.type("backup", "near", "--from", "backup.db", "--cluster", "shop")
+    assert "if it was lost: `backstay revoke REPO" in user.type("admit", "near", "--root-key", "kit.txt")[1]
+    user.type("backup", "near", "--from", "backup.db", "--cluster", "shop")
 
 
 def test_a_time_of_day_without_a_zone_is_reported_as_utc(monkeypatch: pytest.MonkeyPatch) -> None:

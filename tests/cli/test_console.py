@@ -18,12 +18,12 @@ import pytest
 from tests.support.backing_up import Cluster
 from tests.support.console_server import served
 from tests.support.past_cluster import past_cluster
-from tests.support.repository_cli import Desk
+from tests.support.repository_cli import RepositoryCli
 
 
 @pytest.fixture
-def desk(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> Desk:
-    return Desk(tmp_path, capsys)
+def cli(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> RepositoryCli:
+    return RepositoryCli(tmp_path, capsys)
 
 
 def test_it_prints_a_link_serves_a_file_and_ends_quietly(tmp_path: Path) -> None:
@@ -49,16 +49,16 @@ def test_it_prints_a_link_serves_a_file_and_ends_quietly(tmp_path: Path) -> None
 
 
 @pytest.mark.parametrize("is_option", [True, False])
-def test_a_key_opens_backups_and_downloads_and_appears_on_no_page(desk: Desk, is_option: bool) -> None:
-    desk.found()
+def test_a_key_opens_backups_and_downloads_and_appears_on_no_page(cli: RepositoryCli, is_option: bool) -> None:
+    cli.found()
     cluster = Cluster()
     cluster.put(b"/settings/limit", b"25")
-    desk.back_up(cluster, "--cluster", "shop")
-    secret = desk.key.read_text().splitlines()[-1]
-    words: tuple[str, ...] = ("console", str(desk.place), "--port", "0", "--no-browser", "-o", "json", "--quiet")
-    environment = {"BACKSTAY_STATE_DIR": str(desk.state), "BACKSTAY_IDENTITY": secret}
+    cli.back_up(cluster, "--cluster", "shop")
+    secret = cli.key.read_text().splitlines()[-1]
+    words: tuple[str, ...] = ("console", str(cli.place), "--port", "0", "--no-browser", "-o", "json", "--quiet")
+    environment = {"BACKSTAY_STATE_DIR": str(cli.state), "BACKSTAY_IDENTITY": secret}
     if is_option:
-        words += ("--identity", str(desk.key))
+        words += ("--identity", str(cli.key))
         del environment["BACKSTAY_IDENTITY"]
     command = [sys.executable, "-m", "backstay", *words]
     with subprocess.Popen(command, stdout=subprocess.PIPE, env=environment) as process:
@@ -77,41 +77,41 @@ def test_a_key_opens_backups_and_downloads_and_appears_on_no_page(desk: Desk, is
     assert not [page for page in pages if secret in page]
 
 
-def test_an_unusable_source_is_refused_before_the_console_listens(desk: Desk) -> None:
-    assert desk.run("console", desk.directory / "absent.db") != 0
-    assert "absent.db" in desk.err
-    desk.found()
-    assert desk.run("console", f"{desk.place}@latest") == 2
-    assert "a whole repository" in desk.err
+def test_an_unusable_source_is_refused_before_the_console_listens(cli: RepositoryCli) -> None:
+    assert cli.run("console", cli.directory / "absent.db") != 0
+    assert "absent.db" in cli.err
+    cli.found()
+    assert cli.run("console", f"{cli.place}@latest") == 2
+    assert "a whole repository" in cli.err
 
 
-def test_keys_lists_deleted_ones_too(desk: Desk) -> None:
+def test_keys_lists_deleted_ones_too(cli: RepositoryCli) -> None:
     cluster = Cluster()
     cluster.put(b"/a", b"1")
     cluster.put(b"/b", b"2")
     cluster.delete(b"/a")
-    path = cluster.file(desk.directory / "keys.db")
-    assert [each["key"] for each in desk.json("keys", path)] == ["/b"]
-    found = desk.json("keys", path, "--deleted")
+    path = cluster.file(cli.directory / "keys.db")
+    assert [each["key"] for each in cli.json("keys", path)] == ["/b"]
+    found = cli.json("keys", path, "--deleted")
     assert found[0] == {"key": "/a", "deleted_revision": 4}
     assert found[1]["key"] == "/b"
-    assert desk.run("keys", path, "--deleted") == 0
-    assert "deleted" in desk.out
+    assert cli.run("keys", path, "--deleted") == 0
+    assert "deleted" in cli.out
 
 
-def test_status_writes_the_backups_as_one_file(desk: Desk) -> None:
-    desk.found()
+def test_status_writes_the_backups_as_one_file(cli: RepositoryCli) -> None:
+    cli.found()
     cluster = Cluster()
     cluster.put(b"/a", b"1")
-    desk.back_up(cluster, "--cluster", "shop")
-    target = desk.directory / "backups.html"
-    assert desk.run("status", desk.place, "--html", target, "-i", desk.key) == 0, desk.err
+    cli.back_up(cluster, "--cluster", "shop")
+    target = cli.directory / "backups.html"
+    assert cli.run("status", cli.place, "--html", target, "-i", cli.key) == 0, cli.err
     page = target.read_text()
     assert "<h1>The newest backup is not verified yet</h1>" in page
     assert "--paper: #eff1f0" in page
     assert not re.search("<script|<link|<a |href=", page)
-    assert desk.run("status", desk.place, "--html", target, "-i", desk.key) != 0
-    assert "exists" in desk.err
+    assert cli.run("status", cli.place, "--html", target, "-i", cli.key) != 0
+    assert "exists" in cli.err
 
 
 @pytest.fixture

@@ -20,11 +20,11 @@ import pytest
 from backstay.console import server
 from backstay.jobs.automation.copy import CopyState, Verified
 from backstay.jobs.automation.status import CopyStatus, judge
-from backstay.policy.copies import CopyPlace
+from backstay.policy.copies import CopyStorage
 from tests.support.backing_up import Cluster
 from tests.support.browser import PROGRAM, Browser, Page
 from tests.support.console_pages import values_of_secrets
-from tests.support.console_server import Visitor, served, site_of
+from tests.support.console_server import ConsoleClient, served, site_of
 from tests.support.console_sites import backups, site_with
 from tests.support.past_cluster import past_cluster
 from tests.support.peers import NOT_FOUND, tool
@@ -49,7 +49,7 @@ WINDOWS = ((1440, False), (1440, True), (390, False), (380, True))
 
 
 @pytest.fixture(scope="module")
-def console(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Visitor]:
+def console(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ConsoleClient]:
     if not PROGRAM:
         pytest.skip(f"{NOT_FOUND}chromium: install Debian's package `chromium`")
     directory = tmp_path_factory.mktemp("browser")
@@ -62,7 +62,7 @@ def console(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Visitor]:
 
 
 @pytest.fixture(scope="module")
-def browser(console: Visitor) -> Iterator[Browser]:
+def browser(console: ConsoleClient) -> Iterator[Browser]:
     with Browser() as found:
         yield found
 
@@ -74,7 +74,7 @@ def window(browser: Browser) -> Page:
 
 
 @pytest.fixture
-def page(console: Visitor, window: Page) -> Iterator[Page]:
+def page(console: ConsoleClient, window: Page) -> Iterator[Page]:
     """The window, after it has followed the link from the terminal."""
     window.look(1440)
     enter(window, console, "/")
@@ -83,14 +83,14 @@ def page(console: Visitor, window: Page) -> Iterator[Page]:
 
 
 @pytest.fixture(scope="module")
-def pages(console: Visitor) -> list[str]:
+def pages(console: ConsoleClient) -> list[str]:
     """`PAGES`, and the difference of two versions of an object."""
     found = re.search(r'href="([^"]+)">What changed', console.get(PAGES[5]).body)
     assert found is not None
     return [*PAGES, found[1].replace("&amp;", "&")]
 
 
-def enter(page: Page, console: Visitor, target: str) -> None:
+def enter(page: Page, console: ConsoleClient, target: str) -> None:
     """Open `target` with the present token of a console."""
     page.go(f"{console.base}{target}?token={console.links[-1]}")
 
@@ -114,7 +114,7 @@ def test_the_change_of_a_deployment_is_found_by_its_name(page: Page) -> None:
 
 
 def test_08_11_every_page_fits_its_window_and_the_policy(
-    console: Visitor, page: Page, sample: Sample, pages: list[str]
+    console: ConsoleClient, page: Page, sample: Sample, pages: list[str]
 ) -> None:
     for target in sample(pages, 4):
         page.go(console.base + target)
@@ -125,7 +125,9 @@ def test_08_11_every_page_fits_its_window_and_the_policy(
         assert {re.match(r"https?://[^/]+", each)[0] for each in page.requests()} == {console.base}  # type: ignore[index]
 
 
-def test_05_every_page_works_without_scripts(console: Visitor, page: Page, sample: Sample, pages: list[str]) -> None:
+def test_05_every_page_works_without_scripts(
+    console: ConsoleClient, page: Page, sample: Sample, pages: list[str]
+) -> None:
     page.look(1440, scripts=False)
     page.go(f"{console.base}/prod")
     page.click("What was deleted?")
@@ -137,7 +139,7 @@ def test_05_every_page_works_without_scripts(console: Visitor, page: Page, sampl
 
 
 def test_06_tab_reaches_everything_on_every_page_and_its_place_is_visible(
-    console: Visitor, page: Page, sample: Sample, pages: list[str]
+    console: ConsoleClient, page: Page, sample: Sample, pages: list[str]
 ) -> None:
     for target in sample(pages, 4):
         page.go(console.base + target)
@@ -152,7 +154,7 @@ def test_06_tab_reaches_everything_on_every_page_and_its_place_is_visible(
         assert len(reached) == page.evaluate(f"{REACHABLE}.length"), target
 
 
-def test_06_enter_follows_what_tab_has_reached(console: Visitor, page: Page) -> None:
+def test_06_enter_follows_what_tab_has_reached(console: ConsoleClient, page: Page) -> None:
     page.go(f"{console.base}/prod")
     while page.evaluate(FOCUSED)[2] != "What was deleted?":
         page.press("Tab")
@@ -161,7 +163,7 @@ def test_06_enter_follows_what_tab_has_reached(console: Visitor, page: Page) -> 
 
 
 def test_03_every_address_shows_the_same_in_a_fresh_browser(
-    console: Visitor, page: Page, browser: Browser, sample: Sample, pages: list[str]
+    console: ConsoleClient, page: Page, browser: Browser, sample: Sample, pages: list[str]
 ) -> None:
     other = browser.open(f"{console.base}/?token={console.links[-1]}")
     for target in sample(pages, 4):
@@ -172,7 +174,7 @@ def test_03_every_address_shows_the_same_in_a_fresh_browser(
 
 
 def test_the_flag_on_the_ruler_is_moved_by_mouse_and_by_arrow_keys(
-    console: Visitor, page: Page, monkeypatch: pytest.MonkeyPatch
+    console: ConsoleClient, page: Page, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(server, "PATIENCE_SECONDS", 0)  # every page is slow
     page.go(f"{console.base}/prod/objects?ns=staging")
@@ -192,7 +194,7 @@ def test_02_the_heading_tells_of_a_damaged_a_missing_and_a_late_backup(page: Pag
     now = datetime.now(UTC)
     good = backups(9, until=now)
     state = CopyState(good[-1].id, good[-1].time, None, None, Verified(good[-1].id, "none", now, ""))
-    copy = CopyStatus("near", "repository", "near", CopyPlace("", "", object_store=False, plain=False), state)
+    copy = CopyStatus("near", "repository", "near", CopyStorage("", "", object_store=False, plain=False), state)
     site = site_with(
         tmp_path, {"good": good, "damaged": good, "missing": [], "late": backups(9, until=now - timedelta(days=2))}
     )
@@ -209,12 +211,12 @@ def test_02_the_heading_tells_of_a_damaged_a_missing_and_a_late_backup(page: Pag
             assert page.evaluate("document.querySelector('h1').textContent").endswith(said)
 
 
-def test_04_yesterday_becomes_an_absolute_time(console: Visitor, page: Page) -> None:
+def test_04_yesterday_becomes_an_absolute_time(console: ConsoleClient, page: Page) -> None:
     page.go(f"{console.base}/prod/objects?at=yesterday")
     assert re.fullmatch(r"\?at=\d{4}-\d\d-\d\dT[\d:]{8}Z", page.evaluate("location.search"))
 
 
-def test_07_axe_finds_nothing(console: Visitor, page: Page, sample: Sample, pages: list[str]) -> None:
+def test_07_axe_finds_nothing(console: ConsoleClient, page: Page, sample: Sample, pages: list[str]) -> None:
     script = subprocess.run([tool("axe-core").program], capture_output=True, text=True, check=True).stdout
     for target in sample(pages, len(pages)):
         page.go(console.base + target)
@@ -243,7 +245,7 @@ def test_09_15_text_stays_text_and_a_deleted_key_is_found(page: Page, tmp_path: 
 
 
 def test_10_the_value_of_a_secret_is_on_no_page_and_in_no_download(
-    console: Visitor, page: Page, tmp_path: Path
+    console: ConsoleClient, page: Page, tmp_path: Path
 ) -> None:
     values = values_of_secrets(console)
     values += [base64.b64encode(each.encode()).decode() for each in values]
@@ -261,7 +263,7 @@ def test_10_the_value_of_a_secret_is_on_no_page_and_in_no_download(
     assert "Nothing was found" in page.text
 
 
-def test_12_a_stranger_gets_no_data(console: Visitor, page: Page, browser: Browser) -> None:
+def test_12_a_stranger_gets_no_data(console: ConsoleClient, page: Page, browser: Browser) -> None:
     used = console.links[-2]
     stranger = browser.open()
     for target in ("/prod", f"/prod?token={used}"):

@@ -17,7 +17,7 @@ from backstay.store.sealing.key_file import read_key_file
 from backstay.testing import Etcd
 from tests.support.encrypting import CHANGED, MARKER, hearing_hangups, plain_values, until_logged
 from tests.support.kms_plugin import running_plugin
-from tests.support.repository_cli import Desk
+from tests.support.repository_cli import RepositoryCli
 
 GOLDEN = Path(__file__).parents[1] / "data" / "sealing"
 
@@ -95,16 +95,16 @@ def test_commands_show_the_values_of_an_encrypted_store_with_its_key_file(
 
 
 def test_status_and_kit_name_the_keys_that_a_backup_needs(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    desk = Desk(tmp_path, capsys)
-    desk.found()
+    cli = RepositoryCli(tmp_path, capsys)
+    cli.found()
     with tarfile.open(GOLDEN / "data.tar.gz") as packed:
         packed.extractall(tmp_path / "data", filter="data")
-    assert desk.run("backup", desk.place, "--from", tmp_path / "data") == 0, desk.err
+    assert cli.run("backup", cli.place, "--from", tmp_path / "data") == 0, cli.err
     for command in ("status", "kit", "show"):
-        desk.run(command, desk.place, "-i", desk.key)
-        assert "store-630dcd29" in desk.out, command
-    desk.run("status", desk.place)
-    assert "store-630dcd29" not in desk.out
+        cli.run(command, cli.place, "-i", cli.key)
+        assert "store-630dcd29" in cli.out, command
+    cli.run("status", cli.place)
+    assert "store-630dcd29" not in cli.out
 
 
 def test_a_stopped_kms_plugin_disturbs_no_running_store(tmp_path: Path) -> None:
@@ -132,17 +132,17 @@ def test_a_restore_and_a_drill_name_the_key_and_suggest_no_real_etcd(
 ) -> None:
     with tarfile.open(GOLDEN / "data.tar.gz") as packed:
         packed.extractall(tmp_path / "data", filter="data")
-    desk, name = Desk(tmp_path, capsys), key_name(GOLDEN / "store.keys")
-    desk.found()
-    desk.json("backup", desk.place, "--from", tmp_path / "data")
+    cli, name = RepositoryCli(tmp_path, capsys), key_name(GOLDEN / "store.keys")
+    cli.found()
+    cli.json("backup", cli.place, "--from", tmp_path / "data")
     for command in (
         ("snapshot", "restore", tmp_path / "data", "--data-dir", tmp_path / "one"),
-        ("restore", desk.place, "--to", f"{tmp_path}/two/", "-i", desk.key),
-        ("restore", desk.place, "--to", tmp_path / "three.db", "-i", desk.key),
+        ("restore", cli.place, "--to", f"{tmp_path}/two/", "-i", cli.key),
+        ("restore", cli.place, "--to", tmp_path / "three.db", "-i", cli.key),
         ("drill", tmp_path / "data"),
     ):
-        assert desk.run(*command) in (0, errors.ExitStatus.WARNINGS), desk.err
-        text = " ".join(desk.out.split())
+        assert cli.run(*command) in (0, errors.ExitStatus.WARNINGS), cli.err
+        text = " ".join(cli.out.split())
         assert name in text
         assert "--encryption-config FILE" in text
         assert "etcd --name" not in text

@@ -12,7 +12,7 @@ from backstay.cli.main import FIRST_PAGE, build_root, run
 from backstay.repository.points import choosing
 from tests.support.backing_up import SetClock, small_history
 from tests.support.command_parser import parse
-from tests.support.repository_cli import Desk
+from tests.support.repository_cli import RepositoryCli
 
 
 def test_backstay_alone_fits_a_terminal_and_every_command_on_it_parses(capsys: pytest.CaptureFixture[str]) -> None:
@@ -29,21 +29,21 @@ def test_backstay_alone_fits_a_terminal_and_every_command_on_it_parses(capsys: p
 def test_init_makes_the_directory_it_is_given_and_none_above_it(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    desk = Desk(tmp_path, capsys)
+    cli = RepositoryCli(tmp_path, capsys)
     keys = ("--new-identity", tmp_path / "a.key", "--recovery-kit", tmp_path / "a.kit")
-    assert desk.run("init", tmp_path / "backups", *keys) == 0, desk.err
-    assert desk.run("init", tmp_path / "not" / "mounted", "--plaintext") == 8
+    assert cli.run("init", tmp_path / "backups", *keys) == 0, cli.err
+    assert cli.run("init", tmp_path / "not" / "mounted", "--plaintext") == 8
     assert not (tmp_path / "not").exists()
 
 
 def test_yesterday_is_a_time(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    desk = Desk(tmp_path, capsys)
-    desk.found()
+    cli = RepositoryCli(tmp_path, capsys)
+    cli.found()
     clock = SetClock()
-    clock.time = datetime.fromisoformat(desk.back_up(small_history())["time"])
+    clock.time = datetime.fromisoformat(cli.back_up(small_history())["time"])
     monkeypatch.setattr(choosing, "SystemClock", lambda: clock)
-    assert desk.run("show", desk.place, "--at", "today") == 0, desk.err
-    assert desk.run("show", desk.place, "--at", "Yesterday") != 0
-    assert f"{clock.time - timedelta(days=1):%Y-%m-%d}" in desk.err
+    assert cli.run("show", cli.place, "--at", "today") == 0, cli.err
+    assert cli.run("show", cli.place, "--at", "Yesterday") != 0
+    assert f"{clock.time - timedelta(days=1):%Y-%m-%d}" in cli.err

@@ -29,7 +29,7 @@ from backstay.repository.names import MANIFESTS
 from backstay.repository.points.draft import CommittedPoint
 from tests.support import peers
 from tests.support.backing_up import CANARY, Cluster
-from tests.support.repository_cli import Desk
+from tests.support.repository_cli import RepositoryCli
 from tests.support.retention_options import ALLOWED, HURRIED
 
 
@@ -61,10 +61,10 @@ class Folder:
 
 
 @pytest.fixture
-def desk(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> Desk:
-    desk = Desk(tmp_path, capsys)
-    desk.found()
-    return desk
+def cli(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> RepositoryCli:
+    cli = RepositoryCli(tmp_path, capsys)
+    cli.found()
+    return cli
 
 
 @pytest.fixture
@@ -72,9 +72,9 @@ def folder(tmp_path: Path) -> Folder:
     return Folder(tmp_path / "old")
 
 
-def test_every_kind_of_file_is_imported_with_its_own_time(desk: Desk, folder: Folder) -> None:
+def test_every_kind_of_file_is_imported_with_its_own_time(cli: RepositoryCli, folder: Folder) -> None:
     identity = pyrage.x25519.Identity.generate()
-    (desk.directory / "old.key").write_text(f"# mine\n{identity}\n")
+    (cli.directory / "old.key").write_text(f"# mine\n{identity}\n")
     folder.add()
     for suffix, pack in (
         (".gz", gzip.compress), (".zst", zstd.compress), (".xz", lzma.compress), (".bz2", bz2.compress),
@@ -90,27 +90,29 @@ def test_every_kind_of_file_is_imported_with_its_own_time(desk: Desk, folder: Fo
         archive.write(path, path.name)
     path.unlink()
     (folder.directory / "etcd-backup-20241201-143022.db.json").write_text("{}")
-    arguments = ("import", folder.directory, desk.place, "-i", desk.directory / "old.key", "--cluster", "prod")
-    planned = desk.json(*arguments, "--dry-run")
+    arguments = ("import", folder.directory, cli.place, "-i", cli.directory / "old.key", "--cluster", "prod")
+    planned = cli.json(*arguments, "--dry-run")
     assert [each["result"] for each in planned] == ["to import"] * 8
-    assert desk.json("list", desk.place) == []
-    report = desk.json(*arguments)
+    assert cli.json("list", cli.place) == []
+    report = cli.json(*arguments)
     assert [each["result"] for each in report] == ["imported"] * 8
     assert [each["packed"] for each in report] == [None, "gzip", "zstd", "xz", "bzip2", "age", "age", "zip"]
-    listed = desk.json("list", desk.place, "-i", desk.key)
+    listed = cli.json("list", cli.place, "-i", cli.key)
     assert [each["time"] for each in listed[:7]] == [f"2024-12-{day:02d}T14:30:22Z" for day in range(1, 8)]
     assert {each["cluster"] for each in listed} == {"prod"}
     assert len({each["lineage"] for each in listed}) == 1
-    last = desk.directory / "last.db"
-    assert desk.json("restore", desk.place, "--to", last, "-i", desk.key)["revision"] == folder.cluster.revision
-    assert desk.json("restore", desk.place, "--to", desk.directory / "x.db", "--at", "2024-12-03", "-i", desk.key)
-    again = desk.json(*arguments)
+    last = cli.directory / "last.db"
+    assert cli.json("restore", cli.place, "--to", last, "-i", cli.key)["revision"] == folder.cluster.revision
+    assert cli.json("restore", cli.place, "--to", cli.directory / "x.db", "--at", "2024-12-03", "-i", cli.key)
+    again = cli.json(*arguments)
     assert [each["result"] for each in again] == ["there already"] * 8
-    left = [path for path in desk.directory.iterdir() if path.is_dir() and path.name.startswith("backstay")]
+    left = [path for path in cli.directory.iterdir() if path.is_dir() and path.name.startswith("backstay")]
     assert not left
 
 
-def test_a_continuation_is_imported_incrementally_and_a_fork_starts_a_lineage(desk: Desk, folder: Folder) -> None:
+def test_a_continuation_is_imported_incrementally_and_a_fork_starts_a_lineage(
+    cli: RepositoryCli, folder: Folder
+) -> None:
     folder.add()
     fork = folder.cluster.copy()
     folder.add()
@@ -119,23 +121,23 @@ def test_a_continuation_is_imported_incrementally_and_a_fork_starts_a_lineage(de
     folder.add(cluster=fork)
     fork.put(b"more", b"1")
     folder.add(cluster=fork)
-    report = desk.json("import", folder.directory, desk.place)
+    report = cli.json("import", folder.directory, cli.place)
     lineages = [each["point"].partition("-")[0] for each in report]
     assert lineages[0] == lineages[1] != lineages[2] == lineages[3]
     assert "history differs" in report[2]["base_reason"]
     # A base each day, because the last one is a day old; but never anew within a day.
-    listed = desk.json("list", desk.place, "-i", desk.key)
+    listed = cli.json("list", cli.place, "-i", cli.key)
     assert listed[2]["parent"] == report[1]["point"]
 
 
-def test_files_of_one_day_go_on_from_each_other(desk: Desk, folder: Folder) -> None:
+def test_files_of_one_day_go_on_from_each_other(cli: RepositoryCli, folder: Folder) -> None:
     for hour in range(3):
         folder.add(f"etcd-20241210-{hour:02d}0000.db")
-    report = desk.json("import", folder.directory, desk.place)
+    report = cli.json("import", folder.directory, cli.place)
     assert [bool(each["base_reason"]) for each in report] == [True, False, False]
 
 
-def test_bad_files_are_reported_and_left_out(desk: Desk, folder: Folder) -> None:
+def test_bad_files_are_reported_and_left_out(cli: RepositoryCli, folder: Folder) -> None:
     good = folder.add()
     data = good.read_bytes()
     for name, content in {
@@ -150,37 +152,41 @@ def test_bad_files_are_reported_and_left_out(desk: Desk, folder: Folder) -> None
         "etcd-20991218-000000.db": data,
     }.items():
         (folder.directory / name).write_bytes(content)
-    assert desk.run("import", folder.directory, desk.place, "-o", "json", "--quiet", PATH=os.environ["PATH"]) == 3
-    assert desk.out.count('"refused"') == 9
-    assert desk.out.count('"imported"') == 1
-    assert len(desk.json("list", desk.place)) == 1
-    assert CANARY.decode() not in desk.out + desk.err
+    assert cli.run("import", folder.directory, cli.place, "-o", "json", "--quiet", PATH=os.environ["PATH"]) == 3
+    assert cli.out.count('"refused"') == 9
+    assert cli.out.count('"imported"') == 1
+    assert len(cli.json("list", cli.place)) == 1
+    assert CANARY.decode() not in cli.out + cli.err
 
 
-def test_older_backups_than_the_repository_has_get_a_lineage_of_their_own(desk: Desk, folder: Folder) -> None:
+def test_older_backups_than_the_repository_has_get_a_lineage_of_their_own(cli: RepositoryCli, folder: Folder) -> None:
     folder.add()
     folder.add()
     newer = folder.cluster.copy()
     newer.put(b"newer", b"1")
-    made = desk.back_up(newer)
-    report = desk.json("import", folder.directory, desk.place)
+    made = cli.back_up(newer)
+    report = cli.json("import", folder.directory, cli.place)
     assert made["lineage"] not in {each["point"].partition("-")[0] for each in report}
-    assert [each["id"] for each in desk.json("list", desk.place)][-1] == made["id"]
+    assert [each["id"] for each in cli.json("list", cli.place)][-1] == made["id"]
     newer.put(b"newer", b"2")
-    assert desk.back_up(newer)["id"] == f"{made['lineage']}-2"
+    assert cli.back_up(newer)["id"] == f"{made['lineage']}-2"
 
 
-def test_an_import_that_was_interrupted_goes_on(desk: Desk, folder: Folder) -> None:
+def test_an_import_that_was_interrupted_goes_on(cli: RepositoryCli, folder: Folder) -> None:
     first = folder.add()
-    assert desk.json("import", first, desk.place)[0]["result"] == "imported"
+    assert cli.json("import", first, cli.place)[0]["result"] == "imported"
     folder.add()
-    report = desk.json("import", folder.directory, desk.place)
+    report = cli.json("import", folder.directory, cli.place)
     assert [each["result"] for each in report] == ["there already", "imported"]
     assert report[1]["point"].endswith("-2")
 
 
 def test_one_of_two_concurrent_imports_stops_and_each_backup_is_stored_once(
-    desk: Desk, folder: Folder, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+    cli: RepositoryCli,
+    folder: Folder,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
 ) -> None:
     for _ in range(4):
         folder.add()
@@ -195,19 +201,17 @@ def test_one_of_two_concurrent_imports_stops_and_each_backup_is_stored_once(
         return put(store, name, data)
 
     monkeypatch.setattr(commit, "put_once", put_together)
-    environment = {"BACKSTAY_STATE_DIR": str(desk.state), "TMPDIR": str(tmp_path)}
+    environment = {"BACKSTAY_STATE_DIR": str(cli.state), "TMPDIR": str(tmp_path)}
     with ThreadPoolExecutor(2) as pool:
-        runs = [
-            pool.submit(main.run, ["import", str(folder.directory), str(desk.place)], environment) for _ in range(2)
-        ]
+        runs = [pool.submit(main.run, ["import", str(folder.directory), str(cli.place)], environment) for _ in range(2)]
         assert sorted(each.result() for each in runs) == [0, errors.IMPORT_OVERTAKEN.exit_status]
     capsys.readouterr()
-    times = [each["time"] for each in desk.json("list", desk.place)]
+    times = [each["time"] for each in cli.json("list", cli.place)]
     assert len(times) == len(set(times)) == 4
 
 
 def test_an_import_that_begins_while_another_is_at_work_stores_nothing_twice(
-    desk: Desk, folder: Folder, monkeypatch: pytest.MonkeyPatch
+    cli: RepositoryCli, folder: Folder, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     for _ in range(3):
         folder.add()
@@ -217,34 +221,34 @@ def test_an_import_that_begins_while_another_is_at_work_stores_nothing_twice(
     def interrupted(*arguments: Any) -> CommittedPoint:
         if len(begun) == 3:
             monkeypatch.setattr(importing, "back_up", back_up)
-            assert desk.run("import", folder.directory, desk.place) == 0
+            assert cli.run("import", folder.directory, cli.place) == 0
         begun.append(arguments)
         return back_up(*arguments)
 
     monkeypatch.setattr(importing, "back_up", interrupted)
-    assert desk.run("import", folder.directory, desk.place) == errors.IMPORT_OVERTAKEN.exit_status
-    times = [each["time"] for each in desk.json("list", desk.place)]
+    assert cli.run("import", folder.directory, cli.place) == errors.IMPORT_OVERTAKEN.exit_status
+    times = [each["time"] for each in cli.json("list", cli.place)]
     assert len(times) == len(set(times)) == 4
 
 
-def test_a_repeated_import_leaves_marked_backups_to_retention(desk: Desk, folder: Folder) -> None:
+def test_a_repeated_import_leaves_marked_backups_to_retention(cli: RepositoryCli, folder: Folder) -> None:
     for _ in range(4):
         folder.add()
-    arguments = ("import", folder.directory, desk.place, "--cluster", "prod")
-    desk.json(*arguments)
-    policy = (*HURRIED, *ALLOWED, "-i", desk.key)
-    plan = desk.json("retention", "plan", desk.place, *policy)
-    desk.json("retention", "apply", desk.place, *policy, "--plan", plan["hash"])
-    kept = desk.json("list", desk.place)
+    arguments = ("import", folder.directory, cli.place, "--cluster", "prod")
+    cli.json(*arguments)
+    policy = (*HURRIED, *ALLOWED, "-i", cli.key)
+    plan = cli.json("retention", "plan", cli.place, *policy)
+    cli.json("retention", "apply", cli.place, *policy, "--plan", plan["hash"])
+    kept = cli.json("list", cli.place)
     assert len(kept) < 4
-    again = desk.json(*arguments)
+    again = cli.json(*arguments)
     assert [each["result"] for each in again] == ["there already"] * 4
     assert sum("undelete" in (each["why"] or "") for each in again) == 4 - len(kept)
-    assert desk.json("list", desk.place) == kept
+    assert cli.json("list", cli.place) == kept
 
 
 def test_gpg_decrypts_with_a_key_from_its_keyring(
-    desk: Desk, folder: Folder, tmp_path_factory: pytest.TempPathFactory
+    cli: RepositoryCli, folder: Folder, tmp_path_factory: pytest.TempPathFactory
 ) -> None:
     if shutil.which("gpg") is None:
         pytest.skip(f"{peers.NOT_FOUND}gpg: it is not on the PATH")
@@ -267,8 +271,8 @@ def test_gpg_decrypts_with_a_key_from_its_keyring(
             input=path.read_bytes(), env=environment, check=True, capture_output=True, timeout=60,
         ).stdout  # fmt: skip
         folder.wrap(path, ".gpg", encrypted)
-        assert desk.run("import", folder.directory, desk.place, "-o", "json", **environment) == 0, desk.out
-        (each,) = json.loads(desk.out)
+        assert cli.run("import", folder.directory, cli.place, "-o", "json", **environment) == 0, cli.out
+        (each,) = json.loads(cli.out)
         assert (each["result"], each["packed"]) == ("imported", "gpg")
     finally:
         subprocess.run(["gpgconf", "--kill", "all"], env=environment, check=False, capture_output=True, timeout=60)
@@ -281,17 +285,17 @@ def _fingerprint(environment: dict[str, str]) -> str:
     return next(line.split(b":")[9].decode() for line in listed.stdout.splitlines() if line.startswith(b"fpr"))
 
 
-def test_invalid_zones_and_names_are_refused(desk: Desk, folder: Folder) -> None:
+def test_invalid_zones_and_names_are_refused(cli: RepositoryCli, folder: Folder) -> None:
     folder.add()
-    assert desk.json("import", folder.directory, desk.place, "--zone", "Europe/Berlin", "--dry-run")[0]["time"] == (
+    assert cli.json("import", folder.directory, cli.place, "--zone", "Europe/Berlin", "--dry-run")[0]["time"] == (
         "2024-12-01T13:30:22Z"
     )
-    assert desk.run("import", folder.directory, desk.place, "--zone", "Nowhere/None") == 2
-    assert desk.run("import", folder.directory / "absent", desk.place) != 0
+    assert cli.run("import", folder.directory, cli.place, "--zone", "Nowhere/None") == 2
+    assert cli.run("import", folder.directory / "absent", cli.place) != 0
 
 
-def test_a_pipe_is_refused_and_not_waited_for(desk: Desk, tmp_path: Path) -> None:
+def test_a_pipe_is_refused_and_not_waited_for(cli: RepositoryCli, tmp_path: Path) -> None:
     pipe = tmp_path / "etcd-backup-20241210-143022.db"
     os.mkfifo(pipe)
-    assert desk.run("import", pipe, desk.place, "-o", "json", "--quiet") == 3, desk.out + desk.err
-    assert "not a regular file" in desk.out
+    assert cli.run("import", pipe, cli.place, "-o", "json", "--quiet") == 3, cli.out + cli.err
+    assert "not a regular file" in cli.out

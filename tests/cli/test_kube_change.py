@@ -1,4 +1,4 @@
-"""`kube diff`, `lost`, `export`, `audit` and `trace` at the desk: what they print, how they end, what they write."""
+"""`kube diff`, `lost`, `export`, `audit` and `trace` as typed: what they print, how they end, what they write."""
 
 from __future__ import annotations
 
@@ -17,8 +17,8 @@ import yaml
 from backstay.cli.main import run
 from backstay.etcd.client import Client
 from backstay.etcd.connection import ConnectionOptions
-from tests.conftest import StartEtcd
 from tests.support import kubernetes_cases
+from tests.support.etcd_process import StartEtcd
 from tests.support.kubernetes_cases import ROOT
 from tests.support.peers import Peer
 from tests.unit.kube.kubernetes_values import write_store

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from backstay.cli.main import run
-from tests.conftest import StartEtcd
 from tests.support import kubernetes_cases
+from tests.support.etcd_process import StartEtcd
 from tests.support.peers import Peer
 
 

@@ -1,4 +1,4 @@
-"""`kube restore` at the desk: what it plans, writes, leaves alone and prints, through the labs' API server over a real etcd.
+"""`kube restore` as typed: what it plans, writes, leaves alone and prints, through the labs' API server over a real etcd.
 
 `tests/kubernetes` has the same on real API servers with their controllers.
 """

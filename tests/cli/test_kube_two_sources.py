@@ -8,22 +8,22 @@ from pathlib import Path
 import pytest
 
 from tests.support.backing_up import Cluster
-from tests.support.repository_cli import Desk
+from tests.support.repository_cli import RepositoryCli
 
 
 @pytest.fixture
-def desk(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> Desk:
+def cli(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> RepositoryCli:
     """A repository of the cluster `shop` with two points, and the file `now.db` of the time after them."""
-    desk, cluster = Desk(tmp_path, capsys), Cluster()
-    desk.found()
+    cli, cluster = RepositoryCli(tmp_path, capsys), Cluster()
+    cli.found()
     for name in ("kept", "lost"):
         put(cluster, name)
-    desk.back_up(cluster, "--cluster", "shop", "--tag", "first")
+    cli.back_up(cluster, "--cluster", "shop", "--tag", "first")
     put(cluster, "later")
-    desk.back_up(cluster, "--cluster", "shop")
+    cli.back_up(cluster, "--cluster", "shop")
     cluster.delete(b"/registry/configmaps/shop/lost")
     cluster.file(tmp_path / "now.db")
-    return desk
+    return cli
 
 
 def put(cluster: Cluster, name: str) -> None:
@@ -32,31 +32,31 @@ def put(cluster: Cluster, name: str) -> None:
     cluster.put(f"/registry/configmaps/shop/{name}".encode(), json.dumps(document).encode())
 
 
-def changed(desk: Desk, *words: object) -> list[tuple[str, str]]:
+def changed(cli: RepositoryCli, *words: object) -> list[tuple[str, str]]:
     """The changes that a command tells, as JSON."""
-    assert desk.run("kube", *words, "-i", desk.key, "-o", "json", "--quiet") in (0, 3), desk.err
-    told = json.loads(desk.out)
+    assert cli.run("kube", *words, "-i", cli.key, "-o", "json", "--quiet") in (0, 3), cli.err
+    told = json.loads(cli.out)
     return [(each["change"], each["name"]) for each in (told["changes"] if isinstance(told, dict) else told)]
 
 
 @pytest.mark.parametrize("at", [(), ("--at", "latest")])
-def test_cluster_and_point_are_the_repositorys(at: tuple[str, ...], desk: Desk) -> None:
-    now = desk.directory / "now.db"
+def test_cluster_and_point_are_the_repositorys(at: tuple[str, ...], cli: RepositoryCli) -> None:
+    now = cli.directory / "now.db"
     said = ("--cluster", "shop", *at)
-    assert changed(desk, "lost", "--from", desk.place, "--to", now, *said) == [("deleted", "lost")]
-    assert changed(desk, "lost", "--from", now, "--to", desk.place, *said) == [("created", "lost")]
-    assert changed(desk, "diff", desk.place, now, *said) == [("deleted", "lost")]
-    words = ("kube", "export", desk.place, "--missing-in", now, *said, "-i", desk.key, "-o", "-", "--dry-run")
-    assert desk.run(*words) == 0, desk.err
-    assert desk.out == "60 configmaps shop/lost\n"
+    assert changed(cli, "lost", "--from", cli.place, "--to", now, *said) == [("deleted", "lost")]
+    assert changed(cli, "lost", "--from", now, "--to", cli.place, *said) == [("created", "lost")]
+    assert changed(cli, "diff", cli.place, now, *said) == [("deleted", "lost")]
+    words = ("kube", "export", cli.place, "--missing-in", now, *said, "-i", cli.key, "-o", "-", "--dry-run")
+    assert cli.run(*words) == 0, cli.err
+    assert cli.out == "60 configmaps shop/lost\n"
 
 
-def test_an_older_point_is_the_first_ones_where_both_are_repositories(desk: Desk) -> None:
-    assert changed(desk, "diff", desk.place, desk.place, "--cluster", "shop", "--at", "first") == [("created", "later")]
-    assert changed(desk, "diff", desk.place, f"{desk.place}@first", "--cluster", "shop") == [("deleted", "later")]
+def test_an_older_point_is_the_first_ones_where_both_are_repositories(cli: RepositoryCli) -> None:
+    assert changed(cli, "diff", cli.place, cli.place, "--cluster", "shop", "--at", "first") == [("created", "later")]
+    assert changed(cli, "diff", cli.place, f"{cli.place}@first", "--cluster", "shop") == [("deleted", "later")]
 
 
-def test_the_cluster_option_is_refused_if_neither_source_is_a_repository(desk: Desk) -> None:
-    now = desk.directory / "now.db"
-    assert desk.run("kube", "lost", "--from", now, "--to", now, "--cluster", "shop") == 2
-    assert "is not a repository" in desk.err
+def test_the_cluster_option_is_refused_if_neither_source_is_a_repository(cli: RepositoryCli) -> None:
+    now = cli.directory / "now.db"
+    assert cli.run("kube", "lost", "--from", now, "--to", now, "--cluster", "shop") == 2
+    assert "is not a repository" in cli.err

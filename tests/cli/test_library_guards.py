@@ -30,78 +30,80 @@ PLACE, STATE, KEY, OTHER_KEY = "place", "state", "operator.key", "other.key"
 @pytest.fixture(scope="module")
 def founded(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """A repository with two points and a trust document that this host has seen, and `older`, which it was before."""
-    desk = tmp_path_factory.mktemp("desk")
-    environment = {"BACKSTAY_STATE_DIR": str(desk / STATE), "TMPDIR": str(desk)}
+    workdir = tmp_path_factory.mktemp("desk")
+    environment = {"BACKSTAY_STATE_DIR": str(workdir / STATE), "TMPDIR": str(workdir)}
 
     def succeed(*arguments: object) -> None:
         assert run([str(each) for each in arguments], environment) == 0
 
-    place, kit, cluster = desk / PLACE, desk / "kit.txt", Cluster()
-    succeed("init", place, "--new-identity", desk / KEY, "--recovery-kit", kit)
-    succeed("init", desk / "another", "--new-identity", desk / OTHER_KEY, "--recovery-kit", desk / "another.txt")
+    place, kit, cluster = workdir / PLACE, workdir / "kit.txt", Cluster()
+    succeed("init", place, "--new-identity", workdir / KEY, "--recovery-kit", kit)
+    succeed(
+        "init", workdir / "another", "--new-identity", workdir / OTHER_KEY, "--recovery-kit", workdir / "another.txt"
+    )
     for number in range(2):
         if number:
-            shutil.copytree(place, desk / "older")
-            auditor = read_identities((desk / "another.txt").read_text(), "another.txt")[0].public
+            shutil.copytree(place, workdir / "older")
+            auditor = read_identities((workdir / "another.txt").read_text(), "another.txt")[0].public
             succeed("recipient", "add", place, "audit", auditor, "--root-key", kit, "--only-new")
         cluster.put(b"/registry/pods/default/web", b"%d" % number)
-        succeed("backup", place, "--from", cluster.file(desk / f"{number}.db"))
-    return desk
+        succeed("backup", place, "--from", cluster.file(workdir / f"{number}.db"))
+    return workdir
 
 
 @pytest.fixture
-def desk(founded: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+def workdir(founded: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """`founded` to spoil; the library finds its state as a host would."""
     monkeypatch.setenv("BACKSTAY_STATE_DIR", str(tmp_path / "desk" / STATE))
     return Path(shutil.copytree(founded, tmp_path / "desk"))
 
 
-def roll_back(desk: Path) -> None:
-    shutil.rmtree(desk / PLACE)
-    (desk / "older").rename(desk / PLACE)
+def roll_back(workdir: Path) -> None:
+    shutil.rmtree(workdir / PLACE)
+    (workdir / "older").rename(workdir / PLACE)
 
 
-def lose_the_newest_trust(desk: Path) -> None:
-    max((desk / PLACE / "trust").iterdir()).unlink()
+def lose_the_newest_trust(workdir: Path) -> None:
+    max((workdir / PLACE / "trust").iterdir()).unlink()
 
 
-def lose_all_trust(desk: Path) -> None:
-    shutil.rmtree(desk / PLACE / "trust")
+def lose_all_trust(workdir: Path) -> None:
+    shutil.rmtree(workdir / PLACE / "trust")
 
 
-def forget_the_description(desk: Path) -> None:
-    (desk / PLACE / "backstay.json").write_text("{}")
+def forget_the_description(workdir: Path) -> None:
+    (workdir / PLACE / "backstay.json").write_text("{}")
 
 
-def lose_a_manifest(desk: Path) -> None:
-    min(path for path in (desk / PLACE / "manifests").rglob("*") if path.is_file()).unlink()
+def lose_a_manifest(workdir: Path) -> None:
+    min(path for path in (workdir / PLACE / "manifests").rglob("*") if path.is_file()).unlink()
 
 
-def lose_the_runs(desk: Path) -> None:
-    shutil.rmtree(desk / PLACE / "runs")
+def lose_the_runs(workdir: Path) -> None:
+    shutil.rmtree(workdir / PLACE / "runs")
 
 
-def damage_the_runs(desk: Path) -> None:
-    for path in (desk / PLACE / "runs").rglob("*"):
+def damage_the_runs(workdir: Path) -> None:
+    for path in (workdir / PLACE / "runs").rglob("*"):
         if path.is_file():
             path.write_bytes(path.read_bytes()[:-1] + b"\0")
 
 
-def cut_the_snapshot(desk: Path) -> None:
-    (desk / "0.db").write_bytes(golden.snapshot("3.6.16")[:9_000])
+def cut_the_snapshot(workdir: Path) -> None:
+    (workdir / "0.db").write_bytes(golden.snapshot("3.6.16")[:9_000])
 
 
-def write_prose(desk: Path) -> None:
-    (desk / "0.db").write_text("no snapshot\n")
+def write_prose(workdir: Path) -> None:
+    (workdir / "0.db").write_text("no snapshot\n")
 
 
-def seal_for_somebody_else(desk: Path) -> None:
-    recipients = read_recipients([read_identities((desk / OTHER_KEY).read_text(), "")[0].public], {})
-    with (desk / "1.db").open("rb") as source, (desk / "0.db").open("wb") as target:
+def seal_for_somebody_else(workdir: Path) -> None:
+    recipients = read_recipients([read_identities((workdir / OTHER_KEY).read_text(), "")[0].public], {})
+    with (workdir / "1.db").open("rb") as source, (workdir / "0.db").open("wb") as target:
         recipients.encrypt(source, target)
 
 
-def nothing(desk: Path) -> None:
+def nothing(workdir: Path) -> None:
     """The guard is about what is asked, not about what is there."""
 
 
@@ -137,29 +139,29 @@ GUARDS = [
 ]
 
 
-def by_command(desk: Path, guard: Guard) -> str:
+def by_command(workdir: Path, guard: Guard) -> str:
     """The code of the error of `backstay keys`; empty where there is none."""
-    key = ["-i", str(desk / guard.key)] if guard.key else []
+    key = ["-i", str(workdir / guard.key)] if guard.key else []
     at = ["--at", guard.at] if guard.at else []
     with redirect_stderr(StringIO()) as said:
         status = run(
-            ["keys", str(desk / guard.source), *key, *at, "-o", "json"], {"BACKSTAY_STATE_DIR": str(desk / STATE)}
+            ["keys", str(workdir / guard.source), *key, *at, "-o", "json"], {"BACKSTAY_STATE_DIR": str(workdir / STATE)}
         )
     return json.loads(said.getvalue().splitlines()[-1])["code"] if status else ""
 
 
-def by_library(desk: Path, guard: Guard) -> None:
+def by_library(workdir: Path, guard: Guard) -> None:
     """`backstay.open_source`."""
-    identities = [desk / guard.key] if guard.key else []
-    with backstay.open_source(desk / guard.source, identities=identities, at=guard.at or 0) as backup:
+    identities = [workdir / guard.key] if guard.key else []
+    with backstay.open_source(workdir / guard.source, identities=identities, at=guard.at or 0) as backup:
         list(backup.list())
 
 
-def by_released_function(desk: Path, guard: Guard) -> None:
+def by_released_function(workdir: Path, guard: Guard) -> None:
     """`backstay.sources.open_source`, which takes identities that are read already."""
-    key = desk / guard.key
+    key = workdir / guard.key
     with released.open_source(
-        str(desk / guard.source),
+        str(workdir / guard.source),
         identities=read_identities(read_identity(key), str(key)) if guard.key else (),
         at=guard.at,
         unpacking=unpacking_with([str(key)], {}),
@@ -168,25 +170,28 @@ def by_released_function(desk: Path, guard: Guard) -> None:
 
 
 @pytest.mark.parametrize("guard", GUARDS, ids=lambda guard: f"{guard.spoil.__name__}-{guard.code}")
-def test_every_entry_point_refuses_with_the_same_error(desk: Path, guard: Guard) -> None:
-    guard.spoil(desk)
-    assert by_command(desk, guard) == guard.code
+def test_every_entry_point_refuses_with_the_same_error(workdir: Path, guard: Guard) -> None:
+    guard.spoil(workdir)
+    assert by_command(workdir, guard) == guard.code
     for door in (by_library, by_released_function):
         with pytest.raises(BackstayError) as refused:
-            door(desk, guard)
+            door(workdir, guard)
         assert refused.value.kind.code == guard.code, door
 
 
-def test_every_entry_point_opens_a_valid_source(desk: Path) -> None:
+def test_every_entry_point_opens_a_valid_source(workdir: Path) -> None:
     for source in (PLACE, "0.db"):
         guard = Guard(nothing, "", source)
-        assert by_command(desk, guard) == ""
-        by_library(desk, guard)
-        by_released_function(desk, guard)
+        assert by_command(workdir, guard) == ""
+        by_library(workdir, guard)
+        by_released_function(workdir, guard)
 
 
-def test_a_directory_locked_by_etcd_is_refused_by_every_entry_point(desk: Path) -> None:
-    assert run(["snapshot", "restore", str(desk / "0.db"), f"--data-dir={desk / 'data'}", "--skip-hash-check"], {}) == 0
-    with (desk / "data" / "member" / "snap" / "db").open("rb") as held:
+def test_a_directory_locked_by_etcd_is_refused_by_every_entry_point(workdir: Path) -> None:
+    assert (
+        run(["snapshot", "restore", str(workdir / "0.db"), f"--data-dir={workdir / 'data'}", "--skip-hash-check"], {})
+        == 0
+    )
+    with (workdir / "data" / "member" / "snap" / "db").open("rb") as held:
         fcntl.flock(held, fcntl.LOCK_EX)
-        test_every_entry_point_refuses_with_the_same_error(desk, Guard(nothing, "directory-in-use", "data"))
+        test_every_entry_point_refuses_with_the_same_error(workdir, Guard(nothing, "directory-in-use", "data"))

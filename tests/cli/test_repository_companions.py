@@ -10,7 +10,7 @@ import pytest
 
 from backstay.crypto.slots import identity_of
 from tests.support.backing_up import Cluster, small_history
-from tests.support.repository_cli import Desk
+from tests.support.repository_cli import RepositoryCli
 
 KEEPER = identity_of(b"\7" * 32)
 SECRET = b"-----BEGIN EC PRIVATE KEY----- canary-companion-41c7"
@@ -38,11 +38,11 @@ ROOT = "BACKSTAY_HOST_ROOT"
 
 
 @pytest.fixture
-def desk(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> Desk:
-    desk = Desk(tmp_path, capsys)
-    desk.found()
+def cli(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> RepositoryCli:
+    cli = RepositoryCli(tmp_path, capsys)
+    cli.found()
     (tmp_path / "keeper.key").write_text(KEEPER.secret)
-    return desk
+    return cli
 
 
 @pytest.fixture
@@ -57,27 +57,27 @@ def host(tmp_path: Path) -> Path:
     return root
 
 
-def backed_up(desk: Desk, host: Path, cluster: Cluster, *options: object) -> int:
-    path = cluster.file(desk.directory / f"{cluster.revision}.db")
-    return desk.run("backup", desk.place, "--from", path, *options, BACKSTAY_HOST_ROOT=str(host))
+def backed_up(cli: RepositoryCli, host: Path, cluster: Cluster, *options: object) -> int:
+    path = cluster.file(cli.directory / f"{cluster.revision}.db")
+    return cli.run("backup", cli.place, "--from", path, *options, BACKSTAY_HOST_ROOT=str(host))
 
 
-def companion_runs(desk: Desk) -> list[Path]:
-    return sorted(path for path in desk.place.rglob("runs/*/companions/**/*") if path.is_file())
+def companion_runs(cli: RepositoryCli) -> list[Path]:
+    return sorted(path for path in cli.place.rglob("runs/*/companions/**/*") if path.is_file())
 
 
-def test_companions_come_back_with_modes_and_links(desk: Desk, host: Path) -> None:
-    assert backed_up(desk, host, small_history(), "--with-companions", "kubeadm") == 0, desk.err
-    shown = desk.json("show", desk.place, "-i", desk.key)["companions"]
+def test_companions_come_back_with_modes_and_links(cli: RepositoryCli, host: Path) -> None:
+    assert backed_up(cli, host, small_history(), "--with-companions", "kubeadm") == 0, cli.err
+    shown = cli.json("show", cli.place, "-i", cli.key)["companions"]
     kinds = {each["path"]: each["kind"] for each in shown["files"]}
     assert kinds["/etc/kubernetes/enc/config.yaml"] == "encryption-configuration"
     assert kinds["/etc/kubernetes/audit.yaml"] == "configuration"
     assert kinds["/etc/kubernetes/pki/etcd/ca.key"] == "pki"
     assert "/etc/kubernetes/pki/socket" not in kinds
-    target = desk.directory / "back"
-    planned = desk.json("restore", desk.place, "--companions", target, "-i", desk.key, "--dry-run")["companions"]
+    target = cli.directory / "back"
+    planned = cli.json("restore", cli.place, "--companions", target, "-i", cli.key, "--dry-run")["companions"]
     assert (planned["changed"], target.exists()) == (False, False)
-    brought = desk.json("restore", desk.place, "--companions", target, "-i", desk.key)["companions"]
+    brought = cli.json("restore", cli.place, "--companions", target, "-i", cli.key)["companions"]
     assert brought["changed"]
     for path, (content, mode) in KUBEADM.items():
         assert (target / path).read_bytes() == content
@@ -85,61 +85,60 @@ def test_companions_come_back_with_modes_and_links(desk: Desk, host: Path) -> No
     assert os.readlink(target / "etc/kubernetes/pki/current.crt") == "ca.crt"
     assert target.stat().st_mode & 0o777 == 0o700
     # Never over what is there, neither alone nor beside a restore; and then the file does not appear either.
-    file = desk.directory / "out.db"
-    assert desk.run("restore", desk.place, "--companions", target, "--to", file, "-i", desk.key) == 9
+    file = cli.directory / "out.db"
+    assert cli.run("restore", cli.place, "--companions", target, "--to", file, "-i", cli.key) == 9
     assert not file.exists()
-    both = desk.json("restore", desk.place, "--companions", desk.directory / "more", "--to", file, "-i", desk.key)
+    both = cli.json("restore", cli.place, "--companions", cli.directory / "more", "--to", file, "-i", cli.key)
     assert both["companions"]["changed"]
     assert file.exists()
     # They are an ordinary run: everything that looks at points looks at them, and nothing of them stands in clear.
-    assert desk.run("verify", desk.place, "--level", "rebuilt", "-i", desk.key) == 0
-    assert desk.run("check", desk.place, "--read-data") == 0
-    for path in desk.place.rglob("*"):
+    assert cli.run("verify", cli.place, "--level", "rebuilt", "-i", cli.key) == 0
+    assert cli.run("check", cli.place, "--read-data") == 0
+    for path in cli.place.rglob("*"):
         assert not path.is_file() or b"canary-companion" not in path.read_bytes()
-    (run,) = companion_runs(desk)
+    (run,) = companion_runs(cli)
     run.write_bytes(run.read_bytes()[:-40] + bytes(40))
-    assert desk.run("verify", desk.place, "--level", "authentic", "-i", desk.key) == 4
+    assert cli.run("verify", cli.place, "--level", "authentic", "-i", cli.key) == 4
 
 
-def test_companions_of_their_own_recipients_are_listed_for_all_and_read_by_them_alone(desk: Desk, host: Path) -> None:
+def test_companions_of_their_own_recipients_are_listed_for_all_and_read_by_them_alone(
+    cli: RepositoryCli, host: Path
+) -> None:
     only = ("--with-companions", "kubeadm", "--companion-recipient", KEEPER.public)
-    assert backed_up(desk, host, small_history(), *only) == 0, desk.err
-    shown = desk.json("show", desk.place, "-i", desk.key)["companions"]
+    assert backed_up(cli, host, small_history(), *only) == 0, cli.err
+    shown = cli.json("show", cli.place, "-i", cli.key)["companions"]
     assert shown["recipients"] == [KEEPER.public]
     assert len(shown["files"]) == len(KUBEADM) + 1
-    target = desk.directory / "back"
-    assert desk.run("restore", desk.place, "--companions", target, "-i", desk.key) == 7
-    assert "companions-sealed" in desk.err
-    assert not list(desk.directory.glob("back*"))
+    target = cli.directory / "back"
+    assert cli.run("restore", cli.place, "--companions", target, "-i", cli.key) == 7
+    assert "companions-sealed" in cli.err
+    assert not list(cli.directory.glob("back*"))
     # The keeper alone opens no point, and both together everything.
-    assert desk.run("restore", desk.place, "--companions", target, "-i", desk.directory / "keeper.key") == 7
-    assert (
-        desk.run("restore", desk.place, "--companions", target, "-i", desk.key, "-i", desk.directory / "keeper.key")
-        == 0
-    )
+    assert cli.run("restore", cli.place, "--companions", target, "-i", cli.directory / "keeper.key") == 7
+    assert cli.run("restore", cli.place, "--companions", target, "-i", cli.key, "-i", cli.directory / "keeper.key") == 0
     assert (target / "etc/kubernetes/pki/ca.key").read_bytes() == SECRET
-    assert desk.run("verify", desk.place, "--level", "rebuilt", "-i", desk.key) == 0
+    assert cli.run("verify", cli.place, "--level", "rebuilt", "-i", cli.key) == 0
 
 
-def test_an_unchanged_set_is_stored_once_until_the_next_base(desk: Desk, host: Path) -> None:
+def test_an_unchanged_set_is_stored_once_until_the_next_base(cli: RepositoryCli, host: Path) -> None:
     cluster = small_history()
     options = ("--with-companions", "kubeadm")
     for _ in range(3):
-        assert backed_up(desk, host, cluster, *options) == 0
+        assert backed_up(cli, host, cluster, *options) == 0
         cluster.put(b"more", b"%d" % cluster.revision)
-    assert len(companion_runs(desk)) == 1
+    assert len(companion_runs(cli)) == 1
     (host / "etc/kubernetes/pki/ca.crt").write_bytes(b"renewed")
-    assert backed_up(desk, host, cluster, *options) == 0
-    assert len(companion_runs(desk)) == 2
-    companion_runs(desk)[0].unlink()
-    companion_runs(desk)[0].unlink()
+    assert backed_up(cli, host, cluster, *options) == 0
+    assert len(companion_runs(cli)) == 2
+    companion_runs(cli)[0].unlink()
+    companion_runs(cli)[0].unlink()
     cluster.put(b"more", b"again")
-    assert backed_up(desk, host, cluster, *options) == 0
-    assert len(companion_runs(desk)) == 1
+    assert backed_up(cli, host, cluster, *options) == 0
+    assert len(companion_runs(cli)) == 1
     cluster.put(b"more", b"without")
-    assert backed_up(desk, host, cluster) == 0
-    assert "companions" not in desk.json("show", desk.place, "-i", desk.key)
-    assert desk.run("restore", desk.place, "--companions", desk.directory / "none", "-i", desk.key) == 5
+    assert backed_up(cli, host, cluster) == 0
+    assert "companions" not in cli.json("show", cli.place, "-i", cli.key)
+    assert cli.run("restore", cli.place, "--companions", cli.directory / "none", "-i", cli.key) == 5
 
 
 @pytest.mark.parametrize(
@@ -153,73 +152,73 @@ def test_an_unchanged_set_is_stored_once_until_the_next_base(desk: Desk, host: P
     ],
 )
 def test_an_invalid_companion_is_refused_before_anything_is_read(
-    desk: Desk, host: Path, options: tuple[str, ...], status: int, why: str
+    cli: RepositoryCli, host: Path, options: tuple[str, ...], status: int, why: str
 ) -> None:
-    assert backed_up(desk, host, small_history(), *options) == status
-    assert why in desk.err
-    assert desk.json("list", desk.place) == []
+    assert backed_up(cli, host, small_history(), *options) == status
+    assert why in cli.err
+    assert cli.json("list", cli.place) == []
 
 
-def test_missing_files_of_a_layout_are_reported_and_the_backup_is_made(desk: Desk, host: Path) -> None:
+def test_missing_files_of_a_layout_are_reported_and_the_backup_is_made(cli: RepositoryCli, host: Path) -> None:
     server = host / "var/lib/rancher/k3s/server"
     (server / "tls").mkdir(parents=True)
     (server / "tls/server-ca.key").write_bytes(SECRET)
     (host / "etc/kubernetes/enc/config.yaml").unlink()
     options = ("--with-companions", "k3s", "--with-companions", "kubeadm", "--with-companions", "/etc/kubernetes")
-    assert backed_up(desk, host, small_history(), *options) == 3
-    assert "warning: k3s: no token" in desk.err
-    assert "/etc/kubernetes/enc/config.yaml" in desk.err
-    assert len(desk.json("list", desk.place)) == 1
+    assert backed_up(cli, host, small_history(), *options) == 3
+    assert "warning: k3s: no token" in cli.err
+    assert "/etc/kubernetes/enc/config.yaml" in cli.err
+    assert len(cli.json("list", cli.place)) == 1
     (server / "token").write_bytes(b"K10canary::server:x")
     (server / "cred").mkdir()
     (server / "cred/encryption-config.json").write_bytes(b"{}")
     cluster = small_history()
     cluster.put(b"more", b"x")
-    assert backed_up(desk, host, cluster, "--with-companions", "k3s") == 0, desk.err
-    shown = desk.json("show", desk.place, "-i", desk.key)["companions"]["files"]
+    assert backed_up(cli, host, cluster, "--with-companions", "k3s") == 0, cli.err
+    shown = cli.json("show", cli.place, "-i", cli.key)["companions"]["files"]
     assert sorted(each["kind"] for each in shown) == ["encryption-configuration", "pki", "token"]
 
 
-def codes(desk: Desk) -> set[str]:
-    return {each["code"] for each in json.loads(desk.out)["findings"]}
+def codes(cli: RepositoryCli) -> set[str]:
+    return {each["code"] for each in json.loads(cli.out)["findings"]}
 
 
-def test_the_kit_names_what_a_restore_would_lack(desk: Desk, host: Path) -> None:
+def test_the_kit_names_what_a_restore_would_lack(cli: RepositoryCli, host: Path) -> None:
     cluster = small_history()
-    assert backed_up(desk, host, cluster) == 0
-    kit = ("kit", desk.place, "-o", "json", "--quiet")
-    assert desk.run(*kit) == 3
-    assert codes(desk) == {"kit-unproven", "kit-sealed"}
-    assert desk.run(*kit, "-i", desk.key) == 3
-    assert codes(desk) == {"kit-unproven", "kit-pki-missing", "kit-release-unknown"}
+    assert backed_up(cli, host, cluster) == 0
+    kit = ("kit", cli.place, "-o", "json", "--quiet")
+    assert cli.run(*kit) == 3
+    assert codes(cli) == {"kit-unproven", "kit-sealed"}
+    assert cli.run(*kit, "-i", cli.key) == 3
+    assert codes(cli) == {"kit-unproven", "kit-pki-missing", "kit-release-unknown"}
     # Values that only the EncryptionConfiguration opens, and a point without it.
     cluster.put(b"/registry/secrets/a/b", b"k8s:enc:aescbc:v1:key1:" + bytes(40))
     cluster.put(b"/registry/secrets/a/c", b"k8s:enc:kms:v2:vault:" + bytes(40))
-    assert backed_up(desk, host, cluster) == 0
-    assert desk.run(*kit, "-i", desk.key) == 4
-    assert {"kit-encryption-missing", "kit-needs-service"} <= codes(desk)
-    assert desk.run("recipient", "test", desk.place, "-i", desk.kit) == 0
+    assert backed_up(cli, host, cluster) == 0
+    assert cli.run(*kit, "-i", cli.key) == 4
+    assert {"kit-encryption-missing", "kit-needs-service"} <= codes(cli)
+    assert cli.run("recipient", "test", cli.place, "-i", cli.kit) == 0
     cluster.put(b"more", b"x")
-    assert backed_up(desk, host, cluster, "--with-companions", "kubeadm") == 0
-    assert desk.run(*kit, "-i", desk.key) == 0, desk.out
-    assert codes(desk) == {"kit-needs-service", "kit-release-unknown"}
-    assert desk.run("kit", desk.place, "-i", desk.key) == 0
-    assert "encrypted by aescbc, kms" in desk.out
+    assert backed_up(cli, host, cluster, "--with-companions", "kubeadm") == 0
+    assert cli.run(*kit, "-i", cli.key) == 0, cli.out
+    assert codes(cli) == {"kit-needs-service", "kit-release-unknown"}
+    assert cli.run("kit", cli.place, "-i", cli.key) == 0
+    assert "encrypted by aescbc, kms" in cli.out
     cluster.put(b"sealed", b"k8s:enc:aesgcm:v1:store-630dcd29:" + bytes(40))
-    assert backed_up(desk, host, cluster, "--with-companions", "kubeadm") == 0
-    assert desk.run(*kit, "-i", desk.key) == 3
-    assert "kit-store-key" in codes(desk) and "kit-encryption-missing" not in codes(desk)
+    assert backed_up(cli, host, cluster, "--with-companions", "kubeadm") == 0
+    assert cli.run(*kit, "-i", cli.key) == 3
+    assert "kit-store-key" in codes(cli) and "kit-encryption-missing" not in codes(cli)
     # A recipient that came later opens nothing of it yet.
-    add = ("recipient", "add", desk.place, "keeper", KEEPER.public, "--root-key", desk.kit, "--only-new")
-    assert desk.run(*add) == 0
-    assert desk.run(*kit, "-i", desk.key) == 3
-    assert codes(desk) >= {"kit-no-slot"}
+    add = ("recipient", "add", cli.place, "keeper", KEEPER.public, "--root-key", cli.kit, "--only-new")
+    assert cli.run(*add) == 0
+    assert cli.run(*kit, "-i", cli.key) == 3
+    assert codes(cli) >= {"kit-no-slot"}
 
 
-def test_a_token_of_k3s_is_part_of_the_kit(desk: Desk, host: Path) -> None:
+def test_a_token_of_k3s_is_part_of_the_kit(cli: RepositoryCli, host: Path) -> None:
     tls = host / "var/lib/rancher/k3s/server/tls"
     tls.mkdir(parents=True)
     (tls / "server-ca.key").write_bytes(SECRET)
-    assert backed_up(desk, host, small_history(), "--with-companions", "k3s") == 3
-    assert desk.run("kit", desk.place, "-i", desk.key, "-o", "json") == 4
-    assert "kit-token-missing" in codes(desk)
+    assert backed_up(cli, host, small_history(), "--with-companions", "k3s") == 3
+    assert cli.run("kit", cli.place, "-i", cli.key, "-o", "json") == 4
+    assert "kit-token-missing" in codes(cli)

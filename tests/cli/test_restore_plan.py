@@ -11,25 +11,25 @@ from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
 
 from backstay.snapshot.opened import open_file
 from tests.support.backing_up import Cluster
-from tests.support.repository_cli import Desk
+from tests.support.repository_cli import RepositoryCli
 
 ROOT = Path(__file__).resolve().parents[1]
 
 
 @pytest.fixture
-def desk(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> Desk:
-    desk = Desk(tmp_path, capsys)
-    desk.found()
+def cli(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> RepositoryCli:
+    cli = RepositoryCli(tmp_path, capsys)
+    cli.found()
     snapshot = tmp_path / "snapshot.db"
     snapshot.write_bytes(lzma.decompress((ROOT / "data/kubernetes/k1.37.2/snapshot.db.xz").read_bytes()))
-    desk.json("backup", desk.place, "--from", snapshot)
-    return desk
+    cli.json("backup", cli.place, "--from", snapshot)
+    return cli
 
 
-def test_the_plan_lists_visible_and_missing_kubernetes_objects(desk: Desk) -> None:
-    before = sorted(desk.place.rglob("*"))
-    plan = desk.json("restore", desk.place, "--plan", "-i", desk.key)
-    keys = desk.json("keys", desk.directory / "snapshot.db")
+def test_the_plan_lists_visible_and_missing_kubernetes_objects(cli: RepositoryCli) -> None:
+    before = sorted(cli.place.rglob("*"))
+    plan = cli.json("restore", cli.place, "--plan", "-i", cli.key)
+    keys = cli.json("keys", cli.directory / "snapshot.db")
     seen = plan["kubernetes"]
     assert sum(seen["resources"].values()) + seen["other_keys"] == len(keys)
     assert seen["resources"]["persistentvolumes"] == len(plan["volumes"]) == 20
@@ -44,24 +44,24 @@ def test_the_plan_lists_visible_and_missing_kubernetes_objects(desk: Desk) -> No
     assert plan["seconds"] >= 0
     assert plan["seconds_measured"] is None
     assert any("images" in each for each in plan["not_in_etcd"])
-    assert desk.run("restore", desk.place, "--plan", "--to", desk.directory / "x.db", "-i", desk.key) == 0
+    assert cli.run("restore", cli.place, "--plan", "--to", cli.directory / "x.db", "-i", cli.key) == 0
     for words in ("csi.example.com", "Minutes", "container images", "persistentvolumes", "Nothing was changed."):
-        assert words in desk.out
-    assert sorted(desk.place.rglob("*")) == before
-    assert not (desk.directory / "x.db").exists()
+        assert words in cli.out
+    assert sorted(cli.place.rglob("*")) == before
+    assert not (cli.directory / "x.db").exists()
 
 
-def test_a_plan_refuses_what_the_restore_would_refuse(desk: Desk) -> None:
-    assert desk.run("restore", desk.place, "--plan", "--to", desk.directory / "snapshot.db", "-i", desk.key) == 9
-    assert desk.run("restore", desk.place, "-i", desk.key) == 2
-    assert desk.run("restore", desk.place, "--plan") == 7
+def test_a_plan_refuses_what_the_restore_would_refuse(cli: RepositoryCli) -> None:
+    assert cli.run("restore", cli.place, "--plan", "--to", cli.directory / "snapshot.db", "-i", cli.key) == 9
+    assert cli.run("restore", cli.place, "-i", cli.key) == 2
+    assert cli.run("restore", cli.place, "--plan") == 7
 
 
 def test_an_encrypted_volume_is_reported_with_the_configuration_that_opens_it(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    desk, key = Desk(tmp_path, capsys), b"k" * 32
-    desk.found()
+    cli, key = RepositoryCli(tmp_path, capsys), b"k" * 32
+    cli.found()
     golden, cluster = tmp_path / "golden.db", Cluster()
     golden.write_bytes(lzma.decompress((ROOT / "data/kubernetes/k1.37.2/snapshot.db.xz").read_bytes()))
     with open_file(golden) as store:
@@ -69,20 +69,20 @@ def test_an_encrypted_volume_is_reported_with_the_configuration_that_opens_it(
             item = record.item
             if item.key.startswith((b"/registry/persistentvolumes/", b"/registry/namespaces/")):
                 cluster.put(item.key, encrypted(item.value, key) if b"orchid-pv-csi" in item.key else item.value)
-    desk.json("backup", desk.place, "--from", cluster.file(tmp_path / "snapshot.db"))
+    cli.json("backup", cli.place, "--from", cluster.file(tmp_path / "snapshot.db"))
     secret = base64.b64encode(key).decode()
     config = tmp_path / "encryption.yaml"
     config.write_text(
         "apiVersion: apiserver.config.k8s.io/v1\nkind: EncryptionConfiguration\nresources:\n"
         f"- resources: ['*.*']\n  providers:\n  - aescbc: {{keys: [{{name: key1, secret: {secret}}}]}}\n"
     )
-    without = {each["name"]: each for each in desk.json("restore", desk.place, "--plan", "-i", desk.key)["volumes"]}
+    without = {each["name"]: each for each in cli.json("restore", cli.place, "--plan", "-i", cli.key)["volumes"]}
     assert without["orchid-pv-csi"]["problem"]
-    plan = desk.json("restore", desk.place, "--plan", "-i", desk.key, "--encryption-config", config)
+    plan = cli.json("restore", cli.place, "--plan", "-i", cli.key, "--encryption-config", config)
     opened = {each["name"]: each for each in plan["volumes"]}["orchid-pv-csi"]
     assert (opened["handle"], opened["problem"]) == ("vol-1", None)
     target = ("--to", tmp_path / "x.db", "--encryption-config", config)
-    assert desk.run("restore", desk.place, "-i", desk.key, *target) == 2
+    assert cli.run("restore", cli.place, "-i", cli.key, *target) == 2
 
 
 def encrypted(value: bytes, key: bytes) -> bytes:

@@ -11,62 +11,62 @@ import pytest
 from backstay.errors import BackstayError
 from backstay.testing import Etcd
 from tests.support.backing_up import CANARY, Cluster
-from tests.support.repository_cli import Desk
+from tests.support.repository_cli import RepositoryCli
 from tests.support.serve_output import log_of, value_of
 
 
 @pytest.fixture
-def desk(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> Desk:
-    desk, cluster = Desk(tmp_path, capsys), Cluster()
-    desk.found()
+def cli(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> RepositoryCli:
+    cli, cluster = RepositoryCli(tmp_path, capsys), Cluster()
+    cli.found()
     cluster.put(b"a", b"one")
-    desk.back_up(cluster, "--tag", "first")
+    cli.back_up(cluster, "--tag", "first")
     cluster.put(b"a", b"two")
     cluster.put(b"a", CANARY)
-    desk.back_up(cluster)
+    cli.back_up(cluster)
     for path in tmp_path.glob("*.db"):
         path.unlink()
     (tmp_path / "scratch").mkdir()
-    return desk
+    return cli
 
 
-def serving(desk: Desk, at: str, **more: str) -> Etcd:
+def serving(cli: RepositoryCli, at: str, **more: str) -> Etcd:
     flags = {
-        "from": str(desk.place), "at": at, "identity": str(desk.key), "state-dir": str(desk.state),
-        "scratch": str(desk.directory / "scratch"), "log-level": "info",
+        "from": str(cli.place), "at": at, "identity": str(cli.key), "state-dir": str(cli.state),
+        "scratch": str(cli.directory / "scratch"), "log-level": "info",
     }  # fmt: skip
     return Etcd(flags={**flags, **more})
 
 
-def test_a_point_is_served_and_a_kill_leaves_no_value_on_the_disk(desk: Desk, tmp_path: Path) -> None:
-    with serving(desk, "latest") as etcd:
+def test_a_point_is_served_and_a_kill_leaves_no_value_on_the_disk(cli: RepositoryCli, tmp_path: Path) -> None:
+    with serving(cli, "latest") as etcd:
         assert value_of(etcd, b"a") == CANARY
         assert any(line["msg"] == "rebuilding a backup" for line in log_of(etcd))
         with etcd.client() as client:
             assert client.kv.get(b"a", revision=3).value == b"two"  # type: ignore[union-attr]
             with pytest.raises(BackstayError, match="read-only"):
                 client.kv.put(b"a", b"4")
-        assert not any((desk.directory / "scratch").iterdir())
+        assert not any((cli.directory / "scratch").iterdir())
         assert etcd.pid is not None
         os.kill(etcd.pid, signal.SIGKILL)
         etcd.wait()
-        left = [path for path in desk.directory.rglob("*") if path.is_file() and CANARY in path.read_bytes()]
+        left = [path for path in cli.directory.rglob("*") if path.is_file() and CANARY in path.read_bytes()]
         assert left == []
 
 
 @pytest.mark.parametrize(("at", "value"), [("first", b"one"), ("3", b"two")])
-def test_a_point_or_a_revision_between_is_chosen(desk: Desk, at: str, value: bytes) -> None:
-    with serving(desk, at) as etcd:
+def test_a_point_or_a_revision_between_is_chosen(cli: RepositoryCli, at: str, value: bytes) -> None:
+    with serving(cli, at) as etcd:
         assert value_of(etcd, b"a") == value
-        saved = etcd.snapshot(desk.directory / "saved.db")
-    assert desk.json("get", saved, "a")["text"] == value.decode()
+        saved = etcd.snapshot(cli.directory / "saved.db")
+    assert cli.json("get", saved, "a")["text"] == value.decode()
 
 
-def test_a_unit_names_the_backup_and_an_unknown_backup_is_refused(desk: Desk) -> None:
-    arguments = ("--from", desk.place, "--at", "first", "-i", desk.key)
-    assert desk.run("serve", *arguments, "--print-systemd-unit") == 0
-    assert "--at=first" in desk.out
-    assert desk.run("serve", "--at", "first") == 2
-    assert desk.run("serve", "--from", desk.place, "--at", "999", "-i", desk.key) == 5
-    assert desk.run("serve", "--from", desk.place) == 7
-    assert desk.run("serve", "--from", desk.key, "--at", "latest") == 2
+def test_a_unit_names_the_backup_and_an_unknown_backup_is_refused(cli: RepositoryCli) -> None:
+    arguments = ("--from", cli.place, "--at", "first", "-i", cli.key)
+    assert cli.run("serve", *arguments, "--print-systemd-unit") == 0
+    assert "--at=first" in cli.out
+    assert cli.run("serve", "--at", "first") == 2
+    assert cli.run("serve", "--from", cli.place, "--at", "999", "-i", cli.key) == 5
+    assert cli.run("serve", "--from", cli.place) == 7
+    assert cli.run("serve", "--from", cli.key, "--at", "latest") == 2

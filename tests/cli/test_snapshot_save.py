@@ -14,7 +14,7 @@ import pytest
 
 from backstay.cli.main import run
 from tests.support.backing_up import Cluster
-from tests.support.fake_member import Break, FakeMember, Say, Send, Stall
+from tests.support.fake_member import Break, FakeMember, ScriptedMessage, Send, Stall
 from tests.support.saving import content_of
 
 SOURCE = Path(__file__).resolve().parents[2] / "src"
@@ -187,7 +187,7 @@ def test_an_unreachable_endpoint_is_an_error(tmp_path: Path, capsys: pytest.Capt
 STREAMS = {
     "ends early": ([Send(2)], "stream-broken"),
     "breaks": ([Send(2), Break()], "stream-broken"),
-    "lies": ([Send(2), Say(7, b"lies")], "stream-broken"),
+    "lies": ([Send(2), ScriptedMessage(7, b"lies")], "stream-broken"),
     "stands still": ([Send(2), Stall()], "deadline-exceeded"),
 }
 

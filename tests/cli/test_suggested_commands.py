@@ -25,7 +25,7 @@ from tests.support.doctor_failures import DAMAGED, DEAD
 from tests.support.doctor_triggers import TRIGGERS
 from tests.support.kubelet import ControlPlane
 from tests.support.peers import Peer
-from tests.support.repository_cli import Desk
+from tests.support.repository_cli import RepositoryCli
 from tests.support.typed_commands import AWKWARD, arguments_of, commands_in
 from tests.unit.doctor.healthy import INSTALLATION, facts
 
@@ -113,18 +113,18 @@ def test_the_command_that_ends_a_lease_names_the_lease(
     tmp_path: Path, empty: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     (tmp_path / AWKWARD).mkdir()
-    desk = Desk(tmp_path / AWKWARD, capsys)
-    desk.found()
-    desk.back_up(small_history())
-    lease = desk.place / "gc" / f"{42:016d}"
+    cli = RepositoryCli(tmp_path / AWKWARD, capsys)
+    cli.found()
+    cli.back_up(small_history())
+    lease = cli.place / "gc" / f"{42:016d}"
     lease.mkdir(parents=True)
     (lease / "00000000").write_text("somebody\n")
-    assert desk.run("retention", "sweep", desk.place) == 11
-    (command,) = commands_in(desk.err)
+    assert cli.run("retention", "sweep", cli.place) == 11
+    (command,) = commands_in(cli.err)
     ((program, *words),) = arguments_of(command, empty)
-    assert (program, words[-2:]) == ("backstay", [str(desk.place), "42"])
-    assert desk.run(*words) == 0
-    assert desk.run("retention", "sweep", desk.place) == 0
+    assert (program, words[-2:]) == ("backstay", [str(cli.place), "42"])
+    assert cli.run(*words) == 0
+    assert cli.run("retention", "sweep", cli.place) == 0
 
 
 def test_recover_names_members_that_anybody_may_have_named(

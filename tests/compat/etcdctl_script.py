@@ -19,7 +19,7 @@ from enum import Enum
 from typing import Any
 
 
-class Look(Enum):
+class CompareMode(Enum):
     """How much of a stream is compared."""
 
     WHOLE = "whole"
@@ -66,8 +66,8 @@ class Step:
     environment: tuple[tuple[str, str], ...] = ()
     keep: str = ""
     until: str = ""
-    stdout: Look = Look.WHOLE
-    stderr: Look = Look.WHOLE
+    stdout: CompareMode = CompareMode.WHOLE
+    stderr: CompareMode = CompareMode.WHOLE
     normalisers: tuple[Normaliser, ...] = ()
 
     def __str__(self) -> str:
@@ -132,10 +132,10 @@ def _spellings(value: str) -> tuple[str, ...]:
     return (value,)
 
 
-def _cut(text: str, look: Look) -> str:
-    if look is Look.ANY_ORDER:
+def _cut(text: str, look: CompareMode) -> str:
+    if look is CompareMode.ANY_ORDER:
         return " ".join(sorted(re.findall(r'[^\s,"{}\[\]()]+', text)))
-    return {Look.WHOLE: text, Look.FIRST_LINE: text.partition("\n")[0], Look.NOTHING: ""}[look]
+    return {CompareMode.WHOLE: text, CompareMode.FIRST_LINE: text.partition("\n")[0], CompareMode.NOTHING: ""}[look]
 
 
 # --- how the script below is written ---
@@ -148,7 +148,7 @@ def ctl(*arguments: str, input: str = "", **settings: Any) -> Step:
 
 def usage(*arguments: str) -> Step:
     """A step that the tool's own parser refuses."""
-    return Step(arguments, stderr=Look.FIRST_LINE)
+    return Step(arguments, stderr=CompareMode.FIRST_LINE)
 
 
 def formats(*arguments: str, only: str = "simple json fields protobuf", **settings: Any) -> tuple[Step, ...]:
@@ -181,8 +181,8 @@ del app/txn2 app/txn9 --range
 
 KEYS: tuple[Step, ...] = (
     ctl("endpoint", "status", "-w", "json", keep=r'"cluster_id":(?P<cluster_number>\d+),"member_id":(?P<member_number>\d+)',
-        stdout=Look.NOTHING),
-    ctl("member", "list", keep=r"^(?P<member>[0-9a-f]+), started", stdout=Look.NOTHING),
+        stdout=CompareMode.NOTHING),
+    ctl("member", "list", keep=r"^(?P<member>[0-9a-f]+), started", stdout=CompareMode.NOTHING),
     ctl("put", "app/a", "1"),
     ctl("put", "app/b", "two words"),
     ctl("put", "app/c", input="from stdin\nwith two lines\n"),
@@ -245,11 +245,11 @@ KEYS: tuple[Step, ...] = (
     ctl("get", "app/", "--prefix", "--min-create-rev=4", "--max-create-rev=3"),
     ctl("get", "app/", "--prefix", "--min-mod-rev=4", "--max-mod-rev=3"),
     ctl("get", "app/a", "--consistency=s"),
-    ctl("get", "app/", "--prefix", "--stream", stderr=Look.FIRST_LINE),
-    ctl("get", "app/", "--prefix", "--stream", "--limit=2", "-w", "json", stderr=Look.FIRST_LINE),
-    ctl("get", "app/", "--prefix", "--stream", "--count-only", "-w", "fields", stderr=Look.FIRST_LINE),
-    ctl("get", "app/", "--prefix", "--stream", "--sort-by=value", stderr=Look.FIRST_LINE),
-    ctl("get", "app/", "--prefix", "--stream", "--rev=99999", stderr=Look.FIRST_LINE),
+    ctl("get", "app/", "--prefix", "--stream", stderr=CompareMode.FIRST_LINE),
+    ctl("get", "app/", "--prefix", "--stream", "--limit=2", "-w", "json", stderr=CompareMode.FIRST_LINE),
+    ctl("get", "app/", "--prefix", "--stream", "--count-only", "-w", "fields", stderr=CompareMode.FIRST_LINE),
+    ctl("get", "app/", "--prefix", "--stream", "--sort-by=value", stderr=CompareMode.FIRST_LINE),
+    ctl("get", "app/", "--prefix", "--stream", "--rev=99999", stderr=CompareMode.FIRST_LINE),
     ctl("get", "app/a", "--consistency=x"),
     ctl("get"),
     ctl("get", "app/a", "app/b", "--prefix"),
@@ -311,8 +311,8 @@ TRANSACTIONS: tuple[Step, ...] = (
     ctl("txn", input="\nput app/a 1 --lease=seven\n\n\n"),
     ctl("txn", input="\nget app/a --prefix --from-key\n\n\n"),
     ctl("txn", "surplus"),
-    ctl("txn", input="\nput app/a 1 --unheard-of\n\n\n", stderr=Look.NOTHING),
-    ctl("txn", input="\nmove app/a app/b\n\n\n", stderr=Look.NOTHING),
+    ctl("txn", input="\nput app/a 1 --unheard-of\n\n\n", stderr=CompareMode.NOTHING),
+    ctl("txn", input="\nmove app/a app/b\n\n\n", stderr=CompareMode.NOTHING),
 )  # fmt: skip
 
 LEASE_ID = r"lease (?P<{}>[0-9a-f]{{16}}) granted"
@@ -331,7 +331,7 @@ LEASES: tuple[Step, ...] = (
     ctl("get", "leased/", "--prefix", "-w", "fields"),
     ctl("get", "leased/a", "--hex", "-w", "fields"),
     *formats("lease", "timetolive", "{lease}", normalisers=(Normaliser.REMAINING,), only="simple json fields table"),
-    *formats("lease", "timetolive", "{lease}", "--keys", normalisers=(Normaliser.REMAINING,), stdout=Look.ANY_ORDER,
+    *formats("lease", "timetolive", "{lease}", "--keys", normalisers=(Normaliser.REMAINING,), stdout=CompareMode.ANY_ORDER,
              only="simple json fields"),
     ctl("lease", "timetolive", "{lease}", "--hex", "-w", "fields", normalisers=(Normaliser.REMAINING,)),
     *formats("lease", "timetolive", "1234567", only="simple json fields"),
@@ -349,8 +349,8 @@ LEASES: tuple[Step, ...] = (
     ctl("get", "leased/", "--prefix"),
     ctl("lease", "grant", "600", keep=LEASE_ID.format("last")),
     ctl("lease", "revoke", "{last}", "-w", "json"),
-    ctl("lease", "list", "-w", "json", stdout=Look.NOTHING),
-    ctl("lease", "list", stdout=Look.FIRST_LINE),
+    ctl("lease", "list", "-w", "json", stdout=CompareMode.NOTHING),
+    ctl("lease", "list", stdout=CompareMode.FIRST_LINE),
 )  # fmt: skip
 
 WATCH_SETUP: tuple[Step, ...] = (
@@ -397,17 +397,17 @@ WATCHES: tuple[Step, ...] = (
 
 GROWING: tuple[Step, ...] = (
     ctl("member", "add", "spare", "--learner", "--peer-urls=http://127.0.0.1:1",
-        keep=r"Member +(?P<learner>[0-9a-f]+) added", stdout=Look.ANY_ORDER),
-    ctl("member", "list", stdout=Look.ANY_ORDER),
-    ctl("member", "list", "-w", "json", stdout=Look.ANY_ORDER),
+        keep=r"Member +(?P<learner>[0-9a-f]+) added", stdout=CompareMode.ANY_ORDER),
+    ctl("member", "list", stdout=CompareMode.ANY_ORDER),
+    ctl("member", "list", "-w", "json", stdout=CompareMode.ANY_ORDER),
     ctl("member", "update", "{learner}", "--peer-urls=http://127.0.0.1:2,http://127.0.0.1:3",
         normalisers=(Normaliser.SPACES,)),  # an id that begins with a zero is padded with a blank
     ctl("member", "update", "{learner}", "-w", "json"),
     ctl("member", "promote", "{learner}"),
     ctl("member", "remove", "{learner}", normalisers=(Normaliser.SPACES,)),
     ctl("member", "add", "spare", "--learner", "--peer-urls=http://127.0.0.1:4", "-w", "json",
-        keep=r'"member":\{"ID":(?P<learner_number>\d+)', stdout=Look.ANY_ORDER),
-    ctl("member", "list", keep=r"(?P<second>[0-9a-f]+), unstarted", stdout=Look.ANY_ORDER),
+        keep=r'"member":\{"ID":(?P<learner_number>\d+)', stdout=CompareMode.ANY_ORDER),
+    ctl("member", "list", keep=r"(?P<second>[0-9a-f]+), unstarted", stdout=CompareMode.ANY_ORDER),
     ctl("member", "remove", "{second}", "-w", "json"),
 )  # fmt: skip
 """A second member comes and goes; a store that serves one member for ever refuses the first step of it."""
@@ -423,12 +423,12 @@ CLUSTER: tuple[Step, ...] = (
     ctl("--hex", "endpoint", "status", "-w", "fields", normalisers=(Normaliser.SIZES, Normaliser.RAFT)),
     *formats("endpoint", "hashkv", only="simple json table fields", normalisers=(Normaliser.HASH, Normaliser.WIDTHS)),
     ctl("endpoint", "hashkv", "--cluster", normalisers=(Normaliser.HASH,)),
-    ctl("end", "stat", stdout=Look.NOTHING),
+    ctl("end", "stat", stdout=CompareMode.NOTHING),
     *formats("member", "list", only="simple json table fields protobuf"),
     ctl("member", "list", "--hex", "-w", "json"),
     ctl("member", "list", "--hex", "-w", "fields"),
     ctl("member", "list", "--consistency=s"),
-    ctl("member", "list", "--consistency=x", stderr=Look.NOTHING),
+    ctl("member", "list", "--consistency=x", stderr=CompareMode.NOTHING),
     ctl("member", "add"),
     ctl("member", "add", "spare"),
     ctl("member", "add", "spare", "http://127.0.0.1:1"),
@@ -447,10 +447,10 @@ CLUSTER: tuple[Step, ...] = (
     ctl("move-leader", "xyz"),
     ctl("move-leader", "1234567"),
     ctl("move-leader", "{member}"),
-    ctl("snapshot", "save", "{directory}/script.db", stdout=Look.FIRST_LINE, stderr=Look.NOTHING),
-    ctl("snapshot", "save", stderr=Look.NOTHING),
+    ctl("snapshot", "save", "{directory}/script.db", stdout=CompareMode.FIRST_LINE, stderr=CompareMode.NOTHING),
+    ctl("snapshot", "save", stderr=CompareMode.NOTHING),
     usage("unheard-of"),
-    ctl("version", stdout=Look.NOTHING),
+    ctl("version", stdout=CompareMode.NOTHING),
 )  # fmt: skip
 
 ROOT, READER = "root:secret", "reader:pass:word"
@@ -546,7 +546,7 @@ ACCESS: tuple[Step, ...] = (
     ctl("defrag", user=READER, normalisers=(Normaliser.TOOK,)),
     ctl("endpoint", "health", user=READER, normalisers=(Normaliser.TOOK,)),
     ctl("endpoint", "hashkv", user=READER),
-    ctl("member", "list", user=READER, stdout=Look.NOTHING),
+    ctl("member", "list", user=READER, stdout=CompareMode.NOTHING),
     ctl("member", "add", "spare", "--peer-urls=http://127.0.0.1:1", user=READER),
     ctl("alarm", "disarm", user=READER),
     ctl("lease", "grant", "100"),
@@ -563,12 +563,12 @@ CONCURRENCY: tuple[Step, ...] = (
     ctl("lock", "mutex", "--ttl=5", "--", "sh", "-c", 'echo ${ETCD_LOCK_KEY%/*} && test "$ETCD_LOCK_REV" -gt 0'),
     ctl("lock", "mutex", "no-such-program-anywhere"),
     ctl("lock"),
-    ctl("lock", "mutex", until="mutex/", stdout=Look.NOTHING),
+    ctl("lock", "mutex", until="mutex/", stdout=CompareMode.NOTHING),
     ctl("get", "mutex/", "--prefix"),
     ctl("elect"),
     ctl("elect", "election"),
     ctl("elect", "-l", "election", "proposal"),
-    ctl("elect", "election", "proposal", until="proposal\n", stdout=Look.NOTHING),
+    ctl("elect", "election", "proposal", until="proposal\n", stdout=CompareMode.NOTHING),
     ctl("get", "election/", "--prefix"),
 )
 

@@ -38,7 +38,7 @@ class Answer(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Ask:
+class GatewayRequest:
     """One request. `lines` stops reading an answer that does not end; `any_order` compares the lines of the body as a set."""
 
     method: str
@@ -53,17 +53,17 @@ class Ask:
         return f"{self.method} {self.path} {(self.body or '')[:60]}".strip()
 
 
-def post(path: str, body: str, **more: object) -> Ask:
+def post(path: str, body: str, **more: object) -> GatewayRequest:
     """A request to the gateway."""
-    return Ask("POST", f"/v3/{path}", body, **more)  # type: ignore[arg-type]
+    return GatewayRequest("POST", f"/v3/{path}", body, **more)  # type: ignore[arg-type]
 
 
-def get(path: str, **more: object) -> Ask:
+def get(path: str, **more: object) -> GatewayRequest:
     """A look."""
-    return Ask("GET", path, **more)  # type: ignore[arg-type]
+    return GatewayRequest("GET", path, **more)  # type: ignore[arg-type]
 
 
-def ask(port: int, request: Ask) -> Answer:
+def ask(port: int, request: GatewayRequest) -> Answer:
     """Ask whoever listens on `port`."""
     connection = http.client.HTTPConnection("127.0.0.1", port, timeout=SECONDS)
     body = request.body.encode("utf-8", "surrogateescape") if request.body is not None else None
@@ -78,7 +78,7 @@ def ask(port: int, request: Ask) -> Answer:
         connection.close()
 
 
-def _without_own(request: Ask, body: str) -> str:
+def _without_own(request: GatewayRequest, body: str) -> str:
     if request.only_status:
         return ""
     body = _OWN_NUMBERS.sub(r'"\1":#', body)
@@ -95,8 +95,8 @@ PLAIN = (
     get("/health"),
     get("/health?serializable=true"),
     get("/health?exclude=NOSPACE"),
-    Ask("POST", "/health", "{}"),
-    Ask("HEAD", "/health"),
+    GatewayRequest("POST", "/health", "{}"),
+    GatewayRequest("HEAD", "/health"),
     get("/livez"),
     get("/livez?verbose"),
     get("/livez?exclude=serializable_read&verbose"),
@@ -104,7 +104,7 @@ PLAIN = (
     get("/livez/serializable_read?verbose"),
     get("/livez/data_corruption"),
     get("/livez/"),
-    Ask("POST", "/livez", "{}"),
+    GatewayRequest("POST", "/livez", "{}"),
     get("/readyz"),
     get("/readyz?verbose", any_order=True),
     get("/readyz?verbose=1&exclude=data_corruption", any_order=True),
@@ -114,20 +114,20 @@ PLAIN = (
     get("/readyz/linearizable_read?verbose"),
     get("/readyz/non_learner?verbose"),
     get("/readyz/nope"),
-    Ask("PUT", "/readyz/data_corruption", ""),
+    GatewayRequest("PUT", "/readyz/data_corruption", ""),
     get("/version"),
-    Ask("POST", "/version", ""),
-    Ask("OPTIONS", "/health"),
-    Ask("OPTIONS", "/v3/kv/range"),
-    Ask("OPTIONS", "/nope"),
+    GatewayRequest("POST", "/version", ""),
+    GatewayRequest("OPTIONS", "/health"),
+    GatewayRequest("OPTIONS", "/v3/kv/range"),
+    GatewayRequest("OPTIONS", "/nope"),
     get("/"),
     get("/nope"),
     get("/v3"),
-    Ask("POST", "/v3", "{}"),
+    GatewayRequest("POST", "/v3", "{}"),
     get("//version"),
     get("/a/../livez//?verbose&exclude=%41"),
-    Ask("POST", "//v3/kv/range", "{}"),
-    Ask("POST", "/v3beta//kv/./range", "{}"),
+    GatewayRequest("POST", "//v3/kv/range", "{}"),
+    GatewayRequest("POST", "/v3beta//kv/./range", "{}"),
     get("/v2/keys"),
     get("/debug/pprof/"),
     get("/metrics", only_status=True),
@@ -159,8 +159,8 @@ KEYS = (
     post("kv/range", '{"key":"Y Q=="}'),
     post("kv/range", '{"key":"YQ\\n=="}'),
     post("kv/range", "{}"),
-    Ask("POST", "/v3beta/kv/range", f'{{"key":"{A}"}}'),
-    Ask("POST", "/v3alpha/kv/range", f'{{"key":"{A}"}}'),
+    GatewayRequest("POST", "/v3beta/kv/range", f'{{"key":"{A}"}}'),
+    GatewayRequest("POST", "/v3alpha/kv/range", f'{{"key":"{A}"}}'),
     post(
         "kv/txn",
         f'{{"compare":[{{"target":"CREATE","key":"{A}","createRevision":"0"}}],'
@@ -239,8 +239,8 @@ MALFORMED = (
     post("nope", "{}"),
     get("/v3/kv/range"),
     get("/v3/nope"),
-    Ask("PUT", "/v3/kv/range", "{}"),
-    Ask("DELETE", "/v3/kv/range"),
+    GatewayRequest("PUT", "/v3/kv/range", "{}"),
+    GatewayRequest("DELETE", "/v3/kv/range"),
     post("kv/range/", '{"key":"YQ=="}'),
     get("/v3"),
 )

@@ -20,8 +20,7 @@ from backstay.etcd import Client, ConnectionOptions
 from backstay.repository.repository import open_repository
 from backstay.snapshot.opened import open_file
 from backstay.testing import Etcd as Served
-from tests.conftest import StartEtcd
-from tests.support.etcd_process import EtcdCluster
+from tests.support.etcd_process import EtcdCluster, StartEtcd
 from tests.support.peers import Peer
 
 TOML = """

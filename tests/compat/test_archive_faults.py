@@ -30,15 +30,14 @@ from backstay.repository.points.choosing import choose
 from backstay.repository.repository import Repository
 from backstay.store.sealing.key_file import new_key_file
 from backstay.testing import Etcd as Served
-from tests.conftest import StartEtcd
-from tests.support.archiving import CLUSTER, QUICK, Following, archived, followed, local_place, state_of
-from tests.support.backing_up import Place
-from tests.support.etcd_process import EtcdCluster, EtcdProcess
+from tests.support.archiving import CLUSTER, QUICK, FollowerThread, archived, followed, local_place, state_of
+from tests.support.backing_up import SampleRepository
+from tests.support.etcd_process import EtcdCluster, EtcdProcess, StartEtcd
 from tests.support.peers import Peer
 
 
 @pytest.fixture
-def place(tmp_path: Path) -> Place:
+def repo(tmp_path: Path) -> SampleRepository:
     return local_place(tmp_path)
 
 
@@ -81,10 +80,10 @@ def lineages(repository: Repository) -> set[str]:
 
 @pytest.mark.parametrize("writes", [0, 40])
 def test_an_etcd_that_was_restored_under_the_same_address_begins_a_new_lineage(
-    newest_peer: Peer, start_etcd: StartEtcd, tmp_path: Path, place: Place, writes: int
+    newest_peer: Peer, start_etcd: StartEtcd, tmp_path: Path, repo: SampleRepository, writes: int
 ) -> None:
     """With more writes than before, its revisions go on as if nothing had happened."""
-    repository, state = place.repository(), state_of(place, tmp_path / "state")
+    repository, state = repo.repository(), state_of(repo, tmp_path / "state")
     etcd, snapshot = start_etcd(newest_peer), tmp_path / "before.db"
     with client_of(etcd) as client:
         write(client, b"0")
@@ -106,9 +105,9 @@ def test_an_etcd_that_was_restored_under_the_same_address_begins_a_new_lineage(
 
 
 def test_a_raised_revision_is_a_hole_and_a_new_backup(
-    newest_peer: Peer, start_etcd: StartEtcd, tmp_path: Path, place: Place
+    newest_peer: Peer, start_etcd: StartEtcd, tmp_path: Path, repo: SampleRepository
 ) -> None:
-    repository, state = place.repository(), state_of(place, tmp_path / "state")
+    repository, state = repo.repository(), state_of(repo, tmp_path / "state")
     etcd, snapshot = start_etcd(newest_peer), tmp_path / "before.db"
     with client_of(etcd) as client:
         write(client, b"0")
@@ -129,9 +128,9 @@ def test_a_raised_revision_is_a_hole_and_a_new_backup(
 
 
 def test_a_compaction_while_the_archive_is_stopped_leaves_a_gap_with_both_ends(
-    newest_peer: Peer, start_etcd: StartEtcd, tmp_path: Path, place: Place
+    newest_peer: Peer, start_etcd: StartEtcd, tmp_path: Path, repo: SampleRepository
 ) -> None:
-    repository, state, etcd = place.repository(), state_of(place, tmp_path / "state"), start_etcd(newest_peer)
+    repository, state, etcd = repo.repository(), state_of(repo, tmp_path / "state"), start_etcd(newest_peer)
     with client_of(etcd) as client:
         write(client, b"0")
         with followed(repository, state, etcd.endpoint, tmp_path) as following:
@@ -150,9 +149,9 @@ def test_a_compaction_while_the_archive_is_stopped_leaves_a_gap_with_both_ends(
 
 
 def test_a_problem_is_not_called_over_before_changes_arrive_again(
-    newest_peer: Peer, start_etcd: StartEtcd, tmp_path: Path, place: Place
+    newest_peer: Peer, start_etcd: StartEtcd, tmp_path: Path, repo: SampleRepository
 ) -> None:
-    repository, state, etcd = place.repository(), state_of(place, tmp_path / "state"), start_etcd(newest_peer)
+    repository, state, etcd = repo.repository(), state_of(repo, tmp_path / "state"), start_etcd(newest_peer)
     pace = replace(QUICK, back_up=3.0)
     with client_of(etcd) as client, followed(repository, state, etcd.endpoint, tmp_path, pace=pace) as following:
         write(client, b"0")
@@ -168,22 +167,22 @@ def test_a_problem_is_not_called_over_before_changes_arrive_again(
 
 
 def test_compactions_at_the_newest_revision_cost_nothing(
-    etcd_peer: Peer, start_etcd: StartEtcd, tmp_path: Path, place: Place
+    etcd_peer: Peer, start_etcd: StartEtcd, tmp_path: Path, repo: SampleRepository
 ) -> None:
-    follow_compactions(start_etcd(etcd_peer).endpoint, place, tmp_path)
+    follow_compactions(start_etcd(etcd_peer).endpoint, repo, tmp_path)
 
 
 @pytest.mark.parametrize("is_encrypted", [False, True])
 def test_compactions_at_the_newest_revision_of_our_server_cost_nothing(
-    tmp_path: Path, place: Place, is_encrypted: bool
+    tmp_path: Path, repo: SampleRepository, is_encrypted: bool
 ) -> None:
     (tmp_path / "keys").write_text(new_key_file(bytes(range(32))))
     with Served(flags={"encryption-config": str(tmp_path / "keys")} if is_encrypted else {}) as server:
-        follow_compactions(server.endpoint, place, tmp_path)
+        follow_compactions(server.endpoint, repo, tmp_path)
 
 
-def follow_compactions(endpoint: str, place: Place, directory: Path) -> None:
-    repository, state = place.repository(), state_of(place, directory / "state")
+def follow_compactions(endpoint: str, repo: SampleRepository, directory: Path) -> None:
+    repository, state = repo.repository(), state_of(repo, directory / "state")
     with Client(ConnectionOptions.of([endpoint])) as client:
         write(client, b"0")
         with followed(repository, state, endpoint, directory, pace=replace(QUICK, look=10.0)) as following:
@@ -195,30 +194,30 @@ def follow_compactions(endpoint: str, place: Place, directory: Path) -> None:
 
 
 def test_a_backlog_becomes_small_batches_and_waits_for_a_healthy_repository(
-    newest_peer: Peer, start_etcd: StartEtcd, tmp_path: Path, place: Place
+    newest_peer: Peer, start_etcd: StartEtcd, tmp_path: Path, repo: SampleRepository
 ) -> None:
-    repository, state, etcd = place.repository(), state_of(place, tmp_path / "state"), start_etcd(newest_peer)
+    repository, state, etcd = repo.repository(), state_of(repo, tmp_path / "state"), start_etcd(newest_peer)
     with client_of(etcd) as client:
         with followed(repository, state, etcd.endpoint, tmp_path) as following:
             following.until(lambda status: status.known is not None)
         write(client, *(os.urandom(500_000) for _ in range(48)))
         with followed(repository, state, etcd.endpoint, tmp_path, most_bytes=1 << 20) as following:
             assert following.reach(client) == archived(repository)
-    assert max(blob.size for blob in place.store.list("runs/")) < 11 << 20
+    assert max(blob.size for blob in repo.store.list("runs/")) < 11 << 20
     assert len(read_catalogue(repository).points) == 1
 
 
 def test_a_batch_that_cannot_be_replaced_is_a_problem_until_a_new_backup_has_its_changes(
-    newest_peer: Peer, start_etcd: StartEtcd, tmp_path: Path, place: Place
+    newest_peer: Peer, start_etcd: StartEtcd, tmp_path: Path, repo: SampleRepository
 ) -> None:
-    repository, state, etcd = place.repository(), state_of(place, tmp_path / "state"), start_etcd(newest_peer)
+    repository, state, etcd = repo.repository(), state_of(repo, tmp_path / "state"), start_etcd(newest_peer)
     options = ConnectionOptions.of([etcd.endpoint])
     job = ArchiveJob(CLUSTER, lambda: nullcontext(repository), lambda _: state, options, tmp_path, QUICK)
     deadline, statuses, needed, revisions = time.monotonic() + 60, list[FollowerStatus](), list[str](), list[int]()
 
     def is_over() -> bool:
         if not revisions and statuses and statuses[-1].until is not None:
-            first = tmp_path / "place" / next(blob.name for blob in place.store.list("runs/") if "/log/" in blob.name)
+            first = tmp_path / "place" / next(blob.name for blob in repo.store.list("runs/") if "/log/" in blob.name)
             first.unlink()
             first.mkdir()
             revisions.extend(write(client, b"1", b"2"))
@@ -235,9 +234,9 @@ def test_a_batch_that_cannot_be_replaced_is_a_problem_until_a_new_backup_has_its
 
 
 def test_every_second_is_noted_also_while_the_repository_is_opened_again(
-    newest_peer: Peer, start_etcd: StartEtcd, tmp_path: Path, place: Place, monkeypatch: pytest.MonkeyPatch
+    newest_peer: Peer, start_etcd: StartEtcd, tmp_path: Path, repo: SampleRepository, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    repository, state, etcd = place.repository(), state_of(place, tmp_path / "state"), start_etcd(newest_peer)
+    repository, state, etcd = repo.repository(), state_of(repo, tmp_path / "state"), start_etcd(newest_peer)
     statuses, revisions = list[FollowerStatus](), list[int]()
 
     @contextmanager
@@ -256,13 +255,13 @@ def test_every_second_is_noted_also_while_the_repository_is_opened_again(
             entropy=os.urandom, report=statuses.append, backed_up=lambda _: None,
         )  # fmt: skip
     assert len(read_catalogue(repository).points) == 1
-    batches = [open_batch(repository, *blob[:2]) for blob in place.store.list("runs/") if "/log/" in blob.name]
+    batches = [open_batch(repository, *blob[:2]) for blob in repo.store.list("runs/") if "/log/" in blob.name]
     seconds = {second for batch in batches for second, _ in batch.notes.seconds}
     assert len(seconds) == max(seconds) - min(seconds) + 1 > 2
 
 
-def test_a_member_that_slept_leaves_out_nothing(newest_peer: Peer, tmp_path: Path, place: Place) -> None:
-    repository, state = place.repository(), state_of(place, tmp_path / "state")
+def test_a_member_that_slept_leaves_out_nothing(newest_peer: Peer, tmp_path: Path, repo: SampleRepository) -> None:
+    repository, state = repo.repository(), state_of(repo, tmp_path / "state")
     with EtcdCluster(newest_peer, tmp_path / "cluster") as cluster:
         sleeper, other, _ = sorted(cluster.members.values(), key=is_leader)
         assert sleeper.pid is not None
@@ -280,9 +279,9 @@ def test_a_member_that_slept_leaves_out_nothing(newest_peer: Peer, tmp_path: Pat
 
 
 def test_changes_during_a_repository_outage_are_uploaded_later(
-    newest_peer: Peer, start_etcd: StartEtcd, tmp_path: Path, place: Place
+    newest_peer: Peer, start_etcd: StartEtcd, tmp_path: Path, repo: SampleRepository
 ) -> None:
-    repository, state, etcd = place.repository(), state_of(place, tmp_path / "state"), start_etcd(newest_peer)
+    repository, state, etcd = repo.repository(), state_of(repo, tmp_path / "state"), start_etcd(newest_peer)
     runs, away = tmp_path / "place" / "runs", tmp_path / "away"
     with client_of(etcd) as client, followed(repository, state, etcd.endpoint, tmp_path) as following:
         write(client, b"0")
@@ -296,9 +295,9 @@ def test_changes_during_a_repository_outage_are_uploaded_later(
 
 
 def test_received_changes_are_uploaded_at_shutdown(
-    newest_peer: Peer, start_etcd: StartEtcd, tmp_path: Path, place: Place
+    newest_peer: Peer, start_etcd: StartEtcd, tmp_path: Path, repo: SampleRepository
 ) -> None:
-    repository, state, etcd = place.repository(), state_of(place, tmp_path / "state"), start_etcd(newest_peer)
+    repository, state, etcd = repo.repository(), state_of(repo, tmp_path / "state"), start_etcd(newest_peer)
     with client_of(etcd) as client, followed(repository, state, etcd.endpoint, tmp_path) as following:
         write(client, b"0")
         following.until(lambda status: status.known is not None)
@@ -309,10 +308,10 @@ def test_received_changes_are_uploaded_at_shutdown(
 
 
 def test_without_other_backups_the_archive_makes_its_own_so_that_its_batches_do_not_pile_up(
-    newest_peer: Peer, start_etcd: StartEtcd, tmp_path: Path, place: Place
+    newest_peer: Peer, start_etcd: StartEtcd, tmp_path: Path, repo: SampleRepository
 ) -> None:
     """Batches stay on the host until the next backup."""
-    repository, state, etcd = place.repository(), state_of(place, tmp_path / "state"), start_etcd(newest_peer)
+    repository, state, etcd = repo.repository(), state_of(repo, tmp_path / "state"), start_etcd(newest_peer)
     job = ArchiveJob(
         CLUSTER, lambda: nullcontext(repository), lambda _: state, ConnectionOptions.of([etcd.endpoint]), tmp_path,
         replace(QUICK, renew=2.0),
@@ -335,9 +334,9 @@ def test_without_other_backups_the_archive_makes_its_own_so_that_its_batches_do_
 
 
 def test_more_than_the_spool_may_hold_is_one_hole(
-    newest_peer: Peer, start_etcd: StartEtcd, tmp_path: Path, place: Place
+    newest_peer: Peer, start_etcd: StartEtcd, tmp_path: Path, repo: SampleRepository
 ) -> None:
-    repository, state, etcd = place.repository(), state_of(place, tmp_path / "state"), start_etcd(newest_peer)
+    repository, state, etcd = repo.repository(), state_of(repo, tmp_path / "state"), start_etcd(newest_peer)
     runs, away = tmp_path / "place" / "runs", tmp_path / "away"
     with (
         client_of(etcd) as client,
@@ -361,8 +360,10 @@ def test_more_than_the_spool_may_hold_is_one_hole(
     assert raised.value.kind is errors.POINT_NOT_FOUND
 
 
-def test_a_missing_leader_is_reported_until_one_is_elected(newest_peer: Peer, tmp_path: Path, place: Place) -> None:
-    repository, state = place.repository(), state_of(place, tmp_path / "state")
+def test_a_missing_leader_is_reported_until_one_is_elected(
+    newest_peer: Peer, tmp_path: Path, repo: SampleRepository
+) -> None:
+    repository, state = repo.repository(), state_of(repo, tmp_path / "state")
     with EtcdCluster(newest_peer, tmp_path / "cluster") as cluster:
         left, *others = cluster.members.values()
         with client_of(left) as client, followed(repository, state, cluster.endpoints, tmp_path) as following:
@@ -382,10 +383,10 @@ def test_a_missing_leader_is_reported_until_one_is_elected(newest_peer: Peer, tm
 
 
 def test_two_followers_have_one_history_each_and_one_is_enough(
-    newest_peer: Peer, start_etcd: StartEtcd, tmp_path: Path, place: Place
+    newest_peer: Peer, start_etcd: StartEtcd, tmp_path: Path, repo: SampleRepository
 ) -> None:
-    one, two = state_of(place, tmp_path / "one"), state_of(place, tmp_path / "two", SigningKey(b"\2" * 32))
-    repository, etcd = place.repository(), start_etcd(newest_peer)
+    one, two = state_of(repo, tmp_path / "one"), state_of(repo, tmp_path / "two", SigningKey(b"\2" * 32))
+    repository, etcd = repo.repository(), start_etcd(newest_peer)
     with client_of(etcd) as client:
         write(client, b"0")
         with followed(repository, one, etcd.endpoint, tmp_path) as first:
@@ -400,7 +401,7 @@ def test_two_followers_have_one_history_each_and_one_is_enough(
     assert found == [b"1", b"2", b"3", b"4"]
 
 
-def reach_both(client: Client, *followings: Following) -> None:
+def reach_both(client: Client, *followings: FollowerThread) -> None:
     for each in followings:
         each.reach(client)
 

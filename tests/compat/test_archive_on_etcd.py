@@ -16,8 +16,8 @@ from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.server.release import VERSION
 from backstay.testing import Etcd as Served
 from backstay.values import Revision
-from tests.conftest import StartEtcd
 from tests.support.archiving import CLUSTER, followed, hash_of, local_place, state_of
+from tests.support.etcd_process import StartEtcd
 from tests.support.peers import Peer
 from tests.support.sampling import Sample
 
@@ -63,8 +63,8 @@ def test_every_restored_revision_has_the_hash_that_our_server_answered(tmp_path:
 
 def prove(endpoint: str, version: str, directory: Path, sample: Sample) -> None:
     """Archive random changes, compare restored revisions with the source, and make a backup that needs every change."""
-    place, source = local_place(directory), random.Random(version)
-    repository, state = place.repository(), state_of(place, directory / "state")
+    repo, source = local_place(directory), random.Random(version)
+    repository, state = repo.repository(), state_of(repo, directory / "state")
     options = ConnectionOptions.of([endpoint])
     answers: list[tuple[int, int, int]] = []
     with Client(options) as client:

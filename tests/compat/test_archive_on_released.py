@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from backstay.clock import SystemClock
-from tests.support.archiving import Writing, local_place
+from tests.support.archiving import BatchWriter, local_place
 from tests.support.backing_up import small_history
 from tests.support.released_program import source_of
 from tests.support.sampling import few
@@ -22,24 +22,24 @@ RELEASES = ("79c1ae57", "b7ff140b", "6084967")
 
 @pytest.mark.parametrize("release", few(RELEASES, 1))
 def test_a_released_program_reads_a_repository_with_an_archive(release: str, tmp_path: Path) -> None:
-    place, cluster = local_place(tmp_path), small_history()
-    place.now = SystemClock().now() - timedelta(
+    repo, cluster = local_place(tmp_path), small_history()
+    repo.now = SystemClock().now() - timedelta(
         hours=1
     )  # version 0.2.0 ignores batches that are older than their backup
-    writing = Writing(place, place.back_up(cluster))
+    writing = BatchWriter(repo, repo.back_up(cluster))
     for number in range(9):
         cluster.put(b"a", b"%d" % number)
         cluster.delete(b"gone")
         cluster.put(b"gone", b"%d" % number)
         writing.cut(cluster)
     cluster.compact(cluster.revision - 2)
-    complete = place.back_up(cluster)
+    complete = repo.back_up(cluster)
     assert complete.is_complete
-    behind = Writing(place, complete)
+    behind = BatchWriter(repo, complete)
     cluster.put(b"a", b"behind")
     behind.cut(cluster)
     identity, source = tmp_path / "operator.key", source_of(release, tmp_path / "released")
-    identity.write_text(place.operator.secret)
+    identity.write_text(repo.operator.secret)
     identity.chmod(0o600)
 
     def released(*arguments: str) -> str:

@@ -12,9 +12,8 @@ from backstay import errors
 from backstay.etcd import AsyncClient, Compare, ConnectionOptions, Credentials, EventType, Operation, prefix_end
 from backstay.etcd.asynchronous import AsyncWatcher
 from backstay.etcd.messages.watching import WatchBatch, WatchCompacted
-from tests.conftest import StartEtcd
 from tests.support import peers
-from tests.support.etcd_process import EtcdProcess, free_ports
+from tests.support.etcd_process import EtcdProcess, StartEtcd, free_ports
 
 OLDEST, NEWEST = peers.VERSIONS[0], peers.VERSIONS[-1]
 STEP_SECONDS = 20.0

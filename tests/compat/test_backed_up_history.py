@@ -11,9 +11,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.conftest import StartEtcd
 from tests.support import peers
 from tests.support.backup_histories import EMBEDDED, play
+from tests.support.etcd_process import StartEtcd
 from tests.support.peers import Peer
 
 

@@ -21,10 +21,9 @@ from backstay.formats.hashkv import rule_of
 from backstay.snapshot.hash import HashKV, hash_kv_of
 from backstay.snapshot.opened import open_directory, open_file
 from backstay.values import Revision
-from tests.conftest import StartEtcd
 from tests.support import peers
 from tests.support.acknowledged import held, writing
-from tests.support.etcd_process import EtcdCluster, EtcdFailed, EtcdProcess
+from tests.support.etcd_process import EtcdCluster, EtcdFailed, EtcdProcess, StartEtcd
 from tests.support.etcd_server import BackstayServer
 from tests.support.peers import Peer
 

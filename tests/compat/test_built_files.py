@@ -17,8 +17,8 @@ import pytest
 from backstay.etcd import AlarmType, Client, ConnectionOptions, Credentials
 from backstay.formats import mvcc, schema
 from backstay.formats.bbolt import check_structure, open_database
-from tests.conftest import StartEtcd
 from tests.support import golden, peers
+from tests.support.etcd_process import StartEtcd
 from tests.support.peers import Peer
 from tests.unit.formats import databases
 

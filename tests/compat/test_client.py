@@ -25,9 +25,8 @@ from backstay.etcd.messages.operations import SortOrder, SortTarget
 from backstay.etcd.messages.results import DeleteResult, Permission, PermissionType, PutResult, RangeResult, TxnResult
 from backstay.etcd.messages.watching import WatchCompacted
 from backstay.etcd.services.maintenance import DowngradeAction
-from tests.conftest import StartEtcd
 from tests.support import peers
-from tests.support.etcd_process import EtcdProcess, free_ports
+from tests.support.etcd_process import EtcdProcess, StartEtcd, free_ports
 from tests.support.peers import Peer
 
 Changed = TypeVar("Changed")

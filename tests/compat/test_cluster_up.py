@@ -22,10 +22,9 @@ from backstay.errors import BackstayError
 from backstay.etcd import Client
 from backstay.formats import requests
 from backstay.store.durable import Founder, StoreOptions, checkpoint, open_store
-from tests.conftest import StartEtcd
 from tests.support import peers
 from tests.support.acknowledged import held, writing
-from tests.support.etcd_process import EtcdCluster
+from tests.support.etcd_process import EtcdCluster, StartEtcd
 from tests.support.peers import Peer
 from tests.support.storing import do, keys_of, put
 

@@ -21,7 +21,7 @@ from tests.compat.etcdctl_running import Program
 from tests.compat.etcdctl_script import (
     MUTUAL,
     STEPS_WITH_GROWTH,
-    Look,
+    CompareMode,
     Normaliser,
     Outcome,
     Step,
@@ -89,7 +89,7 @@ def test_raised_alarms_are_shown_as_etcdctl_shows_them(tmp_path: Path) -> None:
             member = client.maintenance.status().header.member_id
             client.maintenance.activate_alarm(member, AlarmType.NOSPACE)
             client.maintenance.activate_alarm(member, AlarmType.CORRUPT)
-        anyhow = {"stdout": Look.ANY_ORDER, "stderr": Look.ANY_ORDER}
+        anyhow = {"stdout": CompareMode.ANY_ORDER, "stderr": CompareMode.ANY_ORDER}
         steps = (
             *formats("alarm", "list", only="simple json fields", **anyhow),
             *formats(
@@ -125,7 +125,7 @@ def test_three_members_are_shown_as_etcdctl_shows_them(tmp_path: Path) -> None:
                 *formats("member", "list", only="simple json table fields protobuf"),
                 *formats("endpoint", "status", "--cluster", only="simple table", normalisers=(Normaliser.RAFT,)),
                 *formats("endpoint", "hashkv", "--cluster", only="simple json table fields"),
-                ctl("endpoint", "health", "--cluster", normalisers=(Normaliser.TOOK,), stdout=Look.ANY_ORDER),
+                ctl("endpoint", "health", "--cluster", normalisers=(Normaliser.TOOK,), stdout=CompareMode.ANY_ORDER),
             ),
             first,
             first.address,

@@ -6,9 +6,8 @@ from pathlib import Path
 
 from backstay.etcd import Client, Compare, ConnectionOptions, Operation
 from backstay.store.sealing.key_file import new_key_file
-from tests.conftest import StartEtcd
 from tests.support.encrypting import MARKER, plain_values
-from tests.support.etcd_process import EtcdProcess
+from tests.support.etcd_process import EtcdProcess, StartEtcd
 from tests.support.etcd_server import BackstayServer
 from tests.support.peers import Peer
 

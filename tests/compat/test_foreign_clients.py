@@ -13,9 +13,8 @@ from pathlib import Path
 import pytest
 import trustme
 
-from tests.conftest import StartEtcd
 from tests.support import peers
-from tests.support.etcd_process import EtcdProcess, Tls
+from tests.support.etcd_process import EtcdProcess, StartEtcd, Tls
 from tests.support.peers import Peer
 
 SCRIPT = Path(__file__).with_name("foreign_clients.py")

@@ -5,8 +5,8 @@ from __future__ import annotations
 import json
 from http.client import HTTPConnection
 
-from tests.compat.gateway_script import SCRIPT, Ask, ask
-from tests.conftest import StartEtcd
+from tests.compat.gateway_script import SCRIPT, GatewayRequest, ask
+from tests.support.etcd_process import StartEtcd
 from tests.support.peers import Peer
 
 A = "YQ=="
@@ -47,9 +47,9 @@ def test_web_pages_and_host_names_are_let_in_as_by_etcd(
     different = []
     for headers in VISITS:
         for request in (
-            Ask("GET", "/health", headers=headers),
-            Ask("OPTIONS", "/v3/kv/range", headers=headers),
-            Ask("POST", "/v3/kv/range", "{}", headers=headers),
+            GatewayRequest("GET", "/health", headers=headers),
+            GatewayRequest("OPTIONS", "/v3/kv/range", headers=headers),
+            GatewayRequest("POST", "/v3/kv/range", "{}", headers=headers),
         ):
             expected, answered = ask(etcd.http_port, request), ask(backstay.http_port, request)
             if expected.status == MISDIRECTED:

@@ -13,14 +13,14 @@ import pytest
 from backstay.sources import Selection
 from backstay.sources.opening import open_direct
 from backstay.testing import Etcd
-from tests.support.repository_cli import Desk
+from tests.support.repository_cli import RepositoryCli
 from tests.support.sampling import few
 
 GOLDEN = Path(__file__).resolve().parents[1] / "data" / "repository" / "archive-79c1ae57.tar.xz"
 SPAN_FIELDS = {"cluster", "first_revision", "from", "hole_until", "last_revision", "lineage", "to"}
 
 
-class GoldenDesk(Desk):
+class GoldenDesk(RepositoryCli):
     """The directory that `tests/support/golden_archive.py` left."""
 
     def __init__(self, directory: Path, capsys: pytest.CaptureFixture[str]) -> None:

@@ -11,12 +11,12 @@ import pytest
 
 from tests.support.backing_up import small_history
 from tests.support.golden_host import ROUNDS, go_on
-from tests.support.repository_cli import Desk
+from tests.support.repository_cli import RepositoryCli
 
 GOLDEN = Path(__file__).resolve().parents[1] / "data" / "repository" / "host-6084967.tar.xz"
 
 
-class GoldenDesk(Desk):
+class GoldenHostCli(RepositoryCli):
     """The directory that `tests/support/golden_host.py` left, at another place than it was written."""
 
     def __init__(self, directory: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -30,11 +30,11 @@ class GoldenDesk(Desk):
 
 
 @pytest.fixture
-def host(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> GoldenDesk:
-    return GoldenDesk(tmp_path, capsys)
+def host(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> GoldenHostCli:
+    return GoldenHostCli(tmp_path, capsys)
 
 
-def assert_whole(host: GoldenDesk, place: Path) -> None:
+def assert_whole(host: GoldenHostCli, place: Path) -> None:
     """Every point of that day that is listed at `place` restores to the same bytes."""
     listed = {each["id"] for each in host.json("list", place)}
     for each in host.expected["points"]:
@@ -45,7 +45,7 @@ def assert_whole(host: GoldenDesk, place: Path) -> None:
             target.unlink()
 
 
-def test_everything_is_there_and_the_host_goes_on(host: GoldenDesk) -> None:
+def test_everything_is_there_and_the_host_goes_on(host: GoldenHostCli) -> None:
     before = [each["id"] for each in host.expected["points"]]
     assert [each["id"] for each in host.json("list", host.place)] == before
     assert [each["id"] for each in host.json("list", host.place, "--expired")] == host.expected["expired"]
@@ -60,7 +60,7 @@ def test_everything_is_there_and_the_host_goes_on(host: GoldenDesk) -> None:
     assert host.run("check", host.place, "--read-data") == 0, host.out
 
 
-def test_its_marks_holds_merges_and_copy_are_gone_on_with(host: GoldenDesk) -> None:
+def test_its_marks_holds_merges_and_copy_are_gone_on_with(host: GoldenHostCli) -> None:
     held, marked = host.expected["points"][1]["id"], host.expected["expired"]
     back = host.json("retention", "undelete", host.place, marked[0], "--reason", "still wanted")
     assert back["points"] == marked[:1]
@@ -77,7 +77,7 @@ def test_its_marks_holds_merges_and_copy_are_gone_on_with(host: GoldenDesk) -> N
     assert host.run("verify", host.copy, "--all", "--level", "rebuilt", "-i", host.key) == 0, host.out
 
 
-def test_roles_come_later_and_cost_nothing(host: GoldenDesk) -> None:
+def test_roles_come_later_and_cost_nothing(host: GoldenHostCli) -> None:
     points = host.json("list", host.place)
     admit = ("admit", host.place, "--root-key", host.kit)
     assert host.json(*admit, "--maintainer", "--writer", "vault")["changed"]

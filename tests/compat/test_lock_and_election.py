@@ -13,9 +13,8 @@ from backstay.etcd.pb import election_pb2 as election
 from backstay.etcd.pb import lock_pb2 as lock
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.store.sealing.key_file import new_key_file
-from tests.conftest import StartEtcd
 from tests.model import wire
-from tests.support.etcd_process import EtcdProcess
+from tests.support.etcd_process import EtcdProcess, StartEtcd
 from tests.support.peers import Peer
 
 LEASES = (201, 202, 203)

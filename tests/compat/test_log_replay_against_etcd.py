@@ -13,8 +13,7 @@ from backstay.etcd import Client, ConnectionOptions
 from backstay.formats import hashkv, membership, schema
 from backstay.formats.schema import AlarmType
 from backstay.snapshot.opened import OpenedStore, open_directory
-from tests.conftest import StartEtcd
-from tests.support.etcd_process import EtcdProcess
+from tests.support.etcd_process import EtcdProcess, StartEtcd
 from tests.support.peers import Peer
 
 ROOT = ("--user", "root:rootpw")

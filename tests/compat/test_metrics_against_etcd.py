@@ -5,8 +5,7 @@ from __future__ import annotations
 import re
 import urllib.request
 
-from tests.conftest import StartEtcd
-from tests.support.etcd_process import EtcdProcess
+from tests.support.etcd_process import EtcdProcess, StartEtcd
 from tests.support.peers import Peer
 
 OTHERS = re.compile(

@@ -9,8 +9,7 @@ from pathlib import Path
 import pytest
 import trustme
 
-from tests.conftest import StartEtcd
-from tests.support.etcd_process import EtcdCluster, EtcdFailed, EtcdProcess, Tls, free_ports
+from tests.support.etcd_process import EtcdCluster, EtcdFailed, EtcdProcess, StartEtcd, Tls, free_ports
 from tests.support.peers import Peer
 
 

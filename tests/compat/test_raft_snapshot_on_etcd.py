@@ -12,9 +12,8 @@ from backstay.formats.membership import ConfState
 from backstay.formats.raft import HardState
 from backstay.formats.raft_snapshot import RaftSnapshot, RaftSnapshotName, V2Store
 from backstay.formats.wal import SegmentName, SnapshotRecord
-from tests.conftest import StartEtcd
 from tests.support import golden
-from tests.support.etcd_process import EtcdFailed
+from tests.support.etcd_process import EtcdFailed, StartEtcd
 from tests.support.peers import Peer
 from tests.unit.formats import logs
 

@@ -14,8 +14,8 @@ from backstay.etcd.messages.results import KeyValue
 from backstay.formats import schema
 from backstay.snapshot.opened import open_file
 from backstay.values import Revision
-from tests.conftest import StartEtcd
 from tests.support.backing_up import CANARY
+from tests.support.etcd_process import StartEtcd
 from tests.support.peers import Peer
 
 POINTS = 4

@@ -15,8 +15,8 @@ from typing import Any
 import pytest
 
 from backstay.snapshot.restore import Changes, LeaseTreatment
-from tests.conftest import StartEtcd
 from tests.support import golden, peers
+from tests.support.etcd_process import StartEtcd
 from tests.support.peers import Peer
 from tests.support.restore_checks import (
     BUMPED,

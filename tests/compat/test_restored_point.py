@@ -24,40 +24,42 @@ from backstay.snapshot.restore import Changes
 from backstay.telemetry import SilentProgress
 from backstay.testing import Etcd
 from backstay.values import Revision
-from tests.conftest import StartEtcd
-from tests.support.archiving import Writing
-from tests.support.backing_up import Cluster, Place, small_history
+from tests.support.archiving import BatchWriter
+from tests.support.backing_up import Cluster, SampleRepository, small_history
+from tests.support.etcd_process import StartEtcd
 from tests.support.peers import Peer
 from tests.support.restoring import one_directory
-from tests.support.retaining import Maintained
+from tests.support.retaining import MaintainedRepository
 
 
-def restored(place: Place, target: Path, *, is_directory: bool = False, revision: int | None = None) -> RestoredPoint:
-    reader = place.reader(place.catalogue().points[-1])
+def restored(
+    repo: SampleRepository, target: Path, *, is_directory: bool = False, revision: int | None = None
+) -> RestoredPoint:
+    reader = repo.reader(repo.catalogue().points[-1])
     plan = plan_restore(
         reader, target, directory=one_directory(target) if is_directory else None, revision=revision
     )  # fmt: skip
     return restore(
-        reader, plan, disk=LocalDisk(), clock=SystemClock(), entropy=place.entropy, progress=SilentProgress()
+        reader, plan, disk=LocalDisk(), clock=SystemClock(), entropy=repo.entropy, progress=SilentProgress()
     )  # fmt: skip
 
 
 @pytest.fixture
-def place(tmp_path: Path) -> Place:
+def repo(tmp_path: Path) -> SampleRepository:
     """A cluster of Kubernetes that was compacted, backed up twice."""
-    place, cluster = Place(spill=tmp_path), Cluster()
+    repo, cluster = SampleRepository(spill=tmp_path), Cluster()
     for number in range(20):
         cluster.put(b"/registry/pods/default/%d" % (number % 7), b"%d" % number)
     cluster.compact(9)
-    place.back_up(cluster)
+    repo.back_up(cluster)
     cluster.delete(b"/registry/pods/default/3")
     cluster.leases[0x77] = 60
     cluster.put(b"/registry/masterleases/10.0.0.1", b"x", 0x77)
     del cluster.leases[0x77]  # its time was over when the point was made; the key went with it
     cluster.delete(b"/registry/masterleases/10.0.0.1")
     cluster.put(b"/registry/pods/default/1", b"last")
-    place.back_up(cluster)
-    return place
+    repo.back_up(cluster)
+    return repo
 
 
 def informer(client: Client, seen: int) -> None:
@@ -73,9 +75,9 @@ def informer(client: Client, seen: int) -> None:
     assert client.kv.get(b"/registry/pods/default/1").mod_revision < newest  # type: ignore[union-attr]
 
 
-def test_a_watch_from_before_the_restore_gets_a_compacted_error(place: Place, tmp_path: Path) -> None:
-    seen = place.reader(place.catalogue().points[-1]).facts.revision
-    made = restored(place, tmp_path / "data", is_directory=True)
+def test_a_watch_from_before_the_restore_gets_a_compacted_error(repo: SampleRepository, tmp_path: Path) -> None:
+    seen = repo.reader(repo.catalogue().points[-1]).facts.revision
+    made = restored(repo, tmp_path / "data", is_directory=True)
     with Etcd(tmp_path / "data", in_process=True) as etcd, etcd.client() as client:
         assert made.directory is not None
         assert client.maintenance.hash_kv().hash == made.directory.hash
@@ -83,21 +85,21 @@ def test_a_watch_from_before_the_restore_gets_a_compacted_error(place: Place, tm
 
 
 def test_real_etcd_tells_a_watch_the_same(
-    place: Place, newest_peer: Peer, start_etcd: StartEtcd, tmp_path: Path
+    repo: SampleRepository, newest_peer: Peer, start_etcd: StartEtcd, tmp_path: Path
 ) -> None:
-    seen = place.reader(place.catalogue().points[-1]).facts.revision
-    restored(place, tmp_path / "data", is_directory=True)
+    seen = repo.reader(repo.catalogue().points[-1]).facts.revision
+    restored(repo, tmp_path / "data", is_directory=True)
     with Client(ConnectionOptions.of([start_etcd(newest_peer, tmp_path / "data").endpoint])) as client:
         informer(client, seen)
 
 
-def test_every_revision_of_the_history_restores_exactly(place: Place, tmp_path: Path) -> None:
-    whole = restored(place, tmp_path / "whole.db")
+def test_every_revision_of_the_history_restores_exactly(repo: SampleRepository, tmp_path: Path) -> None:
+    whole = restored(repo, tmp_path / "whole.db")
     facts = whole.plan.facts
     with open_file(tmp_path / "whole.db") as reference:
         records = list(reference.records())
         for revision in range(facts.compact_revision, facts.revision):
-            made = restored(place, tmp_path / f"{revision}.db", revision=revision)
+            made = restored(repo, tmp_path / f"{revision}.db", revision=revision)
             assert made.plan.is_of_history
             with open_file(tmp_path / f"{revision}.db") as store:
                 assert store.revision == revision
@@ -107,9 +109,9 @@ def test_every_revision_of_the_history_restores_exactly(place: Place, tmp_path: 
                 assert made.rebuilt.missing_revisions == 0
 
 
-def test_a_key_whose_lease_is_over_since_does_not_become_immortal(place: Place, tmp_path: Path) -> None:
-    at = place.reader(place.catalogue().points[-1]).facts.revision - 2
-    restored(place, tmp_path / "data", is_directory=True, revision=at)
+def test_a_key_whose_lease_is_over_since_does_not_become_immortal(repo: SampleRepository, tmp_path: Path) -> None:
+    at = repo.reader(repo.catalogue().points[-1]).facts.revision - 2
+    restored(repo, tmp_path / "data", is_directory=True, revision=at)
     with Etcd(tmp_path / "data", in_process=True) as etcd, etcd.client() as client:
         found = client.kv.get(b"/registry/masterleases/10.0.0.1")
         assert found is not None
@@ -122,17 +124,17 @@ def test_a_key_whose_lease_is_over_since_does_not_become_immortal(place: Place, 
 def test_a_backup_without_history_opens_in_every_release_at_its_own_revision(
     etcd_peer: Peer, start_etcd: StartEtcd, tmp_path: Path, ending: str
 ) -> None:
-    place, cluster = Maintained(spill=tmp_path), small_history()
+    repo, cluster = MaintainedRepository(spill=tmp_path), small_history()
     if ending == "nothing left":
         cluster.delete(*cluster.live())
     elif ending == "a deletion":
         cluster.delete(b"a/b")
-    place.back_up(cluster)
-    place.fade(place.catalogue().points)
-    point = place.reader(place.catalogue().points[0])
+    repo.back_up(cluster)
+    repo.fade(repo.catalogue().points)
+    point = repo.reader(repo.catalogue().points[0])
     made = restore(
         point, plan_restore(point, tmp_path / "faded.db"),
-        disk=LocalDisk(), clock=SystemClock(), entropy=place.entropy, progress=SilentProgress(),
+        disk=LocalDisk(), clock=SystemClock(), entropy=repo.entropy, progress=SilentProgress(),
     )  # fmt: skip
     again = ["snapshot", "restore", str(tmp_path / "faded.db"), "--data-dir", str(tmp_path / "data"), "--keep-revision"]
     assert run([*again, "--quiet"], {}) == 0
@@ -149,9 +151,9 @@ def test_a_backup_without_history_opens_in_every_release_at_its_own_revision(
 
 
 @pytest.mark.parametrize("revision", [0, 8, 99])
-def test_a_revision_that_is_not_held_is_refused(place: Place, revision: int, tmp_path: Path) -> None:
+def test_a_revision_that_is_not_held_is_refused(repo: SampleRepository, revision: int, tmp_path: Path) -> None:
     with pytest.raises(BackstayError) as raised:
-        restored(place, tmp_path / "target", revision=revision)
+        restored(repo, tmp_path / "target", revision=revision)
     assert raised.value.kind is errors.POINT_NOT_FOUND
     assert not (tmp_path / "target").exists()
 
@@ -160,17 +162,15 @@ def test_a_revision_that_is_not_held_is_refused(place: Place, revision: int, tmp
 def test_a_compacted_moment_opens_in_every_release_with_its_content(
     etcd_peer: Peer, start_etcd: StartEtcd, tmp_path: Path, last: bytes | None
 ) -> None:
-    place, cluster, target = Place(spill=tmp_path), small_history(), tmp_path / "data"
-    writing = Writing(place, place.back_up(cluster))
+    repo, cluster, target = SampleRepository(spill=tmp_path), small_history(), tmp_path / "data"
+    writing = BatchWriter(repo, repo.back_up(cluster))
     for value in (b"1", b"2", last):
         cluster.write([(b"often", value)])
     writing.cut(cluster)
-    reader = open_chosen(
-        place.repository(), choose(place.repository(), place.catalogue().points, str(cluster.revision))
-    )
+    reader = open_chosen(repo.repository(), choose(repo.repository(), repo.catalogue().points, str(cluster.revision)))
     wish = replace(one_directory(target), changes=Changes(keep_revision=True))
     plan = plan_restore(reader, target, directory=wish, revision=cluster.revision)
-    restore(reader, plan, disk=LocalDisk(), clock=SystemClock(), entropy=place.entropy, progress=SilentProgress())
+    restore(reader, plan, disk=LocalDisk(), clock=SystemClock(), entropy=repo.entropy, progress=SilentProgress())
     with Client(ConnectionOptions.of([start_etcd(etcd_peer, target).endpoint])) as client:
         assert {item.key: item.value for item in client.kv.range(b"\0", range_end=b"\0").items} == cluster.live()
         with pytest.raises(errors.RevisionCompacted):

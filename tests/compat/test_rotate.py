@@ -13,9 +13,9 @@ import pytest
 
 from backstay.cli.main import run
 from backstay.etcd import Client, ConnectionOptions
-from tests.conftest import StartEtcd
 from tests.support import peers
 from tests.support.blob_servers import S3Server, SftpServer
+from tests.support.etcd_process import StartEtcd
 from tests.support.peers import NOT_FOUND, Peer
 
 

@@ -17,9 +17,8 @@ from backstay.etcd import Client, ConnectionOptions, Operation
 from backstay.findings import Severity
 from backstay.snapshot.save import SaveReport, Verdict, save
 from backstay.snapshot.save.running import running_source
-from tests.conftest import StartEtcd
 from tests.support import peers
-from tests.support.etcd_process import EtcdCluster
+from tests.support.etcd_process import EtcdCluster, StartEtcd
 from tests.support.peers import Peer
 
 JUDGES = [version for version in peers.VERSIONS if not version.startswith("3.4.")]

@@ -12,8 +12,7 @@ from backstay.cli.main import run
 from backstay.etcd import Client, ConnectionOptions
 from backstay.sources import Selection, open_direct
 from backstay.values import NO_COMPACTION, Revision
-from tests.conftest import StartEtcd
-from tests.support.etcd_process import EtcdProcess
+from tests.support.etcd_process import EtcdProcess, StartEtcd
 from tests.support.peers import Peer
 
 KEYS = 2500

@@ -20,9 +20,9 @@ from backstay.repository.points.continuing import BaseRule
 from backstay.repository.trust.changing import put_trust, with_maintainers
 from backstay.repository.trust.documents import TrustedWriter
 from backstay.telemetry import SilentProgress
-from tests.support.backing_up import Cluster, Place, small_history
+from tests.support.backing_up import Cluster, SampleRepository, small_history
 from tests.support.forging import Forger
-from tests.support.retaining import Maintained
+from tests.support.retaining import MaintainedRepository
 
 READER = Path(__file__).resolve().parents[2] / "tools" / "standalone_reader.py"
 MOST_LINES = 300
@@ -36,25 +36,25 @@ def read(place: Path, output: Path, *options: str) -> subprocess.CompletedProces
 @pytest.mark.parametrize("encryption", ["sealed", "plaintext"])
 def test_the_reader_extracts_what_backstay_restores(encryption: str, tmp_path: Path) -> None:
     (tmp_path / "repository").mkdir()
-    place = Place(LocalStore(tmp_path / "repository"), plaintext=encryption == "plaintext")
+    repo = SampleRepository(LocalStore(tmp_path / "repository"), plaintext=encryption == "plaintext")
     cluster, source = small_history(), random.Random(2)
     for _ in range(3):
-        place.back_up(cluster)
+        repo.back_up(cluster)
         for number in range(300):
             cluster.put(b"/registry/pods/%d" % source.randrange(200), source.randbytes(source.choice((0, 50, 9000))))
             if number % 7 == 0:
                 cluster.delete(b"/registry/pods/%d" % source.randrange(200))
         cluster.put(b"long/" + b"k" * 20_000, b"v")
         cluster.compact(cluster.revision - 40)
-    place.back_up(cluster)
-    (tmp_path / "identity").write_text(f"# recovery\n{place.recovery.secret}\n")
+    repo.back_up(cluster)
+    (tmp_path / "identity").write_text(f"# recovery\n{repo.recovery.secret}\n")
     options = ["--identity", str(tmp_path / "identity")] if encryption == "sealed" else []
-    for point in place.catalogue().points:
-        reader = place.reader(point)
+    for point in repo.catalogue().points:
+        reader = repo.reader(point)
         target = tmp_path / f"{point.sequence}.db"
         restore(
             reader, plan_restore(reader, target),
-            disk=LocalDisk(), clock=SystemClock(), entropy=place.entropy, progress=SilentProgress(),
+            disk=LocalDisk(), clock=SystemClock(), entropy=repo.entropy, progress=SilentProgress(),
         )  # fmt: skip
         done = read(tmp_path / "repository", tmp_path / f"{point.sequence}.alone", *options, "--at", point.id)
         assert done.returncode == 0, done.stderr
@@ -63,28 +63,28 @@ def test_the_reader_extracts_what_backstay_restores(encryption: str, tmp_path: P
 
 def test_the_reader_follows_marks_merges_and_a_chain_that_begins_late(tmp_path: Path) -> None:
     (tmp_path / "repository").mkdir()
-    place = Maintained(spill=tmp_path, store=LocalStore(tmp_path / "repository"))
+    repo = MaintainedRepository(spill=tmp_path, store=LocalStore(tmp_path / "repository"))
     cluster = small_history()
     for number in range(8):
         cluster.put(b"number", b"%d" % number)
-        place.back_up(cluster, rule=BaseRule() if number != 3 else BaseRule(max_ratio=0.0))
-    points = place.catalogue().points
-    place.expire([*points[:3], points[4], points[5]])
-    assert place.merge().rows == 1
-    place.now = SystemClock().now()
-    written = (place.now - timedelta(days=9)).timestamp()
+        repo.back_up(cluster, rule=BaseRule() if number != 3 else BaseRule(max_ratio=0.0))
+    points = repo.catalogue().points
+    repo.expire([*points[:3], points[4], points[5]])
+    assert repo.merge().rows == 1
+    repo.now = SystemClock().now()
+    written = (repo.now - timedelta(days=9)).timestamp()
     for path in (tmp_path / "repository").rglob("*"):
         os.utime(path, (written, written))
-    assert place.sweep().manifests == 3
-    (tmp_path / "identity").write_text(place.recovery.secret)
+    assert repo.sweep().manifests == 3
+    (tmp_path / "identity").write_text(repo.recovery.secret)
     options = ["--identity", str(tmp_path / "identity")]
-    left = place.catalogue().points
+    left = repo.catalogue().points
     assert len(left) == 3
     for point in left:
-        reader, target = place.reader(point), tmp_path / f"{point.sequence}.db"
+        reader, target = repo.reader(point), tmp_path / f"{point.sequence}.db"
         restore(
             reader, plan_restore(reader, target),
-            disk=LocalDisk(), clock=SystemClock(), entropy=place.entropy, progress=SilentProgress(),
+            disk=LocalDisk(), clock=SystemClock(), entropy=repo.entropy, progress=SilentProgress(),
         )  # fmt: skip
         done = read(tmp_path / "repository", tmp_path / f"{point.sequence}.alone", *options, "--at", point.id)
         assert done.returncode == 0, done.stderr
@@ -96,47 +96,47 @@ def test_the_reader_follows_marks_merges_and_a_chain_that_begins_late(tmp_path: 
 
 def test_the_reader_ignores_a_forged_merge_and_merges_by_backup_only_writers(tmp_path: Path) -> None:
     (tmp_path / "repository").mkdir()
-    place = Maintained(spill=tmp_path, store=LocalStore(tmp_path / "repository"), plaintext=True)
+    repo = MaintainedRepository(spill=tmp_path, store=LocalStore(tmp_path / "repository"), plaintext=True)
     cluster = small_history()
     for number in range(5):
         cluster.put(b"number", b"%d" % number)
-        place.back_up(cluster, rule=BaseRule(timedelta(days=900), 1e9))
-    place.now = place.clock.time = SystemClock().now()
-    assert Forger(place, place.writer).merge(place.catalogue().points, count=4)
+        repo.back_up(cluster, rule=BaseRule(timedelta(days=900), 1e9))
+    repo.now = repo.clock.time = SystemClock().now()
+    assert Forger(repo, repo.writer).merge(repo.catalogue().points, count=4)
     assert read(tmp_path / "repository", tmp_path / "through-the-originals").returncode == 0
-    repository = place.opened()
+    repository = repo.opened()
     maintainer = TrustedWriter(SigningKey(bytes(32)).public, "maintainer")
-    writers = with_maintainers(place.catalogue(), (*repository.trust.writers, maintainer), {maintainer.key})
-    put_trust(repository, place.root, now=place.now, writers=writers)
-    Forger(place, place.writer).expiry(place.catalogue().points)
+    writers = with_maintainers(repo.catalogue(), (*repository.trust.writers, maintainer), {maintainer.key})
+    put_trust(repository, repo.root, now=repo.now, writers=writers)
+    Forger(repo, repo.writer).expiry(repo.catalogue().points)
     assert read(tmp_path / "repository", tmp_path / "with-roles").returncode == 0
     assert (tmp_path / "with-roles").read_bytes() == (tmp_path / "through-the-originals").read_bytes()
 
 
 def test_the_reader_extracts_backups_whose_history_was_dropped(tmp_path: Path) -> None:
     (tmp_path / "repository").mkdir()
-    place = Maintained(spill=tmp_path, store=LocalStore(tmp_path / "repository"))
+    repo = MaintainedRepository(spill=tmp_path, store=LocalStore(tmp_path / "repository"))
     cluster = small_history()
     for number in range(5):
         cluster.put(b"number", b"%d" % number)
         cluster.put(b"number", b"%d again" % number)
         if number == 2:
             cluster.delete(b"a")  # the newest record of this point is a deletion
-        place.back_up(cluster)
-    points = place.catalogue().points
-    place.fade(points[:4])
-    place.recall(place.catalogue().points[:1])
-    place.now = SystemClock().now() + timedelta(days=2)
-    place.sweep()
-    place.fade(points[4:])
-    (tmp_path / "identity").write_text(place.recovery.secret)
-    points = place.catalogue().points
+        repo.back_up(cluster)
+    points = repo.catalogue().points
+    repo.fade(points[:4])
+    repo.recall(repo.catalogue().points[:1])
+    repo.now = SystemClock().now() + timedelta(days=2)
+    repo.sweep()
+    repo.fade(points[4:])
+    (tmp_path / "identity").write_text(repo.recovery.secret)
+    points = repo.catalogue().points
     assert [each.is_state_only for each in points] == [False, True, True, True, True]
     for point in points:
-        reader, target = place.reader(point), tmp_path / f"{point.sequence}.db"
+        reader, target = repo.reader(point), tmp_path / f"{point.sequence}.db"
         restore(
             reader, plan_restore(reader, target),
-            disk=LocalDisk(), clock=SystemClock(), entropy=place.entropy, progress=SilentProgress(),
+            disk=LocalDisk(), clock=SystemClock(), entropy=repo.entropy, progress=SilentProgress(),
         )  # fmt: skip
         options = ["--identity", str(tmp_path / "identity"), "--at", point.id]
         done = read(tmp_path / "repository", tmp_path / f"{point.sequence}.alone", *options)
@@ -146,14 +146,14 @@ def test_the_reader_extracts_backups_whose_history_was_dropped(tmp_path: Path) -
 
 def test_the_reader_refuses_damage_a_missing_identity_and_an_existing_file(tmp_path: Path) -> None:
     (tmp_path / "repository").mkdir()
-    place, cluster = Place(LocalStore(tmp_path / "repository")), Cluster()
+    repo, cluster = SampleRepository(LocalStore(tmp_path / "repository")), Cluster()
     cluster.put(b"a", b"1")
-    point = place.back_up(cluster)
-    (tmp_path / "identity").write_text(place.operator.secret)
+    point = repo.back_up(cluster)
+    (tmp_path / "identity").write_text(repo.operator.secret)
     options = ("--identity", str(tmp_path / "identity"))
     assert "encrypted" in read(tmp_path / "repository", tmp_path / "out").stderr
     assert read(tmp_path / "repository", tmp_path / "identity", *options).returncode != 0
-    assert (tmp_path / "identity").read_text() == place.operator.secret
+    assert (tmp_path / "identity").read_text() == repo.operator.secret
     for name in (point.manifest.runs[0].name, point.manifest.where, "backstay.json"):
         path = tmp_path / "repository" / name
         data = path.read_bytes()

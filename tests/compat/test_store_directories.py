@@ -16,9 +16,8 @@ from backstay.snapshot.opened import open_directory
 from backstay.store.durable import Founder, LocalStoreDisk, StoreOptions, checkpoint, open_store
 from backstay.store.durable.checkpoint_child import build_database
 from backstay.values import Revision
-from tests.conftest import StartEtcd
 from tests.support import peers
-from tests.support.etcd_process import EtcdFailed, EtcdProcess, free_ports
+from tests.support.etcd_process import EtcdFailed, EtcdProcess, StartEtcd, free_ports
 from tests.support.peers import Peer
 from tests.support.power_loss import RecordedDisk, images, live
 from tests.support.storing import SMALL, do, keys_of, put

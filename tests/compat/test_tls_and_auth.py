@@ -26,9 +26,8 @@ from backstay.cli.main import run
 from backstay.errors import BackstayError, ErrorKind
 from backstay.etcd import Client, ConnectionOptions, Credentials
 from backstay.etcd.messages.results import Permission, PermissionType
-from tests.conftest import StartEtcd
 from tests.support import peers
-from tests.support.etcd_process import EtcdProcess, Tls
+from tests.support.etcd_process import EtcdProcess, StartEtcd, Tls
 from tests.support.peers import Peer
 
 

@@ -10,9 +10,8 @@ import grpc
 
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.formats import requests
-from tests.conftest import StartEtcd
 from tests.model import wire
-from tests.support.etcd_process import EtcdProcess
+from tests.support.etcd_process import EtcdProcess, StartEtcd
 from tests.support.peers import Peer
 from tests.support.writing_at_once import write_until_broken
 

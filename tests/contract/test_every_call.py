@@ -8,7 +8,7 @@ import pytest
 
 from backstay.server.calls.contract import StreamId
 from backstay.server.calls.methods import CLIENT_STREAMS, PATHS, STREAMS, Op
-from tests.unit.server.served import CONN, Served
+from tests.unit.server.served import CONN, HandlerWithStore
 
 NOT_BY_THE_HANDLER = {Op.REFLECTION}
 
@@ -18,7 +18,7 @@ STREAMING = sorted(STREAMS - NOT_BY_THE_HANDLER)
 
 @pytest.mark.parametrize("op", ONE_ANSWER, ids=lambda op: op.name)
 def test_every_request_gets_a_response(op: Op) -> None:
-    served = Served()
+    served = HandlerWithStore()
     chosen = random.Random(op)
     broken = [b"\x0a\xff\xff", b"\xff", b"\x0a\x05abc"]
     for body in [b"", *broken, *(chosen.randbytes(chosen.randrange(40)) for _ in range(50))]:
@@ -31,7 +31,7 @@ def test_every_request_gets_a_response(op: Op) -> None:
 
 @pytest.mark.parametrize("op", STREAMING, ids=lambda op: op.name)
 def test_a_stream_survives_whatever_it_is_sent(op: Op) -> None:
-    served = Served()
+    served = HandlerWithStore()
     chosen = random.Random(op)
     for number in range(30):
         stream = StreamId(1000 + number)
@@ -47,7 +47,7 @@ def test_a_stream_survives_whatever_it_is_sent(op: Op) -> None:
 
 @pytest.mark.parametrize("op", STREAMING, ids=lambda op: op.name)
 def test_events_of_a_stream_that_has_ended_are_ignored(op: Op) -> None:
-    served = Served()
+    served = HandlerWithStore()
     for event in (Op.MESSAGE, Op.HALF_CLOSE, Op.CANCEL):
         served.handle((event, CONN, None, StreamId(5), op, b""))
     assert not served.transport.sent

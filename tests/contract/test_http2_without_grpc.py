@@ -16,7 +16,7 @@ from backstay.server.listening.listeners import Listener, Serves
 from backstay.server.native import frontend
 from tests.support import http2_bytes
 from tests.support.http2_bytes import PREFACE, frame, headers, literal
-from tests.support.serving import Certificates, Served, needs_native, on_a_loop, serving
+from tests.support.serving import Certificates, RecordingServer, needs_native, on_a_loop, serving
 
 GET, POST = b"\x82", b"\x83"
 SETTINGS = frame(4, 0, 0, b"\0\4" + (1 << 30).to_bytes(4)) + frame(8, 0, 0, (1 << 30).to_bytes(4))
@@ -43,7 +43,9 @@ def _frames(data: bytes) -> Iterator[tuple[int, int, int, bytes]]:
         data = data[end:]
 
 
-async def _ask(served: Served, request: bytes, stream: int = 1, context: ssl.SSLContext | None = None) -> bytes:
+async def _ask(
+    served: RecordingServer, request: bytes, stream: int = 1, context: ssl.SSLContext | None = None
+) -> bytes:
     """The status and the body of the answer, or the frame that resets the stream."""
     reader, writer = await asyncio.open_connection("127.0.0.1", served.port, ssl=context)
     writer.write(PREFACE + SETTINGS + request)

@@ -24,7 +24,7 @@ from tests.support import peers
 from tests.support.backing_up import small_history
 from tests.support.etcd_process import free_ports
 from tests.support.key_service_stand_ins import AwsKmsStandIn, StandbyStandIn, VaultStandIn
-from tests.support.repository_cli import Desk
+from tests.support.repository_cli import RepositoryCli
 from tests.support.transit import TransitServer
 
 KEY = EpochKey(EpochId(20261125, b"12345678"), bytes(range(32)))
@@ -65,17 +65,17 @@ def service(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Service]
 
 
 @pytest.fixture
-def desk(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> Desk:
-    return Desk(tmp_path, capsys)
+def cli(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> RepositoryCli:
+    return RepositoryCli(tmp_path, capsys)
 
 
-def found_with(desk: Desk, service: Service) -> None:
-    made = ("init", desk.place, "--recipient", f"keys={service.public}", "--recovery-kit", desk.kit)
-    assert desk.run(*made, **service.agent) == 0, desk.err
+def found_with(cli: RepositoryCli, service: Service) -> None:
+    made = ("init", cli.place, "--recipient", f"keys={service.public}", "--recovery-kit", cli.kit)
+    assert cli.run(*made, **service.agent) == 0, cli.err
 
 
-def backed_up(desk: Desk, **environment: str) -> int:
-    return desk.run("backup", desk.place, "--from", small_history().file(desk.directory / "one.db"), **environment)
+def backed_up(cli: RepositoryCli, **environment: str) -> int:
+    return cli.run("backup", cli.place, "--from", small_history().file(cli.directory / "one.db"), **environment)
 
 
 def test_a_slot_opens_for_its_repository_and_epoch_alone(service: Service) -> None:
@@ -130,78 +130,82 @@ def test_a_standby_of_vault_leads_to_the_active_server() -> None:
         )
 
 
-def test_backups_are_read_through_the_service_and_the_agent_cannot(desk: Desk, service: Service) -> None:
-    found_with(desk, service)
-    assert backed_up(desk, **service.agent) == 0, desk.err
-    target = desk.directory / "out.db"
+def test_backups_are_read_through_the_service_and_the_agent_cannot(cli: RepositoryCli, service: Service) -> None:
+    found_with(cli, service)
+    assert backed_up(cli, **service.agent) == 0, cli.err
+    target = cli.directory / "out.db"
     if service.agent != service.operator:
-        assert desk.run("restore", desk.place, "--to", target, "-i", "kms", **service.agent) == 7
-        assert "denied" in desk.err
+        assert cli.run("restore", cli.place, "--to", target, "-i", "kms", **service.agent) == 7
+        assert "denied" in cli.err
         assert not target.exists()
-    assert desk.run("restore", desk.place, "--to", target, **service.operator) == 7  # asked for by nobody
-    assert desk.run("restore", desk.place, "--to", target, "-i", "kms", **service.operator) == 0, desk.err
-    proven = desk.json("recipient", "test", desk.place, BACKSTAY_IDENTITY="kms", **service.operator)
+    assert cli.run("restore", cli.place, "--to", target, **service.operator) == 7  # asked for by nobody
+    assert cli.run("restore", cli.place, "--to", target, "-i", "kms", **service.operator) == 0, cli.err
+    proven = cli.json("recipient", "test", cli.place, BACKSTAY_IDENTITY="kms", **service.operator)
     assert [(each["label"], each["opened"]) for each in proven["recipients"]] == [("keys", 1)]
-    everything = [path.read_bytes() for path in desk.directory.rglob("*") if path.is_file()]
+    everything = [path.read_bytes() for path in cli.directory.rglob("*") if path.is_file()]
     for secret in {*service.agent.values(), *service.operator.values()}:
         if not secret.startswith(("http:", "AKID")):
             assert not any(secret.encode() in each for each in everything)
 
 
-def test_a_dead_service_costs_neither_a_backup_nor_a_restore(desk: Desk, service: Service, tmp_path: Path) -> None:
-    found_with(desk, service)
+def test_a_dead_service_costs_neither_a_backup_nor_a_restore(
+    cli: RepositoryCli, service: Service, tmp_path: Path
+) -> None:
+    found_with(cli, service)
     (port,) = free_ports(1)
     dead = {"AWS_ENDPOINT_URL_KMS": f"http://127.0.0.1:{port}"}
     if service.public.startswith("vault:"):
         # The address is part of the recipient: a token that is refused is what can be had while it lives.
         dead = {"VAULT_TOKEN": "expired"}
-    assert backed_up(desk, **{**service.agent, **dead}) == 3
-    assert "the key service of keys did not answer" in desk.err
-    assert len(list((desk.place / "keys").rglob("*.age"))) == 1
+    assert backed_up(cli, **{**service.agent, **dead}) == 3
+    assert "the key service of keys did not answer" in cli.err
+    assert len(list((cli.place / "keys").rglob("*.age"))) == 1
     # Whoever has another identity reads; whoever has only the service is told what it said, and gets nothing.
-    target = desk.directory / "out.db"
+    target = cli.directory / "out.db"
     broken = {**service.operator, **dead}
-    assert desk.run("restore", desk.place, "--to", target, "-i", "kms", **broken) == 7
+    assert cli.run("restore", cli.place, "--to", target, "-i", "kms", **broken) == 7
     assert not target.exists()
-    assert desk.run("restore", desk.place, "--to", target, "-i", "kms", "-i", desk.kit, **broken) == 0, desk.err
-    assert desk.run("verify", desk.place, "--level", "intact") == 0
+    assert cli.run("restore", cli.place, "--to", target, "-i", "kms", "-i", cli.kit, **broken) == 0, cli.err
+    assert cli.run("verify", cli.place, "--level", "intact") == 0
     # Once it lives again the past is caught up with.
-    assert desk.run("recipient", "rewrap", desk.place, "-i", desk.kit, **broken) == 7
-    assert desk.json("recipient", "rewrap", desk.place, "-i", desk.kit, **service.agent)["added"] == 1
-    second = desk.directory / "again.db"
-    assert desk.run("restore", desk.place, "--to", second, "-i", "kms", **service.operator) == 0, desk.err
+    assert cli.run("recipient", "rewrap", cli.place, "-i", cli.kit, **broken) == 7
+    assert cli.json("recipient", "rewrap", cli.place, "-i", cli.kit, **service.agent)["added"] == 1
+    second = cli.directory / "again.db"
+    assert cli.run("restore", cli.place, "--to", second, "-i", "kms", **service.operator) == 0, cli.err
     assert second.read_bytes() == target.read_bytes()
 
 
-def test_a_missing_slot_and_a_removed_recipient_are_clear_errors_without_output(desk: Desk, service: Service) -> None:
-    found_with(desk, service)
-    assert backed_up(desk, **service.agent) == 0
-    target = desk.directory / "out.db"
-    restore = ("restore", desk.place, "--to", target)
-    kept = {path: path.read_bytes() for path in (desk.place / "keys").rglob("*") if path.is_file()}
+def test_a_missing_slot_and_a_removed_recipient_are_clear_errors_without_output(
+    cli: RepositoryCli, service: Service
+) -> None:
+    found_with(cli, service)
+    assert backed_up(cli, **service.agent) == 0
+    target = cli.directory / "out.db"
+    restore = ("restore", cli.place, "--to", target)
+    kept = {path: path.read_bytes() for path in (cli.place / "keys").rglob("*") if path.is_file()}
     (slot,) = [path for path in kept if path.suffix != ".age"]
     slot.unlink()
-    assert desk.run(*restore, "-i", "kms", **service.operator) == 7
+    assert cli.run(*restore, "-i", "kms", **service.operator) == 7
     assert not target.exists()
-    assert desk.run("verify", desk.place, "--level", "listed") == 4
+    assert cli.run("verify", cli.place, "--level", "listed") == 4
     slot.write_bytes(kept[slot])
-    add = ("recipient", "add", desk.place, "more", "age13aqvttdk3ujkyjh9kg2w5an6dmy5mq5a84a4uxk3hfhnugfc9p0sy5p2wh")
-    assert desk.run(*add, "--root-key", desk.kit, "-i", desk.kit, **service.agent) == 0, desk.err
-    assert desk.run("recipient", "remove", desk.place, "keys", "--root-key", desk.kit, "--remove-slots") == 0
-    assert desk.run(*restore, "-i", "kms", **service.operator) == 7
+    add = ("recipient", "add", cli.place, "more", "age13aqvttdk3ujkyjh9kg2w5an6dmy5mq5a84a4uxk3hfhnugfc9p0sy5p2wh")
+    assert cli.run(*add, "--root-key", cli.kit, "-i", cli.kit, **service.agent) == 0, cli.err
+    assert cli.run("recipient", "remove", cli.place, "keys", "--root-key", cli.kit, "--remove-slots") == 0
+    assert cli.run(*restore, "-i", "kms", **service.operator) == 7
     assert not target.exists()
-    assert desk.run(*restore, "-i", desk.kit) == 0, desk.err
+    assert cli.run(*restore, "-i", cli.kit) == 0, cli.err
 
 
-def test_a_service_is_asked_before_it_becomes_a_recipient(desk: Desk, service: Service) -> None:
+def test_a_service_is_asked_before_it_becomes_a_recipient(cli: RepositoryCli, service: Service) -> None:
     wrong = {
         name: f"wrong-{value}" if name != "AWS_ENDPOINT_URL_KMS" else value for name, value in service.agent.items()
     }
-    made = ("init", desk.place, "--recipient", service.public, "--recovery-kit", desk.kit)
-    assert desk.run(*made, **wrong) == 7
-    assert desk.run(*made) == 7
-    assert list(desk.place.iterdir()) == []
-    assert not desk.kit.exists()
+    made = ("init", cli.place, "--recipient", service.public, "--recovery-kit", cli.kit)
+    assert cli.run(*made, **wrong) == 7
+    assert cli.run(*made) == 7
+    assert list(cli.place.iterdir()) == []
+    assert not cli.kit.exists()
 
 
 @pytest.mark.parametrize(
@@ -216,10 +220,10 @@ def test_a_service_is_asked_before_it_becomes_a_recipient(desk: Desk, service: S
         ("aws-kms:arn:aws:s3:eu-central-1:111122223333:key/x", "arn:"),
     ],
 )
-def test_an_invalid_key_name_is_refused(desk: Desk, public: str, why: str) -> None:
-    assert desk.run("init", desk.place, "--recipient", public, "--recovery-kit", desk.kit) == 2
-    assert why in desk.err
-    assert list(desk.place.iterdir()) == []
+def test_an_invalid_key_name_is_refused(cli: RepositoryCli, public: str, why: str) -> None:
+    assert cli.run("init", cli.place, "--recipient", public, "--recovery-kit", cli.kit) == 2
+    assert why in cli.err
+    assert list(cli.place.iterdir()) == []
 
 
 def test_a_service_that_is_dead_is_asked_once() -> None:

@@ -10,7 +10,7 @@ import pytest
 from backstay import connect, connect_async, errors
 from backstay.client import Etcd, Value, key, put
 from backstay.errors import BackstayError
-from tests.conftest import StartEtcd
+from tests.support.etcd_process import StartEtcd
 from tests.support.peers import Peer
 
 

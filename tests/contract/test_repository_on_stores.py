@@ -25,12 +25,12 @@ from backstay.repository.repository import open_repository
 from backstay.snapshot.verify import Level
 from backstay.telemetry import SilentProgress
 from tests.support import peers
-from tests.support.backing_up import Place, small_history
+from tests.support.backing_up import SampleRepository, small_history
 from tests.support.blob_servers import AzureServer, LockingS3Server, S3Server, SftpServer
 from tests.support.google_stand_in import GoogleStandIn
 from tests.support.memory_store import MemoryStore
 from tests.support.metered_store import MeteredStore
-from tests.support.retaining import Maintained
+from tests.support.retaining import MaintainedRepository
 
 
 @contextmanager
@@ -92,22 +92,22 @@ def test_backups_round_trip_through_every_store(
     # As a large cluster's: its runs do not fit into one request.
     monkeypatch.setattr(objects, "SINGLE_REQUEST_BYTES", 50_000)
     with opened(tmp_path) as store:  # type: ignore[attr-defined]
-        place, cluster = Place(store, spill=tmp_path), small_history()
+        repo, cluster = SampleRepository(store, spill=tmp_path), small_history()
         wanted = []
         for number in range(3):
             cluster.put(b"/registry/pods/%d" % number, random.Random(number).randbytes(100_000))
-            place.back_up(cluster)
+            repo.back_up(cluster)
             wanted.append(list(cluster.elements()))
-        catalogue = place.catalogue()
-        assert [place.elements(point) for point in catalogue.points] == wanted
+        catalogue = repo.catalogue()
+        assert [repo.elements(point) for point in catalogue.points] == wanted
         verified = verify(
-            place.repository(), catalogue, catalogue.points, Level.REBUILT,
-            spill=tmp_path, entropy=place.entropy, progress=SilentProgress(),
+            repo.repository(), catalogue, catalogue.points, Level.REBUILT,
+            spill=tmp_path, entropy=repo.entropy, progress=SilentProgress(),
         )  # fmt: skip
         assert [each.reached for each in verified.points] == [Level.REBUILT] * 3
         assert verified.all_findings == ()
         near = MemoryStore()
-        copy_repository(place.repository(readable=False), near, progress=SilentProgress())
+        copy_repository(repo.repository(readable=False), near, progress=SilentProgress())
         # The place is lost, and comes back from its copy, although it goes away once more meanwhile.
         for blob in store.list():
             store.delete(blob.name)
@@ -115,27 +115,27 @@ def test_backups_round_trip_through_every_store(
         with pytest.raises(BackstayError):
             copy_repository(source, Interrupted(store, puts=7), progress=SilentProgress())
         copy_repository(source, store, progress=SilentProgress())
-        assert [place.elements(point) for point in place.catalogue().points] == wanted
+        assert [repo.elements(point) for point in repo.catalogue().points] == wanted
 
 
 @pytest.mark.parametrize("opened", [memory, local, wrapped, s3, azure, gcs, sftp], ids=lambda opened: opened.__name__)
 def test_points_are_marked_merged_and_swept_in_any_store(opened: Callable[[Path], object], tmp_path: Path) -> None:
     with opened(tmp_path) as store:  # type: ignore[attr-defined]
-        place, cluster = Maintained(store=store, spill=tmp_path), small_history()
-        place.now = SystemClock().now() - timedelta(hours=3)
+        repo, cluster = MaintainedRepository(store=store, spill=tmp_path), small_history()
+        repo.now = SystemClock().now() - timedelta(hours=3)
         for number in range(5):
             cluster.put(b"/registry/pods/%d" % number, random.Random(number).randbytes(10_000))
-            place.back_up(cluster)
-        points = place.catalogue().points
-        place.expire([points[1], points[2]])
-        assert place.merge().rows == 1
-        assert place.sweep().removed == 0
-        place.now = SystemClock().now() + timedelta(seconds=2)
-        swept = place.sweep(grace=timedelta(0))
+            repo.back_up(cluster)
+        points = repo.catalogue().points
+        repo.expire([points[1], points[2]])
+        assert repo.merge().rows == 1
+        assert repo.sweep().removed == 0
+        repo.now = SystemClock().now() + timedelta(seconds=2)
+        swept = repo.sweep(grace=timedelta(0))
         assert swept.points == (points[1].id, points[2].id)
         assert swept.removed >= 5
-        assert place.run_names() == {run.name for point in place.catalogue().points for run in point.runs}
-        assert place.assert_all_restore() == 3
+        assert repo.run_names() == {run.name for point in repo.catalogue().points for run in point.runs}
+        assert repo.assert_all_restore() == 3
 
 
 class Interrupted(MeteredStore):
@@ -157,21 +157,21 @@ def test_object_lock_protects_objects_from_a_sweep(tmp_path: Path) -> None:
         LockingS3Server(peers.tool("versitygw"), tmp_path) as server,
         closing(open_store(server.location("repository", server.LOCKED), server.environment)) as store,
     ):
-        place, cluster = Maintained(spill=tmp_path, store=store), small_history()
-        place.now = SystemClock().now() - timedelta(hours=3)
-        first = place.back_up(cluster)
-        done = lock_point(place.repository(), first.manifest, policy, first.new_runs)
+        repo, cluster = MaintainedRepository(spill=tmp_path, store=store), small_history()
+        repo.now = SystemClock().now() - timedelta(hours=3)
+        first = repo.back_up(cluster)
+        done = lock_point(repo.repository(), first.manifest, policy, first.new_runs)
         assert done.is_supported
         assert (
             done.count == len(first.new_runs) + len(first.manifest.slots) + 3
         )  # the manifest, the description, the trust
         cluster.put(b"a", b"2")
-        place.memory = None
-        place.back_up(cluster)
-        place.expire(place.catalogue().points[:1])
-        place.now = SystemClock().now() + timedelta(seconds=2)
-        swept = place.sweep(grace=timedelta(0))
+        repo.memory = None
+        repo.back_up(cluster)
+        repo.expire(repo.catalogue().points[:1])
+        repo.now = SystemClock().now() + timedelta(seconds=2)
+        swept = repo.sweep(grace=timedelta(0))
         assert set(swept.locked) >= first.new_runs
-        assert first.new_runs <= place.run_names()
-        assert place.assert_all_restore() == 1
-        assert extend_locks(place.repository(), place.catalogue().points, policy, now=place.now).is_supported
+        assert first.new_runs <= repo.run_names()
+        assert repo.assert_all_restore() == 1
+        assert extend_locks(repo.repository(), repo.catalogue().points, policy, now=repo.now).is_supported

@@ -23,9 +23,9 @@ from backstay.etcd import Client, ConnectionOptions, Credentials
 from backstay.snapshot.opened import OpenedStore, open_file
 from backstay.sources import Selection, Source, open_direct
 from backstay.values import Revision
-from tests.conftest import StartEtcd
 from tests.support import golden, peers
-from tests.support.backing_up import Place
+from tests.support.backing_up import SampleRepository
+from tests.support.etcd_process import StartEtcd
 
 ALL = Selection.parse("")
 
@@ -61,7 +61,7 @@ def directory_case(name: str, tmp_path: Path, start_etcd: StartEtcd) -> Case:
 
 
 class SnapshotCluster:
-    """A store on disk as something that `tests.support.backing_up.Place` backs up; its HashKV is not looked at here."""
+    """A store on disk as something that `tests.support.backing_up.SampleRepository` backs up; its HashKV is not looked at here."""
 
     def __init__(self, store: OpenedStore) -> None:
         self._store = store
@@ -77,13 +77,13 @@ def repository_case(version: str, tmp_path: Path, start_etcd: StartEtcd) -> Case
     """The same snapshot after it went into a repository."""
     path, repository = tmp_path / "snapshot.db", tmp_path / "repository"
     repository.mkdir()
-    place = Place(LocalStore(repository), spill=tmp_path)
+    repo = SampleRepository(LocalStore(repository), spill=tmp_path)
     path.write_bytes(golden.snapshot(version))
     with open_file(path) as store:
-        place.back_up(SnapshotCluster(store))
+        repo.back_up(SnapshotCluster(store))
     path.unlink()
     return Case(
-        open_location(repository.as_uri(), identities=[place.recovery]), golden.expectation(f"{version}/snapshot")
+        open_location(repository.as_uri(), identities=[repo.recovery]), golden.expectation(f"{version}/snapshot")
     )
 
 

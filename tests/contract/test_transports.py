@@ -34,10 +34,10 @@ from backstay.server.listening.ports import bind
 from backstay.server.native import frontend
 from tests.support import http2_bytes
 from tests.support.http2_bytes import PREFACE, frame, headers
-from tests.support.serving import SECONDS, Certificates, Served, call, needs_native, on_a_loop, serving
+from tests.support.serving import SECONDS, Certificates, RecordingServer, call, needs_native, on_a_loop, serving
 from tests.unit.server.inboxing import HeldJournal, QuickJournal
 
-Pair = tuple[Served, grpc.aio.Channel]
+Pair = tuple[RecordingServer, grpc.aio.Channel]
 Transports = Callable[..., AbstractAsyncContextManager[Pair]]
 
 LIMIT = 2_097_152
@@ -285,7 +285,7 @@ def test_a_deadline_ends_a_call_and_notifies_its_handler(transports: Transports)
 def test_a_call_that_is_put_off_may_be_answered_within_the_same_list(transports: Transports) -> None:
     """A Lock waits, an Unlock comes in the same list, and a request for progress hands out what that has changed."""
 
-    def at_once(served: Served, calls: list[Call]) -> tuple[list[Reply], Sequence[bytes]]:
+    def at_once(served: RecordingServer, calls: list[Call]) -> tuple[list[Reply], Sequence[bytes]]:
         for each in calls:
             served.server.inbox.answer(each[4], b"yours")  # type: ignore[arg-type]
         return [None] * len(calls), ()
@@ -444,7 +444,9 @@ def test_data_on_a_closed_stream_does_not_block_other_calls() -> None:
     message = frame(0, 0, 1, bytes(5))
 
     async def story() -> None:
-        def end_while_the_client_talks(served: Served, calls: list[Call]) -> tuple[list[Reply], Sequence[bytes]]:
+        def end_while_the_client_talks(
+            served: RecordingServer, calls: list[Call]
+        ) -> tuple[list[Reply], Sequence[bytes]]:
             for each in calls:
                 if each[0] is Op.MESSAGE:
                     client.sendall(message)

@@ -10,7 +10,7 @@ import json
 import pytest
 
 from backstay.formats.mvcc import KeyValue
-from tests.support.kubernetes_fuzz import Examiner, Spoiler, corpus
+from tests.support.kubernetes_fuzz import ValueExerciser, ValueMutator, corpus
 
 SAMPLE = 120
 
@@ -22,8 +22,8 @@ def items() -> list[KeyValue]:
 
 @pytest.mark.parametrize("seed", [1, 2, 3])
 def test_corrupt_values_are_labelled_and_never_raise(seed: int, items: list[KeyValue]) -> None:
-    examiner = Examiner()
-    for good, hostile in Spoiler(items, seed).items(SAMPLE):
+    examiner = ValueExerciser()
+    for good, hostile in ValueMutator(items, seed).items(SAMPLE):
         examiner.examine(good, hostile)
 
 
@@ -33,4 +33,4 @@ def test_deeply_nested_json_counts_as_damaged_and_does_not_overflow_the_stack(de
     value = b'{"kind":"ConfigMap","apiVersion":"v1","data":' + b'{"a":' * depth + b"1" + b"}" * (depth + 1)
     item = KeyValue(b"/registry/configmaps/shop/a", 1, 2, 1, value)
     good = item._replace(value=json.dumps({"kind": "ConfigMap", "apiVersion": "v1"}).encode())
-    Examiner().examine(good, item)
+    ValueExerciser().examine(good, item)

@@ -21,38 +21,38 @@ from backstay.repository.points.reading import PointReader
 from backstay.repository.repository import new_epoch, open_repository
 from backstay.snapshot.verify import Level
 from backstay.telemetry import SilentProgress
-from tests.support.backing_up import Cluster, Place, small_history
+from tests.support.backing_up import Cluster, SampleRepository, small_history
 from tests.support.memory_store import MemoryStore
-from tests.support.retaining import Maintained
+from tests.support.retaining import MaintainedRepository
 from tests.support.sampling import Sample
 
 
-class Small(NamedTuple):
+class SmallRepository(NamedTuple):
     """A repository of two points, its objects, and what the newer point holds."""
 
-    place: Place
+    place: SampleRepository
     objects: dict[str, bytes]
     newest: frozenset[tuple[bytes, bytes]]
 
 
 @pytest.fixture(scope="module", params=["sealed", "plaintext"])
-def small(request: pytest.FixtureRequest) -> Small:
-    place, cluster = Place(plaintext=request.param == "plaintext"), Cluster()
+def small(request: pytest.FixtureRequest) -> SmallRepository:
+    repo, cluster = SampleRepository(plaintext=request.param == "plaintext"), Cluster()
     cluster.put(b"a", b"1")
     cluster.put(b"b", b"2")
-    place.back_up(cluster)
+    repo.back_up(cluster)
     cluster.put(b"a", b"3")
     cluster.put(b"a", b"4")
     cluster.delete(b"b")
-    point = place.back_up(cluster)
-    return Small(place, contents(place.store), frozenset(place.elements(point.manifest)))  # type: ignore[arg-type]
+    point = repo.back_up(cluster)
+    return SmallRepository(repo, contents(repo.store), frozenset(repo.elements(point.manifest)))  # type: ignore[arg-type]
 
 
 def contents(store: MemoryStore) -> dict[str, bytes]:
     return {blob.name: b"".join(store.get(blob.name)) for blob in store.list()}
 
 
-def changed(small: Small, name: str, data: bytes | None) -> MemoryStore:
+def changed(small: SmallRepository, name: str, data: bytes | None) -> MemoryStore:
     store = MemoryStore()
     for each, content in small.objects.items():
         if each != name:
@@ -62,7 +62,7 @@ def changed(small: Small, name: str, data: bytes | None) -> MemoryStore:
     return store
 
 
-def is_found(small: Small, store: MemoryStore) -> bool:
+def is_found(small: SmallRepository, store: MemoryStore) -> bool:
     """Whether verification at `authentic` says that something is wrong."""
     try:
         repository = open_repository(store, (small.place.operator, small.place.recovery))
@@ -77,7 +77,7 @@ def is_found(small: Small, store: MemoryStore) -> bool:
     return any(each.severity is Severity.ERROR for each in verified.all_findings)
 
 
-def what_is_read(small: Small, store: MemoryStore) -> frozenset[tuple[bytes, bytes]] | None:
+def what_is_read(small: SmallRepository, store: MemoryStore) -> frozenset[tuple[bytes, bytes]] | None:
     """What the newest point gives; None when it refuses."""
     try:
         repository = open_repository(store, (small.place.operator,))
@@ -100,7 +100,7 @@ DECLARED = (
 )
 
 
-def test_every_flipped_byte_is_found_and_never_read_as_data(small: Small, sample: Sample) -> None:
+def test_every_flipped_byte_is_found_and_never_read_as_data(small: SmallRepository, sample: Sample) -> None:
     store = changed(small, "", None)
     assert not is_found(small, store)
     for name, data in small.objects.items():
@@ -116,7 +116,7 @@ def test_every_flipped_byte_is_found_and_never_read_as_data(small: Small, sample
         store.put(name, data, create_only=False)
 
 
-def test_every_object_that_is_removed_or_cut_or_lengthened_is_found(small: Small) -> None:
+def test_every_object_that_is_removed_or_cut_or_lengthened_is_found(small: SmallRepository) -> None:
     head = sorted(name for name in small.objects if name.startswith("manifests/"))[-1]
     for name, data in small.objects.items():
         for damaged in (None, b"", data[:-1], data[: len(data) // 2], data[:1], data + b"\0", data + data):
@@ -129,7 +129,7 @@ def test_every_object_that_is_removed_or_cut_or_lengthened_is_found(small: Small
             assert what_is_read(small, store) in (None, small.newest)
 
 
-def test_every_pair_of_objects_that_is_exchanged_is_found(small: Small) -> None:
+def test_every_pair_of_objects_that_is_exchanged_is_found(small: SmallRepository) -> None:
     for one, first in small.objects.items():
         for other, second in small.objects.items():
             if one < other and first != second:
@@ -140,8 +140,8 @@ def test_every_pair_of_objects_that_is_exchanged_is_found(small: Small) -> None:
                 assert what_is_read(small, store) in (None, small.newest)
 
 
-def test_an_object_of_another_repository_is_refused(small: Small) -> None:
-    other = Place(seed=99)
+def test_an_object_of_another_repository_is_refused(small: SmallRepository) -> None:
+    other = SampleRepository(seed=99)
     cluster = small_history()
     other.back_up(cluster)
     for name, data in small.objects.items():
@@ -151,14 +151,14 @@ def test_an_object_of_another_repository_is_refused(small: Small) -> None:
                 break
 
 
-def test_random_bytes_never_crash_a_reader(small: Small) -> None:
+def test_random_bytes_never_crash_a_reader(small: SmallRepository) -> None:
     source = random.Random(3)
     for data in noise(small, source):
         for name in small.objects:
             assert what_is_read(small, changed(small, name, data)) in (None, small.newest)
 
 
-def noise(small: Small, source: random.Random) -> Iterator[bytes]:
+def noise(small: SmallRepository, source: random.Random) -> Iterator[bytes]:
     for _ in range(6):
         yield source.randbytes(source.randrange(0, 3000))
     for data in small.objects.values():
@@ -169,27 +169,27 @@ def noise(small: Small, source: random.Random) -> Iterator[bytes]:
 
 
 @pytest.fixture(scope="module", params=["sealed", "plaintext"])
-def maintained(request: pytest.FixtureRequest) -> Small:
+def maintained(request: pytest.FixtureRequest) -> SmallRepository:
     """A repository with a mark, a fade, a merged run, and a sweep that set a floor."""
-    place, cluster = Maintained(plaintext=request.param == "plaintext"), Cluster()
+    repo, cluster = MaintainedRepository(plaintext=request.param == "plaintext"), Cluster()
     for number in range(5):
         cluster.put(b"a", b"%d" % number)
         cluster.put(b"b%d" % number, b"x")
         # The base of the second point does without the first, so that a floor can be set above that.
-        place.back_up(cluster, rule=BaseRule(max_ratio=0.0) if number == 1 else BaseRule())
+        repo.back_up(cluster, rule=BaseRule(max_ratio=0.0) if number == 1 else BaseRule())
         if number == 1:
-            place.memory = None
-    points = place.catalogue().points
-    place.expire([points[0], points[1], points[3]])
-    place.fade([points[2]])
-    assert place.merge().rows == 1
-    place.pass_time(days=8)
-    assert place.sweep().manifests == 2
-    assert len(place.catalogue().lineages[0].manifests) == 7
-    return Small(place, contents(place.store), frozenset(place.elements(place.catalogue().points[-1])))  # type: ignore[arg-type]
+            repo.memory = None
+    points = repo.catalogue().points
+    repo.expire([points[0], points[1], points[3]])
+    repo.fade([points[2]])
+    assert repo.merge().rows == 1
+    repo.pass_time(days=8)
+    assert repo.sweep().manifests == 2
+    assert len(repo.catalogue().lineages[0].manifests) == 7
+    return SmallRepository(repo, contents(repo.store), frozenset(repo.elements(repo.catalogue().points[-1])))  # type: ignore[arg-type]
 
 
-def test_every_flipped_byte_of_a_maintained_repository_is_found(maintained: Small, sample: Sample) -> None:
+def test_every_flipped_byte_of_a_maintained_repository_is_found(maintained: SmallRepository, sample: Sample) -> None:
     store = changed(maintained, "", None)
     assert not is_found(maintained, store)
     for name, data in maintained.objects.items():
@@ -209,7 +209,7 @@ def test_every_flipped_byte_of_a_maintained_repository_is_found(maintained: Smal
         store.put(name, data, create_only=False)
 
 
-def test_a_maintenance_commit_that_is_removed_is_found(maintained: Small) -> None:
+def test_a_maintenance_commit_that_is_removed_is_found(maintained: SmallRepository) -> None:
     manifests = sorted(name for name in maintained.objects if name.startswith("manifests/"))
     for name in manifests[:-1]:
         assert is_found(maintained, changed(maintained, name, None)), name
@@ -219,16 +219,16 @@ def test_a_maintenance_commit_that_is_removed_is_found(maintained: Small) -> Non
 
 def test_an_older_reader_refuses_what_it_does_not_know() -> None:
     """A reader that knows only backups finds a field it does not know; this one refuses kinds of tomorrow in the same way."""
-    place, cluster = Maintained(), Cluster()
+    repo, cluster = MaintainedRepository(), Cluster()
     for number in range(3):
         cluster.put(b"a", b"%d" % number)
-        place.back_up(cluster)
-    expiry = place.expire(place.catalogue().points[:1])[0]
-    body, _, _ = b"".join(place.store.get(expiry.where)).partition(b"\n")
+        repo.back_up(cluster)
+    expiry = repo.expire(repo.catalogue().points[:1])[0]
+    body, _, _ = b"".join(repo.store.get(expiry.where)).partition(b"\n")
     fields = json.loads(body)
     assert set(fields) - FIELDS_OF_BACKUPS == {"change"}
-    place.store.put(expiry.where, sign_document(fields | {"kind": "transmogrify"}, place.writer), create_only=False)
-    (damage,) = read_catalogue(place.repository()).damage
+    repo.store.put(expiry.where, sign_document(fields | {"kind": "transmogrify"}, repo.writer), create_only=False)
+    (damage,) = read_catalogue(repo.repository()).damage
     assert damage.kind is errors.REPOSITORY_NEWER
     assert "transmogrify" in str(damage)
 
@@ -240,26 +240,26 @@ FIELDS_OF_BACKUPS = frozenset(
 
 
 def test_a_key_slot_is_verified_as_long_as_a_data_file_needs_it(tmp_path: Path) -> None:
-    place, cluster = Maintained(spill=tmp_path), Cluster()
+    repo, cluster = MaintainedRepository(spill=tmp_path), Cluster()
     cluster.put(b"a", b"x" * 5000)
-    first = place.back_up(cluster)
-    place.pass_time(hours=20)
-    place.epoch = new_epoch(place.now, place.entropy)
+    first = repo.back_up(cluster)
+    repo.pass_time(hours=20)
+    repo.epoch = new_epoch(repo.now, repo.entropy)
     cluster.put(b"a", b"2")
-    second = place.back_up(cluster, rule=BaseRule(timedelta(days=9)))
+    second = repo.back_up(cluster, rule=BaseRule(timedelta(days=9)))
     assert second.manifest.runs[0] == first.manifest.runs[0]
-    place.expire(place.catalogue().points[:1])
-    place.pass_time(days=40)
-    assert len(place.sweep().points) == 1
+    repo.expire(repo.catalogue().points[:1])
+    repo.pass_time(days=40)
+    assert len(repo.sweep().points) == 1
     old = {slot.name for slot in first.manifest.slots}
-    assert old <= {blob.name for blob in place.store.list("keys/")}
+    assert old <= {blob.name for blob in repo.store.list("keys/")}
     for name in sorted(old):
-        data = b"".join(place.store.get(name))
-        place.store.put(name, data[:40] + bytes((data[40] ^ 1,)) + data[41:], create_only=False)
-        repository, catalogue = place.repository(), place.catalogue()
+        data = b"".join(repo.store.get(name))
+        repo.store.put(name, data[:40] + bytes((data[40] ^ 1,)) + data[41:], create_only=False)
+        repository, catalogue = repo.repository(), repo.catalogue()
         done = verify(
             repository, catalogue, catalogue.points, Level.INTACT,
-            spill=tmp_path, entropy=place.entropy, progress=SilentProgress(),
+            spill=tmp_path, entropy=repo.entropy, progress=SilentProgress(),
         )  # fmt: skip
         assert name in {each.subject for each in done.all_findings}
-        place.store.put(name, data, create_only=False)
+        repo.store.put(name, data, create_only=False)

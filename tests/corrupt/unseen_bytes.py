@@ -27,7 +27,7 @@ _NOTHING_COVERS = "content that no checksum of bbolt or etcd covers; any other c
 _UNUSED = "never read, neither by etcd nor by bbolt nor by backstay"
 
 
-class Unseen(NamedTuple):
+class UndetectedBytes(NamedTuple):
     """One kind of byte: how many there are, how many of their changes go unseen, and the reason."""
 
     kind: str
@@ -36,32 +36,32 @@ class Unseen(NamedTuple):
     reason: str
 
 
-UNSEEN: tuple[Unseen, ...] = (
-    Unseen("unused rest of a meta page", 8032, 8032, _UNUSED),
-    Unseen("unused rest of a page", 4197, 4197, _UNUSED),
-    Unseen("free page", 4096, 4096, _UNUSED),
-    Unseen("bucket sequence", 80, 80, "a counter of bbolt that etcd never uses"),
-    Unseen("value", 903, 903, _NOTHING_COVERS),
-    Unseen(
+UNSEEN: tuple[UndetectedBytes, ...] = (
+    UndetectedBytes("unused rest of a meta page", 8032, 8032, _UNUSED),
+    UndetectedBytes("unused rest of a page", 4197, 4197, _UNUSED),
+    UndetectedBytes("free page", 4096, 4096, _UNUSED),
+    UndetectedBytes("bucket sequence", 80, 80, "a counter of bbolt that etcd never uses"),
+    UndetectedBytes("value", 903, 903, _NOTHING_COVERS),
+    UndetectedBytes(
         "user key",
         560,
         453,
         "a key that was written once could also have another name; other changes break its history",
     ),
-    Unseen("version", 27, 1, "compaction removed the records before it, so that other versions are possible"),
-    Unseen("revision key", 513, 22, "the sub revision of a compacted record: compaction leaves gaps"),
-    Unseen("lease: a value", 13, 2, "the time to live; " + _NOTHING_COVERS),
-    Unseen("members: a value", 120, 69, "names and URLs; " + _NOTHING_COVERS),
-    Unseen("authUsers: a value", 34, 20, "password hash and names of roles; " + _NOTHING_COVERS),
-    Unseen("authRoles: a value", 18, 5, "type and keys of a permission; " + _NOTHING_COVERS),
-    Unseen("auth: authRevision", 8, 8, "a counter; " + _NOTHING_COVERS),
-    Unseen("cluster: clusterVersion", 5, 2, "another version; " + _NOTHING_COVERS),
-    Unseen("meta: storageVersion", 5, 2, "another version; " + _NOTHING_COVERS),
-    Unseen(
+    UndetectedBytes("version", 27, 1, "compaction removed the records before it, so that other versions are possible"),
+    UndetectedBytes("revision key", 513, 22, "the sub revision of a compacted record: compaction leaves gaps"),
+    UndetectedBytes("lease: a value", 13, 2, "the time to live; " + _NOTHING_COVERS),
+    UndetectedBytes("members: a value", 120, 69, "names and URLs; " + _NOTHING_COVERS),
+    UndetectedBytes("authUsers: a value", 34, 20, "password hash and names of roles; " + _NOTHING_COVERS),
+    UndetectedBytes("authRoles: a value", 18, 5, "type and keys of a permission; " + _NOTHING_COVERS),
+    UndetectedBytes("auth: authRevision", 8, 8, "a counter; " + _NOTHING_COVERS),
+    UndetectedBytes("cluster: clusterVersion", 5, 2, "another version; " + _NOTHING_COVERS),
+    UndetectedBytes("meta: storageVersion", 5, 2, "another version; " + _NOTHING_COVERS),
+    UndetectedBytes(
         "meta: consistent_index", 8, 8, "only the log shows which entry was the last one; a restore writes a new value"
     ),
-    Unseen("meta: term", 8, 8, "only the log shows the term; a restore writes a new value"),
-    Unseen("meta: confState", 52, 10, "the name of a field; a restore writes a new value"),
+    UndetectedBytes("meta: term", 8, 8, "only the log shows the term; a restore writes a new value"),
+    UndetectedBytes("meta: confState", 52, 10, "the name of a field; a restore writes a new value"),
 )
 
 

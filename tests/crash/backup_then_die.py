@@ -15,26 +15,26 @@ from pathlib import Path
 
 from backstay.blobs.local import LocalStore
 from backstay.repository.points.memory import encode_memory
-from tests.support.backing_up import Cluster, Place
+from tests.support.backing_up import Cluster, SampleRepository
 from tests.support.faulty_disk import DyingDisk
 
 
-def beginning(directory: Path) -> tuple[Place, Cluster]:
+def beginning(directory: Path) -> tuple[SampleRepository, Cluster]:
     """A repository with one point in `directory`, and the cluster as it is a little later."""
     directory.mkdir()
-    place, cluster = Place(LocalStore(directory), seed=4), Cluster()
+    repo, cluster = SampleRepository(LocalStore(directory), seed=4), Cluster()
     cluster.put(b"a", b"1")
-    place.back_up(cluster)
+    repo.back_up(cluster)
     cluster.put(b"a", b"2")
     cluster.put(b"b", b"3")
-    return place, cluster
+    return repo, cluster
 
 
 def main(directory: str, steps: str) -> None:
     """Let one child die at each of the steps, before it and after it."""
-    place, cluster = beginning(Path(directory) / "start")
-    assert place.memory is not None
-    (Path(directory) / "memory").write_bytes(b"".join(encode_memory(place.memory)))  # slots differ from run to run
+    repo, cluster = beginning(Path(directory) / "start")
+    assert repo.memory is not None
+    (Path(directory) / "memory").write_bytes(b"".join(encode_memory(repo.memory)))  # slots differ from run to run
     for step in range(1, int(steps) + 1):
         for when in ("before", "after"):
             own = Path(directory) / f"{step}-{when}"
@@ -42,7 +42,7 @@ def main(directory: str, steps: str) -> None:
             child = os.fork()
             if child == 0:
                 try:
-                    place.commit(cluster, store=LocalStore(own, DyingDisk(step, after=when == "after")))
+                    repo.commit(cluster, store=LocalStore(own, DyingDisk(step, after=when == "after")))
                 finally:
                     os._exit(0)  # only who does not die comes here
             _, status = os.waitpid(child, 0)

@@ -17,7 +17,7 @@ from backstay.durable import Disk
 from backstay.jobs.points.restore import plan_restore, restore
 from backstay.repository.points.reading import PointReader
 from backstay.telemetry import SilentProgress
-from tests.support.backing_up import Place, small_history
+from tests.support.backing_up import SampleRepository, small_history
 from tests.support.faulty_disk import DyingDisk
 from tests.support.restoring import one_directory
 
@@ -25,10 +25,10 @@ REVISION = 12
 
 
 @functools.cache
-def backed_up() -> tuple[Place, PointReader]:
+def backed_up() -> tuple[SampleRepository, PointReader]:
     """A small history in a repository; the same one in every process."""
-    place = Place()
-    return place, place.reader(place.back_up(small_history()).manifest)
+    repo = SampleRepository()
+    return repo, repo.reader(repo.back_up(small_history()).manifest)
 
 
 def restore_shape(shape: str, place: Path, disk: Disk) -> None:

@@ -10,8 +10,8 @@ from pathlib import Path
 
 from backstay.etcd import Client, ConnectionOptions
 from backstay.repository.lineage.catalogue import read_catalogue
-from tests.conftest import StartEtcd
 from tests.support.archiving import CLUSTER, archived, hash_of, local_place, state_of, written
+from tests.support.etcd_process import StartEtcd
 from tests.support.peers import Peer
 from tests.support.sampling import Sample
 
@@ -22,9 +22,9 @@ LATEST_SECONDS = 30.0
 def test_nothing_that_was_archived_is_lost_by_kills(
     newest_peer: Peer, start_etcd: StartEtcd, tmp_path: Path, sample: Sample
 ) -> None:
-    place, etcd = local_place(tmp_path), start_etcd(newest_peer)
-    state_of(place, tmp_path / "state")
-    repository, source, reached = place.repository(), random.Random(3), 0
+    repo, etcd = local_place(tmp_path), start_etcd(newest_peer)
+    state_of(repo, tmp_path / "state")
+    repository, source, reached = repo.repository(), random.Random(3), 0
     command = [
         sys.executable, "-m", "backstay", "archive", str(tmp_path / "place"), "--endpoints", etcd.endpoint,
         "--cluster", CLUSTER, "--state-dir", str(tmp_path / "state"), "--scale", "20", "--quiet",

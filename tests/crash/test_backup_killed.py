@@ -14,7 +14,7 @@ import pytest
 from backstay import errors
 from backstay.blobs.contract import BlobStore
 from backstay.blobs.local import LocalStore
-from backstay.blobs.wrappers.retrying import Patience, RetryingStore
+from backstay.blobs.wrappers.retrying import RetryingStore, RetryPolicy
 from backstay.clock import SystemClock
 from backstay.errors import BackstayError
 from backstay.jobs.points.verify import verify
@@ -24,7 +24,7 @@ from backstay.repository.repository import open_repository
 from backstay.snapshot.verify import Level
 from backstay.telemetry import SilentProgress
 from tests.crash.backup_then_die import beginning
-from tests.support.backing_up import Cluster, Place, small_history
+from tests.support.backing_up import Cluster, SampleRepository, small_history
 from tests.support.faulty_disk import DEAD, CountingDisk
 from tests.support.memory_store import MemoryStore
 
@@ -67,10 +67,10 @@ class InterruptedStore:
         return call
 
 
-def calls_of(place: Place, cluster: Cluster) -> int:
+def calls_of(repo: SampleRepository, cluster: Cluster) -> int:
     """How many calls of the store a backup takes."""
-    counting = InterruptedStore(copied(place.store), 0, Killed, after=False)
-    place.commit(cluster, store=counting, seed=7)  # type: ignore[arg-type]
+    counting = InterruptedStore(copied(repo.store), 0, Killed, after=False)
+    repo.commit(cluster, store=counting, seed=7)  # type: ignore[arg-type]
     return counting.calls
 
 
@@ -81,13 +81,13 @@ def copied(store: BlobStore) -> MemoryStore:
     return copy
 
 
-def assert_every_listed_point_is_rebuilt(place: Place, store: BlobStore) -> int:
+def assert_every_listed_point_is_rebuilt(repo: SampleRepository, store: BlobStore) -> int:
     """Every point that is listed reaches `rebuilt`; returns how many there are."""
-    repository = open_repository(store, (place.operator,))
+    repository = open_repository(store, (repo.operator,))
     catalogue = read_catalogue(repository).require_sound()
     verified = verify(
         repository, catalogue, catalogue.points, Level.REBUILT,
-        spill=Path("/tmp"), entropy=place.entropy, progress=SilentProgress(),
+        spill=Path("/tmp"), entropy=repo.entropy, progress=SilentProgress(),
     )  # fmt: skip
     assert all(point.reached is Level.REBUILT for point in verified.points), verified.all_findings
     return len(verified.points)
@@ -95,33 +95,33 @@ def assert_every_listed_point_is_rebuilt(place: Place, store: BlobStore) -> int:
 
 @pytest.mark.parametrize("is_first", [True, False], ids=["base", "delta"])
 def test_a_backup_killed_at_any_call_is_listed_whole_or_not_at_all(is_first: bool) -> None:
-    place, cluster = Place(), small_history()
+    repo, cluster = SampleRepository(), small_history()
     if not is_first:
-        place.back_up(cluster)
+        repo.back_up(cluster)
         cluster.put(b"later", b"1")
     before = 0 if is_first else 1
-    calls = calls_of(place, cluster)
+    calls = calls_of(repo, cluster)
     assert calls > 12
     outcomes = set()
     for at in range(1, calls + 1):
         for after in (False, True):
-            store = copied(place.store)
+            store = copied(repo.store)
             dying = InterruptedStore(store, at, Killed, after=after)
             with pytest.raises(Killed):
-                place.commit(cluster, store=dying, seed=at)  # type: ignore[arg-type]
-            listed = assert_every_listed_point_is_rebuilt(place, store)
+                repo.commit(cluster, store=dying, seed=at)  # type: ignore[arg-type]
+            listed = assert_every_listed_point_is_rebuilt(repo, store)
             outcomes.add(listed - before)
             # The next run remembers nothing of the dead one, and makes its point.
-            place.commit(cluster, store=store, seed=1000 + at)
-            assert assert_every_listed_point_is_rebuilt(place, store) == listed + 1
+            repo.commit(cluster, store=store, seed=1000 + at)
+            assert assert_every_listed_point_is_rebuilt(repo, store) == listed + 1
     assert outcomes == {0, 1}
 
 
 @pytest.mark.parametrize("after", [False, True], ids=["lost-request", "lost-answer"])
 def test_a_lost_answer_is_not_a_second_point(after: bool) -> None:
-    place, cluster = Place(), small_history()
-    for at in range(1, calls_of(place, cluster) + 1):
-        store = copied(place.store)
+    repo, cluster = SampleRepository(), small_history()
+    for at in range(1, calls_of(repo, cluster) + 1):
+        store = copied(repo.store)
 
         def broken_off() -> BaseException:
             return errors.STORAGE_BROKEN_OFF.error("the connection is gone")
@@ -131,39 +131,39 @@ def test_a_lost_answer_is_not_a_second_point(after: bool) -> None:
             failing,  # type: ignore[arg-type]
             SystemClock(),
             random.Random(1),
-            Patience(attempts=3, first_pause_seconds=0.0, longest_pause_seconds=0.0),
+            RetryPolicy(attempts=3, first_pause_seconds=0.0, longest_pause_seconds=0.0),
         )
-        place.commit(cluster, store=patient, seed=at)
-        assert assert_every_listed_point_is_rebuilt(place, store) == 1
+        repo.commit(cluster, store=patient, seed=at)
+        assert assert_every_listed_point_is_rebuilt(repo, store) == 1
 
 
 def test_two_writers_at_once_get_a_number_each_and_need_nothing_of_each_other() -> None:
-    place, cluster = Place(), small_history()
-    place.back_up(cluster)
+    repo, cluster = SampleRepository(), small_history()
+    repo.back_up(cluster)
     cluster.put(b"more", b"1")
-    for at in range(1, calls_of(place, cluster) + 1):
-        store = copied(place.store)
+    for at in range(1, calls_of(repo, cluster) + 1):
+        store = copied(repo.store)
 
         class Interleaved(InterruptedStore):
             """At one call the other writer makes a whole point in between."""
 
         def other(store: MemoryStore = store, at: int = at) -> BaseException:
-            place.commit(cluster, store=store, seed=500 + at)
+            repo.commit(cluster, store=store, seed=500 + at)
             return errors.STORAGE_BUSY.error("wait")
 
         slow = RetryingStore(
             Interleaved(store, at, other, after=False),  # type: ignore[arg-type]
             SystemClock(),
             random.Random(1),
-            Patience(attempts=3, first_pause_seconds=0.0, longest_pause_seconds=0.0),
+            RetryPolicy(attempts=3, first_pause_seconds=0.0, longest_pause_seconds=0.0),
         )
-        place.commit(cluster, store=slow, seed=at)
-        assert assert_every_listed_point_is_rebuilt(place, store) == 3
+        repo.commit(cluster, store=slow, seed=at)
+        assert assert_every_listed_point_is_rebuilt(repo, store) == 3
 
 
 def test_a_writer_that_loses_every_race_fails_and_leaves_no_backup() -> None:
-    place, cluster = Place(), small_history()
-    place.back_up(cluster)
+    repo, cluster = SampleRepository(), small_history()
+    repo.back_up(cluster)
 
     class Hurried(MemoryStore):
         def put(self, name: str, content: Any, *, create_only: bool = True) -> int:
@@ -172,13 +172,13 @@ def test_a_writer_that_loses_every_race_fails_and_leaves_no_backup() -> None:
             return super().put(name, content, create_only=create_only)
 
     hurried = Hurried()
-    for blob in place.store.list():
-        MemoryStore.put(hurried, blob.name, b"".join(place.store.get(blob.name)))
+    for blob in repo.store.list():
+        MemoryStore.put(hurried, blob.name, b"".join(repo.store.get(blob.name)))
     with pytest.raises(BackstayError) as raised:
-        place.commit(cluster, store=hurried)
+        repo.commit(cluster, store=hurried)
     # The name that is always taken has nothing under it: such a store is broken, and says so or loses.
     assert raised.value.kind in (errors.COMMIT_LOST, errors.BLOB_NOT_FOUND)
-    assert assert_every_listed_point_is_rebuilt(place, hurried) == 1
+    assert assert_every_listed_point_is_rebuilt(repo, hurried) == 1
 
 
 def test_a_process_killed_at_any_durable_step_leaves_every_listed_point_whole(tmp_path: Path) -> None:

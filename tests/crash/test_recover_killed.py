@@ -17,7 +17,7 @@ from backstay.jobs.recover import RecoverOptions
 from tests.support.broken_control_plane import (
     KEYS,
     REPOSITORY,
-    Broken,
+    BrokenControlPlane,
     bring,
     broken,
     contend,
@@ -36,7 +36,7 @@ DONE_LINES = sorted(range(1, 18, 2), key=lambda line: line % 8)
 
 @pytest.mark.parametrize("line", few(DONE_LINES, 3))
 def test_a_recovery_killed_after_a_step_can_be_finished_and_taken_back(
-    broken: Broken, line: int, tmp_path: Path
+    broken: BrokenControlPlane, line: int, tmp_path: Path
 ) -> None:
     plane = broken.plane
     bring(plane, broken.original)
@@ -64,7 +64,7 @@ def test_a_recovery_killed_after_a_step_can_be_finished_and_taken_back(
     assert_as_before(broken)
 
 
-def test_a_recovery_killed_before_a_step_is_done_can_be_taken_back(broken: Broken, tmp_path: Path) -> None:
+def test_a_recovery_killed_before_a_step_is_done_can_be_taken_back(broken: BrokenControlPlane, tmp_path: Path) -> None:
     """Every state in the middle: the files are copied at each line while a whole recovery runs; a kill leaves just these."""
     plane = broken.plane
     bring(plane, broken.original)
@@ -87,7 +87,7 @@ def test_a_recovery_killed_before_a_step_is_done_can_be_taken_back(broken: Broke
         assert refused.value.kind is errors.RECOVERY_ABSENT
 
 
-def die(broken: Broken, line: int) -> None:
+def die(broken: BrokenControlPlane, line: int) -> None:
     words = [broken.plane.root, broken.snapshot, broken.peer.etcd, broken.peer.version, line]
     done = subprocess.run(
         [sys.executable, "-m", "tests.crash.recover_then_die", *map(str, words)],
@@ -100,7 +100,7 @@ def die(broken: Broken, line: int) -> None:
     assert done.returncode == DEAD, done.stderr
 
 
-def assert_as_before(broken: Broken) -> None:
+def assert_as_before(broken: BrokenControlPlane) -> None:
     root, original = broken.plane.root, broken.original
     for place in ("etc/kubernetes", "var/lib/etcd"):
         assert files(root / place) == files(original / place)
@@ -117,5 +117,5 @@ def files(directory: Path) -> dict[str, tuple[int, int, str]]:
     return found
 
 
-def test_only_one_of_two_concurrently_planned_recoveries_runs(broken: Broken) -> None:
+def test_only_one_of_two_concurrently_planned_recoveries_runs(broken: BrokenControlPlane) -> None:
     contend(broken, random.Random(1), pairs=1)

@@ -15,7 +15,7 @@ import pytest
 import trustme
 
 from backstay.cli.main import run
-from backstay.cluster.certificates import PkiWish, make_plan, write_certificates
+from backstay.cluster.certificates import PkiOptions, make_plan, write_certificates
 from backstay.cluster.host import DiskSpace, LocalHost
 from backstay.doctor.commands import PROGRAMS
 from backstay.durable import LocalDisk
@@ -96,7 +96,7 @@ def expired_certificate(root: Path, patch: pytest.MonkeyPatch) -> Iterator[None]
 def expired_certificates(root: Path, patch: pytest.MonkeyPatch) -> Iterator[None]:
     """All certificates of etcd were valid until yesterday; their authority and its key are beside them."""
     pki = root / "etc/kubernetes/pki"
-    wish = PkiWish(pki, ("cp1",), days=1)
+    wish = PkiOptions(pki, ("cp1",), days=1)
     write_certificates(make_plan(wish, datetime.now(UTC) - timedelta(days=2)), LocalDisk(), os.urandom)
     files = ("cert-file", "server.crt"), ("key-file", "server.key"), ("trusted-ca-file", "ca.crt")
     _host(root, patch, *(f"--{flag}=/etc/kubernetes/pki/etcd/{name}" for flag, name in files))

@@ -13,7 +13,7 @@ from backstay.durable import LocalDisk
 from backstay.jobs.backup.state import WriterState
 from backstay.repository.points.continuing import BaseRule
 from tests.support.backing_up import small_history
-from tests.support.retaining import Maintained
+from tests.support.retaining import MaintainedRepository
 
 POINTS = 10
 
@@ -33,18 +33,18 @@ def two_a_day_marked(root: Path, patch: pytest.MonkeyPatch) -> Iterator[None]:
 def _place(root: Path, *, marked: bool) -> None:
     for name in ("srv/backups", "etc/backstay", "var/lib/backstay"):
         (root / name).mkdir(parents=True)
-    place = Maintained(spill=root, store=LocalStore(root / "srv/backups"))
+    repo = MaintainedRepository(spill=root, store=LocalStore(root / "srv/backups"))
     cluster = small_history()
     # The last point is of 00:01. In the first minutes of a day that is the day before, for no point may be of the future.
     last = (datetime.now(UTC) - timedelta(minutes=5)).replace(hour=0, minute=1, second=0, microsecond=0)
     for number in range(POINTS):
-        place.now = last - timedelta(hours=12) * (POINTS - 1 - number)
+        repo.now = last - timedelta(hours=12) * (POINTS - 1 - number)
         cluster.put(b"number", b"%d" % number)
-        place.back_up(cluster, rule=BaseRule(timedelta(days=30)))
-    repository = place.repository()
+        repo.back_up(cluster, rule=BaseRule(timedelta(days=30)))
+    repository = repo.repository()
     state = WriterState(root / "var/lib/backstay", repository.id, LocalDisk())
-    state.found(place.writer, repository.description.root)
-    (root / "etc/backstay/operator.key").write_text(f"{place.operator.secret}\n")
+    state.found(repo.writer, repository.description.root)
+    (root / "etc/backstay/operator.key").write_text(f"{repo.operator.secret}\n")
     if marked:
-        place.now = datetime.now(UTC)
-        place.expire(place.catalogue().points[1:3])
+        repo.now = datetime.now(UTC)
+        repo.expire(repo.catalogue().points[1:3])

@@ -14,14 +14,14 @@ from backstay import errors
 from backstay.blobs import Content, read_all
 from backstay.blobs.contract import Chunks
 from backstay.blobs.local import LocalStore
-from backstay.blobs.wrappers.retrying import Patience, RetriesExhausted, RetryingStore
+from backstay.blobs.wrappers.retrying import RetriesExhausted, RetryingStore, RetryPolicy
 from backstay.durable import LocalDisk, hold_file, is_temporary
 from backstay.testing import SteppingClock
 from tests.support.faulty_disk import CountingDisk, FailingDisk
 from tests.support.memory_store import MemoryStore
 
 
-class Unreliable(MemoryStore):
+class FlakyStore(MemoryStore):
     """Fails the next `failures` calls; a put may fail after it has done its work, a get after half of it."""
 
     def __init__(self, failures: int, *, after: bool = False) -> None:
@@ -50,7 +50,7 @@ class Unreliable(MemoryStore):
 
 
 def patient(inner: MemoryStore, clock: SteppingClock, **patience: float) -> RetryingStore:
-    return RetryingStore(inner, clock, random.Random(7), Patience(**patience))  # type: ignore[arg-type]
+    return RetryingStore(inner, clock, random.Random(7), RetryPolicy(**patience))  # type: ignore[arg-type]
 
 
 def code(call: Callable[[], object]) -> str:
@@ -142,7 +142,7 @@ def test_a_file_that_shrinks_while_it_is_read_is_not_taken_for_the_whole(tmp_pat
 
 def test_retries_succeed_on_a_flaky_store() -> None:
     clock = SteppingClock()
-    inner = Unreliable(3)
+    inner = FlakyStore(3)
     assert patient(inner, clock).put("one", lambda: iter([b"con", b"tent"])) == 7
     assert read_all(inner, "one", limit_bytes=100) == b"content"
     # Each pause is drawn from the upper half of a doubling ceiling.
@@ -152,7 +152,7 @@ def test_retries_succeed_on_a_flaky_store() -> None:
 def test_exhausted_retries_report_all_attempts() -> None:
     clock = SteppingClock()
     with pytest.raises(RetriesExhausted) as caught:
-        patient(Unreliable(99), clock, attempts=4).put("one", b"x")
+        patient(FlakyStore(99), clock, attempts=4).put("one", b"x")
     assert caught.value.kind is errors.STORAGE_UNREACHABLE
     assert [attempt.code for attempt in caught.value.attempts] == ["storage-unreachable"] * 4
     seconds = [attempt.seconds for attempt in caught.value.attempts]
@@ -164,14 +164,14 @@ def test_exhausted_retries_report_all_attempts() -> None:
 def test_retries_have_a_time_limit() -> None:
     clock = SteppingClock()
     with pytest.raises(RetriesExhausted):
-        patient(Unreliable(99), clock, attempts=1000, total_seconds=60.0).put("one", b"x")
+        patient(FlakyStore(99), clock, attempts=1000, total_seconds=60.0).put("one", b"x")
     assert clock.elapsed <= 60.0
     assert max(clock.naps) <= 30.0
 
 
 def test_a_non_repeatable_call_is_not_retried() -> None:
     clock = SteppingClock()
-    assert code(lambda: patient(Unreliable(1), clock).put("one", iter([b"x"]))) == "storage-unreachable"
+    assert code(lambda: patient(FlakyStore(1), clock).put("one", iter([b"x"]))) == "storage-unreachable"
     full = MemoryStore()
     full.put("one", b"x")
     assert code(lambda: patient(full, clock).put("one", b"y")) == "blob-exists"
@@ -180,12 +180,12 @@ def test_a_non_repeatable_call_is_not_retried() -> None:
 
 def test_a_create_whose_answer_was_lost_is_recognised_as_done() -> None:
     clock = SteppingClock()
-    assert patient(Unreliable(1, after=True), clock).put("one", b"content") == 7
+    assert patient(FlakyStore(1, after=True), clock).put("one", b"content") == 7
     assert len(clock.naps) == 1
 
 
 def test_a_create_that_lost_to_somebody_else_is_not_taken_for_done() -> None:
-    class OthersAreFaster(Unreliable):
+    class OthersAreFaster(FlakyStore):
         def stumble(self, kind: errors.ErrorKind = errors.STORAGE_UNREACHABLE) -> None:
             if self.failures:
                 MemoryStore.put(self, "one", b"somebody else's")
@@ -196,7 +196,7 @@ def test_a_create_that_lost_to_somebody_else_is_not_taken_for_done() -> None:
 
 def test_a_read_goes_on_where_it_broke_off() -> None:
     clock, content = SteppingClock(), bytes(range(256)) * 20_000
-    inner = Unreliable(0)
+    inner = FlakyStore(0)
     inner.put("one", content)
     inner.failures = 3
     assert b"".join(patient(inner, clock).get("one", offset=5, length=4_000_000)) == content[5:4_000_005]

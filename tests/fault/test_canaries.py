@@ -24,7 +24,7 @@ from tests.support.backing_up import Cluster, small_history
 from tests.support.blob_servers import S3Server
 from tests.support.faulty_proxy import STALL, FaultyProxy
 from tests.support.key_service_stand_ins import VaultStandIn
-from tests.support.repository_cli import Desk
+from tests.support.repository_cli import RepositoryCli
 
 VALUE, KEY, FILE = b"canary-value-5b1f02d7", b"canary-key-9ad3e1c8", b"canary-companion-77e0c3"
 PASSPHRASE, CLOUD = "canary-passphrase-31c8", "canary-cloud-secret-8e21"
@@ -54,7 +54,7 @@ def seen_in(data: bytes) -> list[bytes]:
     return [each for each in SPELLINGS if each in data]
 
 
-class Watched(Desk):
+class Watched(RepositoryCli):
     """The commands; all that they print is looked at. `asked` are the files that may hold the source's secrets."""
 
     def __init__(self, directory: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -96,101 +96,99 @@ class Watched(Desk):
 
 @pytest.fixture
 def watched(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> Iterator[Watched]:
-    desk = Watched(tmp_path, capsys)
-    (desk.source / "pki").mkdir()
-    (desk.source / "pki" / "ca.key").write_bytes(FILE * 20)
+    cli = Watched(tmp_path, capsys)
+    (cli.source / "pki").mkdir()
+    (cli.source / "pki" / "ca.key").write_bytes(FILE * 20)
     with VaultStandIn() as vault:
-        recipient = ("--recipient", f"vault={vault.public}", "--new-identity", desk.key, "--recovery-kit", desk.kit)
+        recipient = ("--recipient", f"vault={vault.public}", "--new-identity", cli.key, "--recovery-kit", cli.kit)
         environment = {**vault.environment(vault.AGENT), "BACKSTAY_PASSPHRASE": PASSPHRASE}
-        assert desk.run("init", desk.place, *recipient, **environment) == 0, desk.err
-        desk.vault = environment  # type: ignore[attr-defined]
-        yield desk
+        assert cli.run("init", cli.place, *recipient, **environment) == 0, cli.err
+        cli.vault = environment  # type: ignore[attr-defined]
+        yield cli
 
 
-def back_up(desk: Watched, cluster: Cluster, *options: object) -> int:
-    path = cluster.file(desk.source / f"{cluster.revision}.db")
-    companions = ("--with-companions", desk.source / "pki")
-    return desk.run("backup", desk.place, "--from", path, *companions, *options, **desk.vault)  # type: ignore[attr-defined]
+def back_up(cli: Watched, cluster: Cluster, *options: object) -> int:
+    path = cluster.file(cli.source / f"{cluster.revision}.db")
+    companions = ("--with-companions", cli.source / "pki")
+    return cli.run("backup", cli.place, "--from", path, *companions, *options, **cli.vault)  # type: ignore[attr-defined]
 
 
 def test_nothing_planted_appears_where_it_was_not_asked_for(watched: Watched) -> None:
-    desk, cluster = watched, planted_cluster()
+    cli, cluster = watched, planted_cluster()
     for number in range(3):
-        assert back_up(desk, cluster) == 0, desk.err
+        assert back_up(cli, cluster) == 0, cli.err
         cluster.put(b"/registry/secrets/default/%s-new-%d" % (KEY, number), VALUE)
-    desk.look_everywhere()
-    copy = desk.directory / "copy"
+    cli.look_everywhere()
+    copy = cli.directory / "copy"
     copy.mkdir()
     for status, arguments in (
-        (0, ("list", desk.place, "-i", desk.key)),
-        (0, ("show", desk.place, "-i", desk.key)),
-        (0, ("verify", desk.place, "--all", "--level", "rebuilt", "-i", desk.key)),
-        (0, ("check", desk.place, "--read-data")),
-        (0, ("recipient", "test", desk.place, "-i", desk.key)),
-        (3, ("kit", desk.place, "-i", desk.key)),
-        (0, ("retention", "plan", desk.place)),
-        (9, ("retention", "apply", desk.place, "--plan", "0" * 64)),
-        (0, ("retention", "merge", desk.place, "-i", desk.key)),
-        (0, ("retention", "sweep", desk.place, "--grace", "0")),
-        (0, ("tag", desk.place, "latest", "kept")),
-        (0, ("keys", desk.place, "--count", "-i", desk.key)),
-        (0, ("copy", desk.place, copy)),
-        (0, ("verify", copy, "--all", "--level", "rebuilt", "-i", desk.kit)),
-        (0, ("restore", desk.place, "--to", desk.directory / "asked.db", "-i", desk.key)),
-        (0, ("restore", copy, "--companions", desk.directory / "asked", "-i", desk.key)),
+        (0, ("list", cli.place, "-i", cli.key)),
+        (0, ("show", cli.place, "-i", cli.key)),
+        (0, ("verify", cli.place, "--all", "--level", "rebuilt", "-i", cli.key)),
+        (0, ("check", cli.place, "--read-data")),
+        (0, ("recipient", "test", cli.place, "-i", cli.key)),
+        (3, ("kit", cli.place, "-i", cli.key)),
+        (0, ("retention", "plan", cli.place)),
+        (9, ("retention", "apply", cli.place, "--plan", "0" * 64)),
+        (0, ("retention", "merge", cli.place, "-i", cli.key)),
+        (0, ("retention", "sweep", cli.place, "--grace", "0")),
+        (0, ("tag", cli.place, "latest", "kept")),
+        (0, ("keys", cli.place, "--count", "-i", cli.key)),
+        (0, ("copy", cli.place, copy)),
+        (0, ("verify", copy, "--all", "--level", "rebuilt", "-i", cli.kit)),
+        (0, ("restore", cli.place, "--to", cli.directory / "asked.db", "-i", cli.key)),
+        (0, ("restore", copy, "--companions", cli.directory / "asked", "-i", cli.key)),
     ):
-        assert desk.run(*arguments) == status, (arguments, desk.err)
-    desk.asked |= {"asked.db", "asked"}
-    desk.look_everywhere()
-    assert VALUE in (desk.directory / "asked.db").read_bytes()
+        assert cli.run(*arguments) == status, (arguments, cli.err)
+    cli.asked |= {"asked.db", "asked"}
+    cli.look_everywhere()
+    assert VALUE in (cli.directory / "asked.db").read_bytes()
 
 
 def test_nothing_planted_appears_in_any_failure(watched: Watched) -> None:
-    desk, cluster = watched, planted_cluster()
-    assert back_up(desk, cluster) == 0
-    target = desk.directory / "asked.db"
-    whole = {path: path.read_bytes() for path in desk.place.rglob("*") if path.is_file()}
+    cli, cluster = watched, planted_cluster()
+    assert back_up(cli, cluster) == 0
+    target = cli.directory / "asked.db"
+    whole = {path: path.read_bytes() for path in cli.place.rglob("*") if path.is_file()}
     for path, data in whole.items():
         changed = bytearray(data)
         changed[len(data) // 2] ^= 0x55
         path.write_bytes(changed)
-        desk.run("restore", desk.place, "--to", target, "-i", desk.key)
-        desk.run("verify", desk.place, "--level", "rebuilt", "-i", desk.key)
+        cli.run("restore", cli.place, "--to", target, "-i", cli.key)
+        cli.run("verify", cli.place, "--level", "rebuilt", "-i", cli.key)
         target.unlink(missing_ok=True)
         path.write_bytes(data)
     # A source with a broken record, one that is cut off, wrong keys, wrong passphrases, and places that are none.
-    broken = desk.source / "broken.db"
+    broken = cli.source / "broken.db"
     data = bytearray(cluster.file(broken).read_bytes())
     at = data.index(VALUE)
     data[at - 2 : at] = b"\xff\xff"  # the length of a value
     broken.write_bytes(data)
-    assert desk.run("backup", desk.place, "--from", broken) == 4
+    assert cli.run("backup", cli.place, "--from", broken) == 4
     broken.write_bytes(bytes(data)[: len(data) // 2])
-    assert desk.run("backup", desk.place, "--from", broken) != 0
-    (desk.directory / "other.key").write_text(
+    assert cli.run("backup", cli.place, "--from", broken) != 0
+    (cli.directory / "other.key").write_text(
         "AGE-SECRET-KEY-1QQQSYQCYQ5RQWZQFPG9SCRGWPUGPZYSNZS23V9CCRYDPK8QARC0SWRYDWG\n"
     )
-    assert desk.run("restore", desk.place, "--to", target, "-i", desk.directory / "other.key") == 7
-    assert desk.run("restore", desk.place, "--to", target, BACKSTAY_PASSPHRASE=f"{PASSPHRASE}x") == 7
-    assert desk.run("backup", desk.directory / "nowhere", "--from", broken) != 0
-    assert (
-        desk.run("recipient", "add", desk.place, "x", (desk.key.read_text().split()[-1]), "--root-key", desk.kit) == 2
-    )
-    desk.look_everywhere()
+    assert cli.run("restore", cli.place, "--to", target, "-i", cli.directory / "other.key") == 7
+    assert cli.run("restore", cli.place, "--to", target, BACKSTAY_PASSPHRASE=f"{PASSPHRASE}x") == 7
+    assert cli.run("backup", cli.directory / "nowhere", "--from", broken) != 0
+    assert cli.run("recipient", "add", cli.place, "x", (cli.key.read_text().split()[-1]), "--root-key", cli.kit) == 2
+    cli.look_everywhere()
 
 
 def test_a_backup_that_is_under_way_shows_nothing_to_the_machine_and_leaves_nothing_when_it_is_killed(
     watched: Watched, tmp_path: Path
 ) -> None:
-    desk, cluster = watched, planted_cluster()
-    path = cluster.file(desk.source / "one.db")
+    cli, cluster = watched, planted_cluster()
+    path = cluster.file(cli.source / "one.db")
     (tmp_path / "server").mkdir()
     with S3Server(peers.tool("versitygw"), tmp_path / "server") as server, FaultyProxy(server.port) as proxy:
         location = server.location("repository").replace(str(server.port), str(proxy.port))
-        environment = {"PATH": os.environ["PATH"], "TMPDIR": str(desk.temporary), "BACKSTAY_STATE_DIR": str(desk.state)}
+        environment = {"PATH": os.environ["PATH"], "TMPDIR": str(cli.temporary), "BACKSTAY_STATE_DIR": str(cli.state)}
         environment |= {**server.environment, "BACKSTAY_PASSPHRASE": PASSPHRASE}
         made = ("init", location, "--new-identity", tmp_path / "two.key", "--recovery-kit", tmp_path / "two.kit")
-        assert desk.run(*made, **environment) == 0, desk.err
+        assert cli.run(*made, **environment) == 0, cli.err
         proxy.behave(STALL)
         command = [sys.executable, "-m", "backstay", "backup", location, "--from", str(path)]
         process = subprocess.Popen(command, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
@@ -208,10 +206,10 @@ def test_a_backup_that_is_under_way_shows_nothing_to_the_machine_and_leaves_noth
             process.kill()
             said, _ = process.communicate()
         assert not seen_in(said)
-    desk.asked |= {"server", "two.key", "two.kit"}
-    for left in list(desk.temporary.iterdir()):
+    cli.asked |= {"server", "two.key", "two.kit"}
+    for left in list(cli.temporary.iterdir()):
         assert not any(seen_in(each.read_bytes()) for each in left.rglob("*") if each.is_file())
         shutil.rmtree(left)
-    desk.look_everywhere()
+    cli.look_everywhere()
     for each in (tmp_path / "server").rglob("*"):
         assert not each.is_file() or not seen_in(each.read_bytes()), each

@@ -21,7 +21,7 @@ from tests.support.changing import (
     HARMLESS,
     KEYS,
     Change,
-    Meddler,
+    ConcurrentChange,
     cut_short,
     give_another_name,
     leave_alone,
@@ -33,7 +33,7 @@ from tests.support.changing import (
     restrict,
     snapshot_of,
 )
-from tests.support.repository_cli import Desk
+from tests.support.repository_cli import RepositoryCli
 from tests.support.sampling import Sample
 
 LONGEST_SECONDS = 0.15
@@ -49,7 +49,7 @@ def restored_during_a_change(seed: int, place: Path) -> tuple[str, str]:
     with (
         contextlib.redirect_stdout(said),
         contextlib.redirect_stderr(said),
-        Meddler(source, snapshot_of(b"n"), change, chance.uniform(0, LONGEST_SECONDS)),
+        ConcurrentChange(source, snapshot_of(b"n"), change, chance.uniform(0, LONGEST_SECONDS)),
     ):
         status = run(["snapshot", "restore", str(source), "--data-dir", str(target)], {})
     if status == 0:
@@ -107,9 +107,9 @@ READERS = (
 def test_a_command_fails_and_leaves_no_output_if_its_source_changes(
     command: str, change: Change, tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    desk, source, target = Desk(tmp_path, capsys), tmp_path / "backup.db", tmp_path / "new"
+    cli, source, target = RepositoryCli(tmp_path, capsys), tmp_path / "backup.db", tmp_path / "new"
     if "REPO" in command:
-        desk.found()
+        cli.found()
     source.write_bytes(snapshot_of(b"o", keys=50))
     opened = MappedFile.__init__
 
@@ -119,12 +119,12 @@ def test_a_command_fails_and_leaves_no_output_if_its_source_changes(
             change(source, snapshot_of(b"n", keys=50))
 
     monkeypatch.setattr(MappedFile, "__init__", open_and_change)
-    names = {"FILE": source, "NEW": target, "REPO": desk.place}
-    assert desk.run(*(names.get(word, word) for word in command.split())) != 0
-    assert "was changed while it was read" in desk.err
+    names = {"FILE": source, "NEW": target, "REPO": cli.place}
+    assert cli.run(*(names.get(word, word) for word in command.split())) != 0
+    assert "was changed while it was read" in cli.err
     assert not target.exists()
     if "REPO" in command:
-        assert desk.json("list", desk.place) == []
+        assert cli.json("list", cli.place) == []
 
 
 def test_closing_a_file_that_changed_while_it_was_read_raises_an_error(tmp_path: Path) -> None:

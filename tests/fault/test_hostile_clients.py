@@ -27,21 +27,21 @@ from backstay.server.listening import timeouts
 from backstay.server.listening.listeners import Listener, Serves
 from backstay.server.native import frontend
 from tests.support import http2_bytes
-from tests.support.serving import Certificates, Served, answering, call, on_a_loop, serving
+from tests.support.serving import Certificates, RecordingServer, answering, call, on_a_loop, serving
 
 pytestmark = pytest.mark.usefixtures("each_transport")
 
 HEALTHY = b'{"health":"true","reason":""}'
 
 
-async def _is_well(served: Served) -> None:
+async def _is_well(served: RecordingServer) -> None:
     """Somebody else is served, over gRPC and over HTTP."""
     async with grpc.aio.insecure_channel(served.address) as channel:
         assert (await call(channel, Op.STATUS)).endswith(b"3.7.3")
     assert (await _http(served, b"GET /health HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n")).endswith(HEALTHY)
 
 
-async def _settled(served: Served, count: Callable[[], int]) -> int:
+async def _settled(served: RecordingServer, count: Callable[[], int]) -> int:
     """What `count` says once it has begun, and no longer grows while the server answers others."""
     before, still = 0, 0
     while still < 10:
@@ -52,7 +52,7 @@ async def _settled(served: Served, count: Callable[[], int]) -> int:
     return before
 
 
-async def _http(served: Served, data: bytes) -> bytes:
+async def _http(served: RecordingServer, data: bytes) -> bytes:
     """Everything that comes back until the server closes."""
     reader, writer = await asyncio.open_connection("127.0.0.1", served.port)
     writer.write(data)
@@ -385,7 +385,7 @@ def test_a_client_that_takes_nothing_is_not_sent_everything() -> None:
                 made += 1
                 yield bytes(1 << 20)
 
-        def answers(served: Served, calls: Any) -> Any:
+        def answers(served: RecordingServer, calls: Any) -> Any:
             for each in calls:
                 if each[0] is Op.OPEN:
                     served.server.inbox.produce(each[3], bodies())
@@ -408,7 +408,7 @@ def test_a_client_that_asks_on_and_reads_no_answer_is_not_listened_to_for_ever(w
     async def story() -> None:
         asked = 0
 
-        def answers(served: Served, calls: Any) -> Any:
+        def answers(served: RecordingServer, calls: Any) -> Any:
             nonlocal asked
             for each in calls:
                 if each[0] is Op.MESSAGE:

@@ -12,7 +12,7 @@ from backstay import errors
 from backstay.errors import BackstayError
 from backstay.server.calls.methods import Op
 from backstay.server.grpcio.frontend import GrpcioFrontend
-from tests.support.serving import Served, call, on_a_loop, serving
+from tests.support.serving import RecordingServer, call, on_a_loop, serving
 
 
 def test_a_grpc_server_that_ends_by_itself_ends_the_wait() -> None:
@@ -70,6 +70,6 @@ def test_no_place_for_the_inner_socket_is_an_error(monkeypatch: pytest.MonkeyPat
     on_a_loop(story)
 
 
-def _frontend(served: Served) -> GrpcioFrontend:
+def _frontend(served: RecordingServer) -> GrpcioFrontend:
     assert isinstance(served.server.frontend, GrpcioFrontend)
     return served.server.frontend

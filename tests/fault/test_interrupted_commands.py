@@ -50,7 +50,7 @@ OVER_ALREADY = -signal.SIGINT
 
 
 @pytest.fixture(scope="module")
-def desk(tmp_path_factory: pytest.TempPathFactory) -> Path:
+def cli(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """A store of some size, and a repository that holds it."""
     directory = tmp_path_factory.mktemp("interrupted")
     cluster, source = Cluster(), random.Random(7)
@@ -75,8 +75,8 @@ def environment_of(directory: Path) -> dict[str, str]:
 
 
 @pytest.mark.parametrize("name", COMMANDS)
-def test_ctrl_c_ends_a_command_and_leaves_nothing_behind(desk: Path, name: str) -> None:
-    interrupt(desk, name, TRIES, seed=3)
+def test_ctrl_c_ends_a_command_and_leaves_nothing_behind(cli: Path, name: str) -> None:
+    interrupt(cli, name, TRIES, seed=3)
 
 
 def test_ctrl_c_while_a_command_is_loaded_prints_no_traceback() -> None:
@@ -108,38 +108,38 @@ def test_ctrl_c_while_protobuf_makes_its_first_class_does_not_crash() -> None:
 
 
 @pytest.fixture(scope="module")
-def live(desk: Path) -> Iterator[str]:
+def live(cli: Path) -> Iterator[str]:
     """A server of the same store."""
-    restored = ("snapshot", "restore", "--skip-hash-check", desk / "one.db", "--data-dir", desk / "live")
-    assert run(list(map(str, restored)), environment_of(desk)) == 0
-    with Etcd(desk / "live") as etcd:
+    restored = ("snapshot", "restore", "--skip-hash-check", cli / "one.db", "--data-dir", cli / "live")
+    assert run(list(map(str, restored)), environment_of(cli)) == 0
+    with Etcd(cli / "live") as etcd:
         yield etcd.endpoint
 
 
 @pytest.mark.soak
 @pytest.mark.parametrize("name", SOAKED)
-def test_ctrl_c_ends_a_command_whenever_it_comes(desk: Path, live: str, name: str) -> None:
-    interrupt(desk, name, SOAKED_TRIES, seed=4, live=live)
+def test_ctrl_c_ends_a_command_whenever_it_comes(cli: Path, live: str, name: str) -> None:
+    interrupt(cli, name, SOAKED_TRIES, seed=4, live=live)
 
 
-def interrupt(desk: Path, name: str, tries: int, *, seed: int, live: str = "") -> None:
+def interrupt(cli: Path, name: str, tries: int, *, seed: int, live: str = "") -> None:
     """Interrupt it `tries` times, at random moments between the start of Python and the end of the work."""
-    source, environment, interrupted = random.Random(seed), environment_of(desk), 0
+    source, environment, interrupted = random.Random(seed), environment_of(cli), 0
     of_interruption = {130, INTERRUPTED.get(name, 130)}
     begun = time.monotonic()
-    status, said = ended(started(desk, name, environment, "whole", live))
+    status, said = ended(started(cli, name, environment, "whole", live))
     assert status == 0, said
     longest = time.monotonic() - begun
     for number in range(tries * 10):
-        process = started(desk, name, environment, str(number), live)
+        process = started(cli, name, environment, str(number), live)
         time.sleep(source.uniform(0.3, 0.8) * longest)
         if process.poll() is None:
             os.killpg(process.pid, signal.SIGINT)
         status, said = ended(process)
         assert status in {0, OVER_ALREADY} | of_interruption, said
         assert "Traceback" not in said
-        assert not list((desk / "scratch").iterdir()), f"{name} left files after {said}"
-        assert not list(desk.rglob("*.part-*")), f"{name} left a part after {said}"
+        assert not list((cli / "scratch").iterdir()), f"{name} left files after {said}"
+        assert not list(cli.rglob("*.part-*")), f"{name} left a part after {said}"
         interrupted += status in of_interruption
         if interrupted == tries:
             return
@@ -148,12 +148,12 @@ def interrupt(desk: Path, name: str, tries: int, *, seed: int, live: str = "") -
     pytest.fail(f"{name} was over before every interruption")
 
 
-def started(desk: Path, name: str, environment: dict[str, str], run_name: str, live: str) -> subprocess.Popen[str]:
-    places = {each: desk / each for each in ("place", "key", "packed")}
-    target = desk / f"{name.replace(' ', '-')}-{run_name}"
+def started(cli: Path, name: str, environment: dict[str, str], run_name: str, live: str) -> subprocess.Popen[str]:
+    places = {each: cli / each for each in ("place", "key", "packed")}
+    target = cli / f"{name.replace(' ', '-')}-{run_name}"
     if name in ("snapshot rotate", "copy"):
         target.mkdir()
-    given = {**places, "file": desk / "one.db", "target": target, "run": target.name, "live": live}
+    given = {**places, "file": cli / "one.db", "target": target, "run": target.name, "live": live}
     words: Sequence[str] = [word.format_map(given) for word in SOAKED[name]]
     return subprocess.Popen(
         [sys.executable, "-m", "backstay", *words], env=environment, start_new_session=True, text=True,

@@ -15,33 +15,33 @@ from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.repository import open_repository
 from backstay.snapshot.verify import Level
 from backstay.telemetry import SilentProgress
-from tests.support.backing_up import Cluster, Place
+from tests.support.backing_up import Cluster, SampleRepository
 from tests.support.power_loss import RecordedDisk, images
 
 
-def life(disk: RecordedDisk, root: Path) -> Place:
+def life(disk: RecordedDisk, root: Path) -> SampleRepository:
     """A repository is founded, and three points are made: a base, what is new, and again."""
-    place, cluster = Place(LocalStore(root, disk), seed=9), Cluster()
+    repo, cluster = SampleRepository(LocalStore(root, disk), seed=9), Cluster()
     for number in range(3):
         for key in range(5):
             cluster.put(b"key-%d" % key, b"value %d of %d" % (key, number))
         cluster.delete(b"key-%d" % number)
-        place.back_up(cluster)
+        repo.back_up(cluster)
         disk.acknowledged += 1
-    return place
+    return repo
 
 
-def rebuilt(place: Place, directory: Path) -> int:
+def rebuilt(repo: SampleRepository, directory: Path) -> int:
     """How many points are listed; each must come back. 0 where the repository was not founded yet."""
     try:
-        repository = open_repository(LocalStore(directory), (place.operator,))
+        repository = open_repository(LocalStore(directory), (repo.operator,))
     except BackstayError:
         return 0
     points = read_catalogue(repository).require_sound().points
     catalogue = read_catalogue(repository)
     verified = verify(
         repository, catalogue, points, Level.REBUILT,
-        spill=directory, entropy=place.entropy, progress=SilentProgress(),
+        spill=directory, entropy=repo.entropy, progress=SilentProgress(),
     )  # fmt: skip
     assert all(point.reached is Level.REBUILT for point in verified.points), verified.all_findings
     return len(points)
@@ -52,11 +52,11 @@ def test_a_power_cut_loses_no_reported_backup_and_lists_no_partial_backup(tmp_pa
     root.mkdir()
     place_of_images.mkdir()
     disk = RecordedDisk(root)
-    place = life(disk, root)
+    repo = life(disk, root)
     assert {kind for kind, _, _ in disk.steps} >= {"create", "write", "sync", "rename", "mkdir", "sync_directory"}
     seen = 0
     for image in images(disk, place_of_images):
-        found = rebuilt(place, image.directory)
+        found = rebuilt(repo, image.directory)
         assert found >= image.acknowledged, f"{image.variant} after step {image.step} ({image.name})"
         seen += 1
         shutil.rmtree(image.directory)

@@ -15,7 +15,7 @@ from backstay.errors import BackstayError
 from backstay.jobs.points.restore import RestoredPoint, plan_restore, restore
 from backstay.repository.points import native_records
 from backstay.telemetry import SilentProgress
-from tests.support.backing_up import Place, small_history
+from tests.support.backing_up import SampleRepository, small_history
 from tests.support.faulty_disk import CountingDisk, FailingDisk
 from tests.support.restoring import one_directory
 
@@ -23,32 +23,34 @@ KINDS = {errno.ENOSPC: errors.TARGET_FULL, errno.EIO: errors.INPUT_OUTPUT, errno
 
 
 @pytest.fixture(scope="module")
-def place() -> Place:
-    place = Place()
-    place.back_up(small_history())
-    return place
+def repo() -> SampleRepository:
+    repo = SampleRepository()
+    repo.back_up(small_history())
+    return repo
 
 
-def restored(place: Place, target: Path, disk: Disk, *, is_directory: bool = False) -> RestoredPoint:
-    reader = place.reader(place.catalogue().points[-1])
+def restored(repo: SampleRepository, target: Path, disk: Disk, *, is_directory: bool = False) -> RestoredPoint:
+    reader = repo.reader(repo.catalogue().points[-1])
     return restore(
         reader, plan_restore(reader, target, directory=one_directory(target) if is_directory else None),
-        disk=disk, clock=SystemClock(), entropy=place.entropy, progress=SilentProgress(),
+        disk=disk, clock=SystemClock(), entropy=repo.entropy, progress=SilentProgress(),
     )  # fmt: skip
 
 
 @pytest.mark.parametrize("is_directory", [False, True], ids=["file", "directory"])
 @pytest.mark.parametrize("error_number", KINDS, ids=errno.errorcode.get)
-def test_a_failing_step_leaves_nothing(place: Place, is_directory: bool, error_number: int, tmp_path: Path) -> None:
+def test_a_failing_step_leaves_nothing(
+    repo: SampleRepository, is_directory: bool, error_number: int, tmp_path: Path
+) -> None:
     counting = CountingDisk()
     (tmp_path / "whole").mkdir()
-    restored(place, tmp_path / "whole" / "target", counting, is_directory=is_directory)
+    restored(repo, tmp_path / "whole" / "target", counting, is_directory=is_directory)
     for step in range(1, counting.steps):
         own = tmp_path / str(step)
         own.mkdir()
         try:
             with pytest.raises(BackstayError) as raised:
-                restored(place, own / "target", FailingDisk(step, error_number), is_directory=is_directory)
+                restored(repo, own / "target", FailingDisk(step, error_number), is_directory=is_directory)
         finally:
             left = [path.name for path in own.iterdir()]
         assert raised.value.kind is KINDS[error_number], counting.log[step - 1]
@@ -58,66 +60,68 @@ def test_a_failing_step_leaves_nothing(place: Place, is_directory: bool, error_n
 
 @pytest.mark.parametrize("is_directory", [False, True], ids=["file", "directory"])
 def test_a_full_disk_is_reported_before_anything_is_read(
-    place: Place, is_directory: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    repo: SampleRepository, is_directory: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("backstay.durable.room.free_bytes", lambda _: 5_000)
     monkeypatch.setattr("backstay.repository.points.reading.PointReader.run", None)
     with pytest.raises(BackstayError) as raised:
-        restored(place, tmp_path / "target", LocalDisk(), is_directory=is_directory)
+        restored(repo, tmp_path / "target", LocalDisk(), is_directory=is_directory)
     assert raised.value.kind is errors.TARGET_FULL
     assert "are needed" in raised.value.why
     assert list(tmp_path.iterdir()) == []
 
 
 def test_a_restore_into_a_volume_needs_no_space_on_the_parent_disk(
-    place: Place, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    repo: SampleRepository, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """In a pod, the file system above the volume is often read-only."""
     volume = tmp_path / "volume"
     (volume / "lost+found").mkdir(parents=True)
     monkeypatch.setattr("backstay.durable.room.free_bytes", lambda where: 1 << 30 if where == volume else 0)
     before = tmp_path.stat().st_mtime_ns
-    restored(place, volume, LocalDisk(), is_directory=True)
+    restored(repo, volume, LocalDisk(), is_directory=True)
     assert tmp_path.stat().st_mtime_ns == before, "something was written beside the volume"
     assert sorted(each.name for each in volume.iterdir()) == ["lost+found", "member"]
 
 
 @pytest.mark.skipif(native.absent is not None, reason="Python's sorter packs what it puts aside")
 def test_records_that_memory_does_not_hold_need_room_too(
-    place: Place, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    repo: SampleRepository, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    size = place.reader(place.catalogue().points[-1]).facts.file.size
+    size = repo.reader(repo.catalogue().points[-1]).facts.file.size
     monkeypatch.setattr("backstay.durable.room.free_bytes", lambda _: size + 10)
-    restored(place, tmp_path / "small.db", LocalDisk())
+    restored(repo, tmp_path / "small.db", LocalDisk())
     monkeypatch.setattr(native_records, "_PART_BYTES", 20)
     with pytest.raises(BackstayError) as raised:
-        restored(place, tmp_path / "large.db", LocalDisk())
+        restored(repo, tmp_path / "large.db", LocalDisk())
     assert raised.value.kind is errors.TARGET_FULL
     assert str(tmp_path) in raised.value.where
 
 
-def test_the_same_point_gives_the_same_bytes_on_every_run(place: Place, tmp_path: Path) -> None:
-    first = restored(place, tmp_path / "one.db", LocalDisk())
-    second = restored(place, tmp_path / "two.db", LocalDisk())
+def test_the_same_point_gives_the_same_bytes_on_every_run(repo: SampleRepository, tmp_path: Path) -> None:
+    first = restored(repo, tmp_path / "one.db", LocalDisk())
+    second = restored(repo, tmp_path / "two.db", LocalDisk())
     data = (tmp_path / "one.db").read_bytes()
     assert data == (tmp_path / "two.db").read_bytes()
     assert first.sha256 == second.sha256 == data[-32:].hex() == hashlib.sha256(data[:-32]).hexdigest()
 
 
-def test_a_bit_that_the_disk_changes_is_found_before_the_file_has_its_name(place: Place, tmp_path: Path) -> None:
+def test_a_bit_that_the_disk_changes_is_found_before_the_file_has_its_name(
+    repo: SampleRepository, tmp_path: Path
+) -> None:
     class Forgetful(LocalDisk):
         def sync(self, descriptor: int) -> None:
             super().sync(descriptor)
             self.write_at(descriptor, b"\xff", 8200)
 
     with pytest.raises(BackstayError) as raised:
-        restored(place, tmp_path / "target", Forgetful())
+        restored(repo, tmp_path / "target", Forgetful())
     assert raised.value.kind is errors.POINT_UNPROVEN
     assert not list(tmp_path.iterdir())
 
 
 @pytest.mark.parametrize("kind", ["file", "directory", "link"])
-def test_an_existing_target_is_never_changed(place: Place, kind: str, tmp_path: Path) -> None:
+def test_an_existing_target_is_never_changed(repo: SampleRepository, kind: str, tmp_path: Path) -> None:
     target = tmp_path / "target"
     if kind == "file":
         target.write_text("mine")
@@ -127,7 +131,7 @@ def test_an_existing_target_is_never_changed(place: Place, kind: str, tmp_path: 
     else:
         target.symlink_to(tmp_path / "nowhere")
     with pytest.raises(BackstayError) as raised:
-        restored(place, target, LocalDisk(), is_directory=kind == "directory")
+        restored(repo, target, LocalDisk(), is_directory=kind == "directory")
     assert raised.value.kind is errors.TARGET_EXISTS
     assert target.is_symlink() or kind != "link"
     assert [path.name for path in tmp_path.iterdir()] == ["target"]

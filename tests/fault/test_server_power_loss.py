@@ -21,9 +21,9 @@ from backstay.store.durable.checkpoint import CheckpointPlan
 from backstay.store.durable.checkpoint_child import build_database
 from backstay.store.durable.growing import BuiltBase
 from backstay.testing import Etcd
-from tests.conftest import StartEtcd
 from tests.support import peers
 from tests.support.acknowledged import held
+from tests.support.etcd_process import StartEtcd
 from tests.support.power_loss import VARIANTS, RecordedDisk, images
 
 WRITES = 90

@@ -21,7 +21,7 @@ from backstay import errors
 from backstay.errors import BackstayError
 from backstay.server.calls.methods import Op
 from backstay.server.listening.tls import ServerTls
-from tests.support.serving import Certificates, NoStatistics, Served, call, needs_native, on_a_loop, serving
+from tests.support.serving import Certificates, NoStatistics, RecordingServer, call, needs_native, on_a_loop, serving
 
 pytestmark = pytest.mark.usefixtures("each_transport")
 
@@ -45,7 +45,9 @@ def _context(certificates: Certificates, client: str | None = None, protocols: t
     return context
 
 
-async def _https(served: Served, context: ssl.SSLContext, data: bytes = HEALTH) -> tuple[str | None, bytes, str]:
+async def _https(
+    served: RecordingServer, context: ssl.SSLContext, data: bytes = HEALTH
+) -> tuple[str | None, bytes, str]:
     """What ALPN chose, the answer, and the serial number of the server's certificate."""
     reader, writer = await asyncio.open_connection("127.0.0.1", served.port, ssl=context)
     chosen = writer.get_extra_info("ssl_object").selected_alpn_protocol()
@@ -56,7 +58,7 @@ async def _https(served: Served, context: ssl.SSLContext, data: bytes = HEALTH) 
     return chosen, answer, serial
 
 
-async def _is_let_in(served: Served, certificates: Certificates, client: str | None) -> bool:
+async def _is_let_in(served: RecordingServer, certificates: Certificates, client: str | None) -> bool:
     async with certificates.channel(served.address, client) as channel:
         try:
             await call(channel, Op.STATUS)

@@ -12,7 +12,7 @@ from backstay.server.calls.contract import Call, Reply
 from backstay.server.calls.methods import PATHS, Op
 from backstay.server.native import frontend
 from tests.support import http2_bytes
-from tests.support.serving import Served, answering, call, needs_native, on_a_loop, serving
+from tests.support.serving import RecordingServer, answering, call, needs_native, on_a_loop, serving
 
 LONG = bytes(5 << 20)
 DATA, SETTINGS, PING, WINDOW_UPDATE = 0, 4, 6, 8
@@ -24,7 +24,7 @@ class LongAnswers:
 
     puts = 0
 
-    def __call__(self, served: Served, calls: list[Call]) -> tuple[list[Reply], Sequence[bytes]]:
+    def __call__(self, served: RecordingServer, calls: list[Call]) -> tuple[list[Reply], Sequence[bytes]]:
         self.puts += sum(each[0] is Op.PUT for each in calls)
         replies, entries = answering(served, calls)
         return [LONG if each[0] is Op.HASH else reply for each, reply in zip(calls, replies, strict=True)], entries

@@ -17,16 +17,16 @@ import pytest
 from backstay.blobs import objects
 from backstay.blobs.sftp import connection as sftp
 from backstay.blobs.wrappers import retrying
-from backstay.blobs.wrappers.retrying import Patience
+from backstay.blobs.wrappers.retrying import RetryPolicy
 from tests.support import peers
 from tests.support.backing_up import Cluster, small_history
 from tests.support.blob_servers import AzureServer, RcloneServer, S3Server, SftpServer
 from tests.support.faulty_proxy import PASS, REFUSE, STALL, FaultyProxy, answer, cut_after
-from tests.support.repository_cli import Desk
+from tests.support.repository_cli import RepositoryCli
 
 RETAINED = ("--keep", "1h:1h", "--all-within", "0", "--minimum-points", "2", "--allow", "young-points")
 RETAINED += ("--allow", "many-points", "--allow", "head-unverified")
-QUICK = Patience(attempts=4, first_pause_seconds=0.02)
+QUICK = RetryPolicy(attempts=4, first_pause_seconds=0.02)
 BODY = b"<?xml version='1.0'?><Error><Code>%s</Code><Message>said by the proxy</Message></Error>"
 
 
@@ -72,7 +72,7 @@ def storage(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Storage]
         yield found
 
 
-class Hand(Desk):
+class StorageCli(RepositoryCli):
     """The commands with a storage instead of a directory."""
 
     def __init__(self, directory: Path, capsys: pytest.CaptureFixture[str], storage: Storage) -> None:
@@ -91,12 +91,14 @@ class Hand(Desk):
 
 
 @pytest.fixture
-def hand(tmp_path: Path, capsys: pytest.CaptureFixture[str], storage: Storage, monkeypatch: pytest.MonkeyPatch) -> Hand:
-    monkeypatch.setattr(retrying, "Patience", lambda: QUICK)
-    return Hand(tmp_path, capsys, storage)
+def hand(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], storage: Storage, monkeypatch: pytest.MonkeyPatch
+) -> StorageCli:
+    monkeypatch.setattr(retrying, "RetryPolicy", lambda: QUICK)
+    return StorageCli(tmp_path, capsys, storage)
 
 
-def test_ten_backups_an_outage_in_the_middle_of_one_retention_a_copy_and_a_restore(hand: Hand) -> None:
+def test_ten_backups_an_outage_in_the_middle_of_one_retention_a_copy_and_a_restore(hand: StorageCli) -> None:
     hand.found()
     cluster, made = small_history(), []
     for number in range(1, 11):
@@ -134,7 +136,9 @@ def test_ten_backups_an_outage_in_the_middle_of_one_retention_a_copy_and_a_resto
     assert (hand.directory / "one.db").read_bytes() == (hand.directory / "two.db").read_bytes()
 
 
-def test_every_storage_fault_gives_a_clear_error_and_loses_nothing(hand: Hand, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_every_storage_fault_gives_a_clear_error_and_loses_nothing(
+    hand: StorageCli, monkeypatch: pytest.MonkeyPatch
+) -> None:
     hand.found()
     cluster = small_history()
     first = hand.json("backup", hand.place, "--from", hand.snapshot(cluster))["id"]
@@ -184,12 +188,12 @@ def test_every_storage_fault_gives_a_clear_error_and_loses_nothing(hand: Hand, m
 def test_a_server_that_ignores_conditional_writes_gets_no_repository(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(retrying, "Patience", lambda: QUICK)
-    desk = Desk(tmp_path, capsys)
+    monkeypatch.setattr(retrying, "RetryPolicy", lambda: QUICK)
+    cli = RepositoryCli(tmp_path, capsys)
     with RcloneServer(peers.tool("rclone"), tmp_path) as server:
-        made = ("init", server.location("repository"), "--new-identity", desk.key, "--recovery-kit", desk.kit)
+        made = ("init", server.location("repository"), "--new-identity", cli.key, "--recovery-kit", cli.kit)
         for promise in ((), ("--single-writer",)):
-            assert desk.run(*made, *promise, **server.environment) == 9
-            assert "repository-unsafe" in desk.err
-    assert not desk.key.exists()
+            assert cli.run(*made, *promise, **server.environment) == 9
+            assert "repository-unsafe" in cli.err
+    assert not cli.key.exists()
     assert not [path for path in (tmp_path / "rclone").rglob("*") if path.is_file()]

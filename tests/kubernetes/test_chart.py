@@ -44,7 +44,7 @@ NAMESPACE = ("--namespace", "kube-system")
 pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(900)]
 
 
-class Desk:
+class HelmCli:
     """An administrator with helm, kubectl and backstay, and the node whose pods back up etcd."""
 
     def __init__(self, plane: ControlPlane, kubernetes: Tool, node: Node, place: Path) -> None:
@@ -98,7 +98,7 @@ def image(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @pytest.fixture
-def desk(image: Path, newest_peer: Peer, kubernetes: Tool, tmp_path: Path) -> Iterator[Desk]:
+def cli(image: Path, newest_peer: Peer, kubernetes: Tool, tmp_path: Path) -> Iterator[HelmCli]:
     """A control plane whose etcd nobody has backed up, and a repository that trusts its node."""
     plane = ControlPlane(
         tmp_path / "host", newest_peer, api_server=kubernetes.directory / "kube-apiserver",
@@ -111,44 +111,44 @@ def desk(image: Path, newest_peer: Peer, kubernetes: Tool, tmp_path: Path) -> It
             scheduler(plane, kubernetes, tmp_path / "scheduler.log"),
             Node(api, "control-plane-1", plane.root, image, tmp_path) as node,
         ):
-            found = Desk(plane, kubernetes, node, tmp_path)
+            found = HelmCli(plane, kubernetes, node, tmp_path)
             found.repository.mkdir(parents=True)
             state = ("--state-dir", plane.path("/var/lib/backstay"))
             found.backstay("init", found.repository, *state, "--new-identity", found.identity)
             yield found
 
 
-def test_the_chart_saves_archives_maintains_verifies_and_restores(desk: Desk) -> None:
-    desk.cluster.run("create", "secret", "generic", "operator", f"--from-file={desk.identity}", *NAMESPACE)
-    desk.cluster.run("create", "configmap", "prices", "--from-literal=tea=3", "-n", "default")
-    desk.install("--set", "secrets.identity=operator")
-    desk.helm("test", "backstay", "--timeout", "120s")
-    assert "restored as a test" in desk.node.log("backstay-payments-test")
-    desk.plane.wait_for(lambda: len(desk.backups()) >= 2, "neither the CronJob nor the archive makes a backup")
-    assert "the newest rebuilt" in desk.job("backstay-payments-maint")
-    restored = desk.configuration.with_name("back.db")
-    desk.backstay("restore", desk.repository, "--to", restored, "--identity", desk.identity)
-    assert "prices" in desk.backstay("kube", "get", restored, "configmaps", "-n", "default")
+def test_the_chart_saves_archives_maintains_verifies_and_restores(cli: HelmCli) -> None:
+    cli.cluster.run("create", "secret", "generic", "operator", f"--from-file={cli.identity}", *NAMESPACE)
+    cli.cluster.run("create", "configmap", "prices", "--from-literal=tea=3", "-n", "default")
+    cli.install("--set", "secrets.identity=operator")
+    cli.helm("test", "backstay", "--timeout", "120s")
+    assert "restored as a test" in cli.node.log("backstay-payments-test")
+    cli.plane.wait_for(lambda: len(cli.backups()) >= 2, "neither the CronJob nor the archive makes a backup")
+    assert "the newest rebuilt" in cli.job("backstay-payments-maint")
+    restored = cli.configuration.with_name("back.db")
+    cli.backstay("restore", cli.repository, "--to", restored, "--identity", cli.identity)
+    assert "prices" in cli.backstay("kube", "get", restored, "configmaps", "-n", "default")
 
 
-def test_helm_takes_over_the_objects_of_deploy_and_backups_continue(desk: Desk) -> None:
+def test_helm_takes_over_the_objects_of_deploy_and_backups_continue(cli: HelmCli) -> None:
     image = ("--image", f"registry.example/backstay:{backstay.__version__}")
-    manifests = desk.backstay("deploy", "cronjob", "--config", desk.configuration, *image, "-o", "json")
-    desk.cluster.run("apply", "-f", "-", given=json.loads(manifests))
-    desk.plane.wait_for(desk.backups, "neither the CronJob nor the archive makes a backup")
+    manifests = cli.backstay("deploy", "cronjob", "--config", cli.configuration, *image, "-o", "json")
+    cli.cluster.run("apply", "-f", "-", given=json.loads(manifests))
+    cli.plane.wait_for(cli.backups, "neither the CronJob nor the archive makes a backup")
     get = ("get", "cronjob,deployment,configmap,serviceaccount", "-l", "app.kubernetes.io/name=backstay", *NAMESPACE)
 
     def objects() -> dict[str, object]:
-        found = json.loads(desk.cluster.run(*get, "-o", "json"))["items"]
+        found = json.loads(cli.cluster.run(*get, "-o", "json"))["items"]
         return {
             each["metadata"]["uid"]: each["spec"] if each["kind"] == "CronJob" else each.get("data") for each in found
         }
 
     before = objects()
-    assert "exists and cannot be imported into the current release" in desk.install(status=1)
-    desk.install("--take-ownership")
+    assert "exists and cannot be imported into the current release" in cli.install(status=1)
+    cli.install("--take-ownership")
     assert objects() == before
-    desk.helm("test", "backstay", "--timeout", "120s")
-    said = desk.node.log("backstay-payments-test")
+    cli.helm("test", "backstay", "--timeout", "120s")
+    said = cli.node.log("backstay-payments-test")
     assert "saved to 1 of 1 places" in said
     assert "a full backup" not in said

@@ -15,7 +15,7 @@ import pytest
 
 from tests.support import kubernetes_shop
 from tests.support.kubelet import ControlPlane
-from tests.support.kubernetes_cli import NAMESPACE, Desk
+from tests.support.kubernetes_cli import NAMESPACE, ClusterCli
 from tests.support.peers import Peer, Tool
 
 pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(1800)]
@@ -28,36 +28,36 @@ def test_a_deleted_namespace_comes_back_and_nothing_is_lost(
     objects = [kubernetes_shop.definition(), *kubernetes_shop.objects(NAMESPACE)]
     assert len(objects) > 300
     assert len({each["kind"] for each in objects}) > 20
-    with cluster(tmp_path / "first", newest_peer, kubernetes) as desk:
-        desk.apply(objects[:1], objects[1:])
-        desk.wait_for(lambda: desk.count("pods") >= 30, "the controllers make no pods")
-        desk.backstay("snapshot", "save", str(snapshot), *desk.connection)
-        desk.kubectl("delete", "namespace", NAMESPACE, "--timeout=240s")
-        gone = desk.lost(snapshot, "-n", NAMESPACE)
+    with cluster(tmp_path / "first", newest_peer, kubernetes) as cli:
+        cli.apply(objects[:1], objects[1:])
+        cli.wait_for(lambda: cli.count("pods") >= 30, "the controllers make no pods")
+        cli.backstay("snapshot", "save", str(snapshot), *cli.connection)
+        cli.kubectl("delete", "namespace", NAMESPACE, "--timeout=240s")
+        gone = cli.lost(snapshot, "-n", NAMESPACE)
         assert gone["counts"]["deleted"] >= 250
 
         begun = time.monotonic()
-        said = desk.bring_back(snapshot, "-n", NAMESPACE, "--missing-in", "live")
+        said = cli.bring_back(snapshot, "-n", NAMESPACE, "--missing-in", "live")
         seconds = time.monotonic() - begun
-        kept = desk.wait_until_nothing_is_lost(snapshot, "-n", NAMESPACE)
-        desk.wait_for(lambda: desk.count("pods") >= 30, "the controllers make no pods again")
-        whole = desk.lost(snapshot)
+        kept = cli.wait_until_nothing_is_lost(snapshot, "-n", NAMESPACE)
+        cli.wait_for(lambda: cli.count("pods") >= 30, "the controllers make no pods again")
+        whole = cli.lost(snapshot)
         assert not [each for each in whole["changes"] if each["change"] != "created"], whole["changes"]
         report(
             f"Kubernetes {kubernetes.version}: {gone['counts']} gone, {kept['restored']} restored in {seconds:.0f} s",
             said,
         )
 
-    with cluster(tmp_path / "second", newest_peer, kubernetes) as desk:
-        desk.bring_back(snapshot, "--missing-in", "live", fails=True)  # what has no definition yet is refused
-        desk.wait_for(lambda: desk.kubectl("get", "cars", "-A", fails=True).returncode == 0, "the kind is not served")
-        said = desk.bring_back(snapshot, "--missing-in", "live")
-        kept = desk.wait_until_nothing_is_lost(snapshot)
+    with cluster(tmp_path / "second", newest_peer, kubernetes) as cli:
+        cli.bring_back(snapshot, "--missing-in", "live", fails=True)  # what has no definition yet is refused
+        cli.wait_for(lambda: cli.kubectl("get", "cars", "-A", fails=True).returncode == 0, "the kind is not served")
+        said = cli.bring_back(snapshot, "--missing-in", "live")
+        kept = cli.wait_until_nothing_is_lost(snapshot)
         report(f"into an empty cluster: {kept['restored']} restored", said)
 
 
 @contextmanager
-def cluster(root: Path, peer: Peer, kubernetes: Tool, *flags: str) -> Iterator[Desk]:
+def cluster(root: Path, peer: Peer, kubernetes: Tool, *flags: str) -> Iterator[ClusterCli]:
     """A control plane with its controllers, until the end of the block."""
     plane = ControlPlane(
         root, peer, api_server=kubernetes.directory / "kube-apiserver", api_server_flags=flags,
@@ -65,7 +65,7 @@ def cluster(root: Path, peer: Peer, kubernetes: Tool, *flags: str) -> Iterator[D
     )  # fmt: skip
     with plane:
         plane.wait_ready()
-        yield Desk(plane, kubernetes)
+        yield ClusterCli(plane, kubernetes)
 
 
 def report(what: str, said: str) -> None:

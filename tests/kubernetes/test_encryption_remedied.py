@@ -17,7 +17,7 @@ import pytest
 
 from tests.support import kubernetes_shop
 from tests.support.kubelet import PKI, ControlPlane
-from tests.support.kubernetes_cli import NAMESPACE, Desk
+from tests.support.kubernetes_cli import NAMESPACE, ClusterCli
 from tests.support.peers import Peer, Tool
 
 FILE = "encryption.yaml"
@@ -33,50 +33,50 @@ def test_after_the_remedy_the_audit_is_clean(newest_peer: Peer, kubernetes: Tool
     )  # fmt: skip
     with plane:
         plane.wait_ready()
-        desk = Desk(plane, kubernetes)
-        desk.apply([each for each in kubernetes_shop.objects(NAMESPACE) if each["kind"] in ("Namespace", "Secret")])
-        desk.kubectl("delete", "secret", "secret-7", "-n", NAMESPACE)
-        before = audit(desk)
+        cli = ClusterCli(plane, kubernetes)
+        cli.apply([each for each in kubernetes_shop.objects(NAMESPACE) if each["kind"] in ("Namespace", "Secret")])
+        cli.kubectl("delete", "secret", "secret-7", "-n", NAMESPACE)
+        before = audit(cli)
         assert {each["code"] for each in before} == {"kube-secret-plain", "kube-plain-past"}
 
         # Of an unencrypted cluster the file says what to do; --dry-run says it without the file.
         file = tmp_path / FILE
-        remedy = ["kube", "audit", "live", "--remedy", str(file), "-o", "json", *desk.connection]
-        assert not json.loads(desk.backstay(*remedy, "--dry-run").stdout)["written"]
+        remedy = ["kube", "audit", "live", "--remedy", str(file), "-o", "json", *cli.connection]
+        assert not json.loads(cli.backstay(*remedy, "--dry-run").stdout)["written"]
         assert not file.exists()
-        steps = json.loads(desk.backstay(*remedy).stdout)["steps"]
+        steps = json.loads(cli.backstay(*remedy).stdout)["steps"]
         assert file.stat().st_mode & 0o777 == 0o600
 
         shutil.copy(file, plane.path(PKI) / FILE)
         plane.give_api_server(f"--encryption-provider-config={PKI}/{FILE}")
         plane.wait_ready()
         configured = ["--encryption-config", str(file)]
-        halfway = audit(desk, *configured)
+        halfway = audit(cli, *configured)
         assert {each["code"] for each in halfway} == {"kube-not-encrypted", "kube-plain-past"}
-        follow(steps, plane, kubernetes, desk, tmp_path)
-        assert audit(desk, *configured) == []
+        follow(steps, plane, kubernetes, cli, tmp_path)
+        assert audit(cli, *configured) == []
 
         # A snapshot says the same, and whoever has no key reads nothing.
         snapshot = tmp_path / "backup.db"
-        desk.backstay("snapshot", "save", str(snapshot), *desk.connection)
-        ended = desk.backstay("kube", "audit", str(snapshot), *configured, fails=True)
+        cli.backstay("snapshot", "save", str(snapshot), *cli.connection)
+        ended = cli.backstay("kube", "audit", str(snapshot), *configured, fails=True)
         assert ended.returncode == 0, ended.stdout
         assert b"secret-8" in snapshot.read_bytes()
-        shown = desk.backstay("kube", "dump", str(snapshot), "secrets", "--show-secrets").stdout.splitlines()
+        shown = cli.backstay("kube", "dump", str(snapshot), "secrets", "--show-secrets").stdout.splitlines()
         assert len(shown) >= 59
         assert all(json.loads(line)["problem"]["code"] == "encrypted" for line in shown)
         sys.stdout.write(f"\n{len(before)} findings before, none after; {len(shown)} Secrets rewritten\n")
 
 
-def audit(desk: Desk, *options: str) -> list[dict[str, Any]]:
-    ended = desk.backstay("kube", "audit", "live", *options, "-o", "json", *desk.connection, fails=True)
+def audit(cli: ClusterCli, *options: str) -> list[dict[str, Any]]:
+    ended = cli.backstay("kube", "audit", "live", *options, "-o", "json", *cli.connection, fails=True)
     assert ended.returncode in (0, 3, 4), ended.stderr
     found: list[dict[str, Any]] = json.loads(ended.stdout)["findings"]
     assert (ended.returncode == 0) == (not found)
     return found
 
 
-def follow(steps: list[str], plane: ControlPlane, kubernetes: Tool, desk: Desk, directory: Path) -> None:
+def follow(steps: list[str], plane: ControlPlane, kubernetes: Tool, cli: ClusterCli, directory: Path) -> None:
     """Run the commands that the steps say, word for word."""
     place = directory / "bin"
     place.mkdir()

@@ -22,7 +22,7 @@ from tests.support import kubernetes_cases, kubernetes_shop, peers
 from tests.support.api_server_client import serving
 from tests.support.cut_connection import CutConnection
 from tests.support.kubelet import PKI, ControlPlane
-from tests.support.kubernetes_cli import Desk
+from tests.support.kubernetes_cli import ClusterCli
 from tests.support.peers import Tool
 from tests.unit.kube.kubernetes_values import write_store
 
@@ -33,7 +33,7 @@ POD = {"containers": [{"name": "main", "image": "registry.example.com/shop:1"}]}
 pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(900)]
 
 
-class Cluster(Desk):
+class Cluster(ClusterCli):
     """An administrator at one cluster, with a directory for backups."""
 
     def __init__(self, plane: ControlPlane, kubernetes: Tool, directory: Path) -> None:

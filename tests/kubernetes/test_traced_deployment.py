@@ -15,7 +15,7 @@ import pytest
 
 from tests.support.kubelet import PKI, ControlPlane
 from tests.support.kubernetes_api import KubernetesApi
-from tests.support.kubernetes_cli import Desk
+from tests.support.kubernetes_cli import ClusterCli
 from tests.support.peers import Peer, Tool
 
 PODS = "/api/v1/namespaces/default/pods"
@@ -30,33 +30,33 @@ def test_deployment_replica_set_pod_scheduler_kubelet(newest_peer: Peer, kuberne
     )  # fmt: skip
     with plane:
         plane.wait_ready()
-        desk = Desk(plane, kubernetes)
+        cli = ClusterCli(plane, kubernetes)
         api = KubernetesApi(plane.ports.api_server, plane.path(PKI) / "ca.crt")
-        desk.wait_for(lambda: desk.kubectl("get", "sa", "default", fails=True).returncode == 0, "no service account")
+        cli.wait_for(lambda: cli.kubectl("get", "sa", "default", fails=True).returncode == 0, "no service account")
         story = tmp_path / "story.jsonl"
         with story.open("wb") as out, (tmp_path / "said").open("wb") as said:
             words = ["kube", "trace", "live", "deployment", "web", "--until", "deleted", "--for", "120s", "-o", "json"]
             tracing = subprocess.Popen(
-                [sys.executable, "-m", "backstay", *words, *desk.connection], stdout=out, stderr=said
+                [sys.executable, "-m", "backstay", *words, *cli.connection], stdout=out, stderr=said
             )
             try:
-                desk.wait_for(lambda: b"watching" in (tmp_path / "said").read_bytes(), "the trace does not begin")
-                desk.kubectl("create", "deployment", "web", "--image=example.test/web:1")
-                desk.wait_for(lambda: len(api.read(PODS)["items"]) == 1, "no pod")
+                cli.wait_for(lambda: b"watching" in (tmp_path / "said").read_bytes(), "the trace does not begin")
+                cli.kubectl("create", "deployment", "web", "--image=example.test/web:1")
+                cli.wait_for(lambda: len(api.read(PODS)["items"]) == 1, "no pod")
                 (pod,) = api.read(PODS)["items"]
                 name = pod["metadata"]["name"]
                 bind = {"apiVersion": "v1", "kind": "Binding", "metadata": {"name": name}}
                 api.create(f"{PODS}/{name}/binding", {**bind, "target": {"kind": "Node", "name": "node-1"}})
                 status = {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}
-                desk.kubectl(
+                cli.kubectl(
                     "patch", "pod", name, "--subresource=status", "--type=merge", "-p", json.dumps({"status": status})
                 )
-                desk.wait_for(
+                cli.wait_for(
                     lambda: "readyReplicas" in api.read("/apis/apps/v1/namespaces/default/deployments/web")["status"],
                     "the deployment is not ready",
                 )
-                desk.kubectl("delete", "deployment", "web", "--cascade=foreground", "--wait=false")
-                desk.kubectl("delete", "pod", name, "--grace-period=0", "--force")
+                cli.kubectl("delete", "deployment", "web", "--cascade=foreground", "--wait=false")
+                cli.kubectl("delete", "pod", name, "--grace-period=0", "--force")
                 assert tracing.wait(130) == 0, (tmp_path / "said").read_text()
             finally:
                 tracing.kill()

@@ -26,41 +26,41 @@ from backstay.telemetry import SilentProgress
 
 def main(etcd: str) -> None:
     program = find_etcd(Path(etcd), "") if etcd != "backstay" else None
-    with bench(WORLD, program, SilentProgress()) as desk:
+    with bench(WORLD, program, SilentProgress()) as cli:
         for question in read_questions():
             if not question.fact:
                 continue
-            takes_nonsense = is_right(question.fact, desk.current.scene(), "nonsense")
-            printed = desk.run(question.command).stdout
-            right = answer_of(question.fact, desk.current.scene())
+            takes_nonsense = is_right(question.fact, cli.current.scene(), "nonsense")
+            printed = cli.run(question.command).stdout
+            right = answer_of(question.fact, cli.current.scene())
             tell(
                 question.number,
                 printed,
                 is_right=not takes_nonsense
-                and is_right(question.fact, desk.current.scene(), right)
+                and is_right(question.fact, cli.current.scene(), right)
                 and right in printed,
             )
         if program is not None:
-            check_claims(desk, version_numbers(program.version)[:2])
+            check_claims(cli, version_numbers(program.version)[:2])
 
 
-def check_claims(desk: Bench, release: tuple[int, ...]) -> None:
+def check_claims(cli: Bench, release: tuple[int, ...]) -> None:
     """See whether this release does what the quiz says."""
-    port = desk.current.settings.ports["client"]
+    port = cli.current.settings.ports["client"]
     with urllib.request.urlopen(f"http://127.0.0.1:{port}/metrics") as metrics:
         quota = re.search(rb"^etcd_server_quota_backend_bytes (\S+)", metrics.read(), re.MULTILINE)
     tell(38, str(quota), is_right=quota is not None and float(quota[1]) == 2 << 30)
     with socket.create_server(("127.0.0.1", 0)) as one, socket.create_server(("127.0.0.1", 0)) as two:
         words = {
             "tool": "etcdutl" if release >= (3, 6) else "etcdctl",
-            "whole": f"quiz/{desk.current.scene().truth['whole']}",
+            "whole": f"quiz/{cli.current.scene().truth['whole']}",
             "one": one.getsockname()[1],
             "two": two.getsockname()[1],
         }
         for number, commands, wanted in CLAIMS:
             for name, word in words.items():
                 commands = commands.replace(f"{{{name}}}", str(word))
-            printed = desk.run(commands).stdout
+            printed = cli.run(commands).stdout
             if isinstance(wanted, dict):
                 wanted = wanted[max(since for since in wanted if since <= release)]
             tell(number, printed, is_right=re.search(wanted, printed) is not None)

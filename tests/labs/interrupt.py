@@ -25,7 +25,7 @@ from backstay.lab.current import Current
 from backstay.lab.isolation import enclosure, marks
 from backstay.lab.lab import load
 from backstay.lab.notes.attempt import now
-from backstay.lab.notes.place import labs_place
+from backstay.lab.notes.place import labs_directory
 from backstay.lab.practice import Practice, Start
 from backstay.lab.shell import shell_environment
 from backstay.telemetry import SilentProgress
@@ -105,7 +105,7 @@ def main() -> None:
     before = {*os.listdir(home), ".local"}
     assert enclosure.mount_disk(disk, DISK_MEBIBYTES)
     Path("/proc/sys/user/max_user_namespaces").write_text("0")
-    practice = Practice(labs_place(os.environ), os.environ)
+    practice = Practice(labs_directory(os.environ), os.environ)
     start = Start(until=now() + 600)
     current, supervisor = practice.begin(load("exam"), start, SilentProgress())
     mark = current.settings.mark

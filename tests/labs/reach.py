@@ -110,11 +110,11 @@ def main(kind: str, etcd: str) -> None:
         command = [sys.executable, __file__, "note", str(traffic.fileno())]
         noting = subprocess.Popen(command, pass_fds=[traffic.fileno()], stdout=file)
     try:
-        with bench(load("exam"), program, SilentProgress()) as desk:
-            own = set(desk.current.settings.ports.values())
+        with bench(load("exam"), program, SilentProgress()) as cli:
+            own = set(cli.current.settings.ports.values())
             for line in (TYPED + (ONLY_IN_A_ROOM if kind == "room" else "")).splitlines():
                 before, begun = notes.stat().st_size, time.monotonic()
-                done = desk.run(f"timeout 30 bash -c {shlex.quote(line)}")
+                done = cli.run(f"timeout 30 bash -c {shlex.quote(line)}")
                 reached = {tuple(each.split()) for each in notes.read_text()[before:].splitlines()}
                 strangers = [f"{host}:{port}" for host, port in reached if host != "127.0.0.1" or int(port) not in own]
                 said = {"typed": line, "strangers": sorted(strangers), "output": done.stdout[-600:]}

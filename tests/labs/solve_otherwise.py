@@ -22,15 +22,15 @@ from backstay.lab.proving import Bench, bench
 from backstay.telemetry import SilentProgress
 
 
-def traces(desk: Bench) -> dict[str, object]:
+def traces(cli: Bench) -> dict[str, object]:
     """The learner's files, but for those that a running etcd writes, and the revision of etcd."""
-    host = desk.current.place.host
+    host = cli.current.place.host
     found: dict[str, object] = {
         str(path.relative_to(host)): (path.lstat().st_size, path.lstat().st_mtime_ns)
         for path in host.rglob("*")
         if "member" not in path.parts and not path.is_dir()
     }
-    with contextlib.suppress(BackstayError), desk.current.scene().client() as client:
+    with contextlib.suppress(BackstayError), cli.current.scene().client() as client:
         found["revision"] = client.kv.range(b"/registry/", limit=1, serializable=True).header.revision
     return found
 
@@ -38,15 +38,15 @@ def traces(desk: Bench) -> dict[str, object]:
 def main(name: str, kind: str, etcd: str) -> None:
     be_alone(others=kind == "room")
     commands = Path(__file__).with_name("other-ways").joinpath(f"{name}.sh").read_text()
-    with bench(load(name), find_etcd(Path(etcd), ""), SilentProgress()) as desk:
-        before = traces(desk)
-        desk.check()
-        changed = [key for key, value in traces(desk).items() if before.get(key) != value]
-        done = desk.run(f"set -e\n{commands}")
-        desk.answer()
-        judgement = desk.check()
+    with bench(load(name), find_etcd(Path(etcd), ""), SilentProgress()) as cli:
+        before = traces(cli)
+        cli.check()
+        changed = [key for key, value in traces(cli).items() if before.get(key) != value]
+        done = cli.run(f"set -e\n{commands}")
+        cli.answer()
+        judgement = cli.check()
         if not judgement.is_solved:
-            judgement = desk.check()  # a learner looks twice, too
+            judgement = cli.check()  # a learner looks twice, too
         said = [f"{row.text}: {row.why}" for row in judgement.rows if row.why]
         result = {"solved": judgement.is_solved, "said": said, "status": done.returncode, "changed": changed}
         sys.stdout.write(json.dumps(result | {"output": done.stdout[-3000:]}))

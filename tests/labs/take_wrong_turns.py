@@ -28,15 +28,15 @@ def main(name: str, engine: str, etcd: str) -> None:
                 continue
             if not turn.get("goes_on"):
                 stack.close()
-                desk = stack.enter_context(bench(lab, program, SilentProgress()))
-            done = desk.run(turn["commands"])
+                cli = stack.enter_context(bench(lab, program, SilentProgress()))
+            done = cli.run(turn["commands"])
             begun = time.monotonic()
-            judgement = desk.check()
+            judgement = cli.check()
             while (
                 turn["says"] not in " ".join(row.why for row in judgement.rows) and time.monotonic() < begun + PATIENCE
             ):
                 time.sleep(0.5)  # the kubelet may still be starting what was repaired
-                judgement = desk.check()
+                judgement = cli.check()
             said = [row.why for row in judgement.rows[1:] if row.why]
             result = {"turn": turn["name"], "wanted": turn["says"], "said": said, "solved": judgement.is_solved}
             sys.stdout.write(json.dumps(result | {"output": done.stdout[-1500:]}) + "\n")

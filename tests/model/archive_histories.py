@@ -44,7 +44,7 @@ from backstay.repository.trust.changing import plan_revocation
 from backstay.repository.trust.documents import TrustedWriter
 from backstay.repository.trust.revocation import archive_loss, put_revocation
 from backstay.telemetry import SilentProgress
-from tests.support.backing_up import Cluster, Place, SetClock
+from tests.support.backing_up import Cluster, SampleRepository, SetClock
 from tests.support.memory_store import MemoryStore
 
 Content = dict[bytes, bytes]
@@ -75,7 +75,7 @@ class Life:
     def __init__(self, seed: int, directory: Path, *, dated: bool = False) -> None:
         self.random, self.directory, self.is_dated = random.Random(seed), directory, dated
         self.storage_clock = SetClock()
-        self.place = Place(MemoryStore(self.storage_clock), seed=seed, spill=directory)
+        self.place = SampleRepository(MemoryStore(self.storage_clock), seed=seed, spill=directory)
         self.place.now += timedelta(hours=12)
         self.place.archived = self._spooled
         self.spool = MemoryStore()

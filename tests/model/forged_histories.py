@@ -43,10 +43,10 @@ from backstay.repository.retention.holds import put_hold, read_holds
 from backstay.repository.trust.changing import put_trust, with_maintainers
 from backstay.repository.trust.documents import TrustedWriter
 from backstay.telemetry import SilentProgress
-from tests.support.backing_up import Cluster, Place
+from tests.support.backing_up import Cluster, SampleRepository
 from tests.support.forging import FORGERIES, Forger
 from tests.support.repository_histories import step
-from tests.support.retaining import GRACE, Maintained
+from tests.support.retaining import GRACE, MaintainedRepository
 
 HISTORIES = 40
 """How many `make test` runs; `make soak` continues from there."""
@@ -55,12 +55,12 @@ _MAINTAINER, _REVOKED = SigningKey(b"\1" * 32), SigningKey(b"\2" * 32)
 _REFUSALS = (errors.RETENTION_REFUSED, errors.SIGNING_KEY_INVALID, errors.POINT_NOT_EXPIRED)
 
 
-class Besieged(Maintained):
+class AttackedRepository(MaintainedRepository):
     """A repository, its honest people, and a thief."""
 
     def back_up(self, cluster: Cluster, *, rule: BaseRule | None = None) -> CommittedPoint:
         self.clock.time = self.now
-        point = Place.back_up(self, cluster, rule=rule)
+        point = SampleRepository.back_up(self, cluster, rule=rule)
         self.held[point.manifest.id] = ([], cluster.live())
         return point
 
@@ -203,25 +203,25 @@ def is_whole(point: Manifest, sizes: Mapping[str, int]) -> bool:
     return all(sizes.get(run.name) == run.size for run in without_history(as_stored(point, sizes)).runs)
 
 
-def forged_history(seed: int, directory: Path) -> Besieged:
+def forged_history(seed: int, directory: Path) -> AttackedRepository:
     """One history, checked after every step."""
     with remembering():
         return _forged_history(seed, directory)
 
 
-def _forged_history(seed: int, directory: Path) -> Besieged:
+def _forged_history(seed: int, directory: Path) -> AttackedRepository:
     source = random.Random(seed)
-    place, cluster = Besieged(source, directory, seed), Cluster()
+    repo, cluster = AttackedRepository(source, directory, seed), Cluster()
     for _ in range(source.randrange(5, 14)):
         for _ in range(source.randrange(1, 8)):
             step(cluster, source)
-        place.back_up(cluster, rule=BaseRule(timedelta(hours=source.choice((20, 900))), 99.0))
+        repo.back_up(cluster, rule=BaseRule(timedelta(hours=source.choice((20, 900))), 99.0))
         for work, share in (
-            (place.forge, 0.4),
-            (place.mark, 0.4),
-            (place.join, 0.3),
-            (place.hold, 0.1),
-            (place.forge, 0.2),
+            (repo.forge, 0.4),
+            (repo.mark, 0.4),
+            (repo.join, 0.3),
+            (repo.hold, 0.1),
+            (repo.forge, 0.2),
         ):
             if source.random() < share:
                 try:
@@ -229,10 +229,10 @@ def _forged_history(seed: int, directory: Path) -> Besieged:
                 except BackstayError as problem:
                     if problem.kind not in _REFUSALS:
                         raise
-        place.assert_nothing_vanished()
-        place.pass_time(hours=source.choice((1, 9, 25, 60, 200)))
+        repo.assert_nothing_vanished()
+        repo.pass_time(hours=source.choice((1, 9, 25, 60, 200)))
         if source.random() < 0.6:
-            place.sweep_and_look()
-    place.assert_nothing_vanished()
-    place.assert_comes_back()
-    return place
+            repo.sweep_and_look()
+    repo.assert_nothing_vanished()
+    repo.assert_comes_back()
+    return repo

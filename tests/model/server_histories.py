@@ -24,7 +24,7 @@ from backstay.formats.requests.codec import encode
 from tests.model import wire
 from tests.model.engine_histories import NO_WAIT_FOR_THE_DISK
 from tests.model.random_requests import ENDS, KEYS, random_delete, random_put, random_range, random_request, random_txn
-from tests.model.watching import Watching
+from tests.model.watching import WatchClient
 from tests.support.etcd_process import EtcdProcess
 
 STEPS = 25
@@ -53,7 +53,7 @@ class Side:
         own = [("grpc.use_local_subchannel_pool", 1)]
         self.channels = [stack.enter_context(grpc.insecure_channel(server.address, own)) for _ in range(CHANNELS)]
         self.tokens: dict[str, str] = {}
-        self.watchers: list[Watching | None] = [None] * WATCHERS
+        self.watchers: list[WatchClient | None] = [None] * WATCHERS
 
     def metadata(self, user: str) -> wire.Metadata:
         """How a user is told from others; nothing where there are none."""
@@ -220,7 +220,7 @@ class History:
         if self._ours.watchers[number] is None:
             create, user = self._watched[number] or (self._creation(), self._user())
             for side in self._sides:
-                side.watchers[number] = Watching(side.name, side.channels[2], create, side.metadata(user))
+                side.watchers[number] = WatchClient(side.name, side.channels[2], create, side.metadata(user))
             self._watched[number] = (create, user)
             self._compare_watcher(number, "created")
             return
@@ -246,7 +246,7 @@ class History:
             progress_notify=chosen.random() < 0.2,
         )
 
-    def _compare_watcher(self, number: int, what: str) -> Watching:
+    def _compare_watcher(self, number: int, what: str) -> WatchClient:
         ours, real = (side.watchers[number] for side in self._sides)
         assert ours is not None and real is not None
         create = self._watched[number]

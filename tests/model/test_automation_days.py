@@ -11,7 +11,7 @@ import pytest
 
 from backstay.policy.tiers import BUILT_IN
 from tests.support.automation_promises import check_life, check_rpo, outages_of
-from tests.support.days import DAY, Life, World
+from tests.support.days import DAY, SimulatedClock, Simulation
 
 DAYS = {"development": 90, "staging": 90, "production": 45, "critical": 14}
 
@@ -19,20 +19,23 @@ DAYS = {"development": 90, "staging": 90, "production": 45, "critical": 14}
 @pytest.mark.parametrize("tier", list(BUILT_IN))
 def test_days_with_every_kind_of_outage(tier: str) -> None:
     days = DAYS[tier]
-    world = World(outages_of(BUILT_IN[tier], days * DAY, seed=days), seed=days)
+    world = SimulatedClock(outages_of(BUILT_IN[tier], days * DAY, seed=days), seed=days)
     check_life(world, BUILT_IN[tier], days * DAY)
 
 
 @pytest.mark.parametrize("tier", list(BUILT_IN))
 def test_days_without_an_outage(tier: str) -> None:
-    life = check_life(World(), BUILT_IN[tier], DAYS[tier] / 2 * DAY)
-    expected = DAYS[tier] / 2 * DAY / life.promise.interval.total_seconds()
-    assert life.world.reads == pytest.approx(expected, rel=0.1, abs=2)
+    simulation = check_life(SimulatedClock(), BUILT_IN[tier], DAYS[tier] / 2 * DAY)
+    expected = DAYS[tier] / 2 * DAY / simulation.promise.interval.total_seconds()
+    assert simulation.world.reads == pytest.approx(expected, rel=0.1, abs=2)
 
 
 def test_a_plain_copy_may_be_rarer_and_costs_no_reading_of_its_own() -> None:
     tier, end = BUILT_IN["critical"], 2 * DAY
-    usual, rarer = Life(World(), tier), Life(World(), tier, paces={"files": timedelta(hours=1)})
+    usual, rarer = (
+        Simulation(SimulatedClock(), tier),
+        Simulation(SimulatedClock(), tier, paces={"files": timedelta(hours=1)}),
+    )
     for life in (usual, rarer):
         life.until(end)
         assert life.metric("copies_missing") == 0

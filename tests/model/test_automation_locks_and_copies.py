@@ -17,20 +17,20 @@ from backstay.policy.retention.periods import Period
 from backstay.policy.tiers import Tier, retention_of
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.lineage.manifest import Manifest
-from tests.support.backing_up import Place
+from tests.support.backing_up import SampleRepository
 from tests.support.days import DAY, DOWN, Outage
-from tests.support.simulated_deployment import Estate
-from tests.support.workers import InTurn
+from tests.support.simulated_deployment import SimulatedDeployment
+from tests.support.workers import SequentialWorkers
 
 FOUR_DAYS = Tier("four-days", Period.parse("4h"), Period.parse("4d"), Period.parse("1h"), Period.parse("4h"))
 SHORT = retention_of(Period.parse("4h"), Period.parse("1d"))
 
 
-class Careful(Estate):
+class LockedDeployment(SimulatedDeployment):
     """The near copy keeps a day, is locked, and waits for the far one; the far one keeps four days."""
 
-    def _repository_copy(self, name: str, place: Place, *, readable: bool) -> RepositoryCopy:
-        copy = super()._repository_copy(name, place, readable=readable)
+    def _repository_copy(self, name: str, repo: SampleRepository, *, readable: bool) -> RepositoryCopy:
+        copy = super()._repository_copy(name, repo, readable=readable)
         if name != "near":
             return copy
         far = super()._repository_copy("far", self.repositories["far"], readable=False)
@@ -41,7 +41,9 @@ class Careful(Estate):
 
     def live(self, days: float, memory: RunMemory | None = None) -> tuple[RunMemory, list[AgentReport]]:
         memory, reports = memory or RunMemory(), []
-        agent = Agent(self.promise, self.copies(readable=False), self.read, clock=self.world, workers=InTurn())  # type: ignore[arg-type]
+        agent = Agent(
+            self.promise, self.copies(readable=False), self.read, clock=self.world, workers=SequentialWorkers()
+        )  # type: ignore[arg-type]
         while self.world.time < days * DAY:
             run = agent.run(memory)
             memory = run.memory
@@ -52,9 +54,9 @@ class Careful(Estate):
 
 
 def test_the_local_copy_deletes_only_backups_that_the_remote_copy_has(tmp_path: Path) -> None:
-    estate = Careful(tmp_path, FOUR_DAYS, (Outage("far", 1.0 * DAY, 2.0 * DAY, DOWN),))
-    estate.live(3.4)
-    near, far = estate.points("near"), {each.time for each in estate.points("far")}
+    deployment = LockedDeployment(tmp_path, FOUR_DAYS, (Outage("far", 1.0 * DAY, 2.0 * DAY, DOWN),))
+    deployment.live(3.4)
+    near, far = deployment.points("near"), {each.time for each in deployment.points("far")}
     now = near[-1].time
     old = [each for each in near if now - each.time > timedelta(days=1, hours=12)]
     assert old
@@ -63,47 +65,47 @@ def test_the_local_copy_deletes_only_backups_that_the_remote_copy_has(tmp_path: 
     assert len(missed) >= 4
     assert len(old) - len(missed) <= 2
     assert len(far) > len(near)
-    estate.live(6.5)
-    left = [each for each in estate.points("near") if each.time in {each.time for each in missed}]
+    deployment.live(6.5)
+    left = [each for each in deployment.points("near") if each.time in {each.time for each in missed}]
     assert len(left) <= 1, "once nobody is promised them any more they go"
 
 
 def test_stored_objects_are_locked_and_survive_a_sweep(tmp_path: Path) -> None:
-    estate = Careful(tmp_path, FOUR_DAYS, ())
-    memory, reports = estate.live(0.5)
+    deployment = LockedDeployment(tmp_path, FOUR_DAYS, ())
+    memory, reports = deployment.live(0.5)
     assert all(report.exit_status is ExitStatus.OK for report in reports)
-    store, far = estate.repositories["near"].store, estate.repositories["far"].store
-    newest = estate.points("near")[-1]
+    store, far = deployment.repositories["near"].store, deployment.repositories["far"].store
+    newest = deployment.points("near")[-1]
     for name in (newest.where, *(each.name for each in newest.objects)):
         until = store.locked_until(name)
         assert until is not None, name
         kind = timedelta(days=3) if "/history/" in name else timedelta(days=1)
         assert until <= newest.time + kind
-    assert far.locked_until(estate.points("far")[-1].where) is None
+    assert far.locked_until(deployment.points("far")[-1].where) is None
     for step in range(1, 6):
-        memory, _ = estate.live(0.5 + step, memory)
-        report = maintain(estate.promise, estate.copies(readable=True), memory, clock=estate.world)
+        memory, _ = deployment.live(0.5 + step, memory)
+        report = maintain(deployment.promise, deployment.copies(readable=True), memory, clock=deployment.world)
         memory = report.memory
         assert report.exit_status is ExitStatus.OK, report
         # Whatever a point that stays needs is there and can be locked for no shorter than the point is kept.
-        for point in estate.points("near"):
-            if estate.world.now() < point.time + timedelta(days=1):
+        for point in deployment.points("near"):
+            if deployment.world.now() < point.time + timedelta(days=1):
                 held = [store.locked_until(each.name) for each in point.runs]
                 assert all(until is not None for until in held)
-    assert len(estate.points("near")) < 12
+    assert len(deployment.points("near")) < 12
 
 
 def test_a_storage_that_cannot_lock_is_a_warning_at_each_run_and_no_lost_point(tmp_path: Path) -> None:
-    estate = Careful(tmp_path, FOUR_DAYS, ())
+    deployment = LockedDeployment(tmp_path, FOUR_DAYS, ())
 
     def refuse(name: str, until: object) -> None:
         raise errors.LOCK_UNSUPPORTED.error("no locks here", where=name)
 
-    estate.repositories["near"].store.lock = refuse  # type: ignore[assignment, method-assign]
-    _, reports = estate.live(0.4)
+    deployment.repositories["near"].store.lock = refuse  # type: ignore[assignment, method-assign]
+    _, reports = deployment.live(0.4)
     assert len(reports) > 1
     for report in reports:
         assert report.exit_status is ExitStatus.WARNINGS
         found = [each.code for outcome in report.outcomes for each in outcome.findings]
         assert found == [NOT_LOCKED.code] * len(found)
-    assert len(estate.points("near")) == len(reports)
+    assert len(deployment.points("near")) == len(reports)

@@ -23,17 +23,19 @@ from backstay.snapshot.verify import Level
 from backstay.telemetry import SilentProgress
 from tests.support.backing_up import entropy_of
 from tests.support.days import DAY, PLACES
-from tests.support.simulated_deployment import OUTAGES, Estate
-from tests.support.workers import InTurn
+from tests.support.simulated_deployment import OUTAGES, SimulatedDeployment
+from tests.support.workers import SequentialWorkers
 
 DAYS = 3
 
 
 def test_old_backups_are_marked_and_swept_and_the_rest_can_be_restored(tmp_path: Path) -> None:
     one_day = Tier("one-day", Period.parse("2h"), Period.parse("1d"), Period.parse("1h"), Period.parse("2h"))
-    estate, memory = Estate(tmp_path, one_day, ()), RunMemory()
-    world = estate.world
-    agent = Agent(estate.promise, estate.copies(readable=False), estate.read, clock=world, workers=InTurn())  # type: ignore[arg-type]
+    deployment, memory = SimulatedDeployment(tmp_path, one_day, ()), RunMemory()
+    world = deployment.world
+    agent = Agent(
+        deployment.promise, deployment.copies(readable=False), deployment.read, clock=world, workers=SequentialWorkers()
+    )  # type: ignore[arg-type]
     maintained, marked, swept, made = 1.1 * DAY, 0, 0, 0
     while world.time < 4.5 * DAY:
         run = agent.run(memory)
@@ -41,14 +43,14 @@ def test_old_backups_are_marked_and_swept_and_the_rest_can_be_restored(tmp_path:
         memory, made = run.memory, made + bool(run.due)
         marked += sum(each.care.removed for each in run.outcomes if each.care is not None and each.name == "near")
         if world.time >= maintained:
-            report = maintain(estate.promise, estate.copies(readable=True), memory, clock=world)
+            report = maintain(deployment.promise, deployment.copies(readable=True), memory, clock=world)
             assert report.exit_status is ExitStatus.OK, report
             memory, maintained = report.memory, maintained + DAY
             near = report.outcomes[0].result
             assert near is not None
             swept += near.swept
         world.sleep(max((run.next_start - world.now()).total_seconds(), 0) // 60 * 60 + 60)
-    repository = estate.repositories["near"].repository()
+    repository = deployment.repositories["near"].repository()
     catalogue = read_catalogue(repository).require_sound()
     assert marked > 20
     assert swept > 0
@@ -62,15 +64,17 @@ def test_old_backups_are_marked_and_swept_and_the_rest_can_be_restored(tmp_path:
 
 
 def test_three_days_with_real_repositories(tmp_path: Path) -> None:
-    estate = Estate(tmp_path)
-    world, memory = estate.world, RunMemory()
-    agent = Agent(estate.promise, estate.copies(readable=False), estate.read, clock=world, workers=InTurn())  # type: ignore[arg-type]
+    deployment = SimulatedDeployment(tmp_path)
+    world, memory = deployment.world, RunMemory()
+    agent = Agent(
+        deployment.promise, deployment.copies(readable=False), deployment.read, clock=world, workers=SequentialWorkers()
+    )  # type: ignore[arg-type]
     statuses: set[ExitStatus] = set()
     maintained = 0.5 * DAY
     longest, last_good = 0.0, 0.0
     while world.time < DAYS * DAY:
         if world.time >= maintained:
-            report = maintain(estate.promise, estate.copies(readable=True), memory, clock=world)
+            report = maintain(deployment.promise, deployment.copies(readable=True), memory, clock=world)
             assert report.exit_status in (ExitStatus.OK, ExitStatus.WARNINGS), report
             memory, maintained = report.memory, maintained + DAY
         run = agent.run(memory)
@@ -86,9 +90,9 @@ def test_three_days_with_real_repositories(tmp_path: Path) -> None:
             last_good = world.time - 20
         wait = (run.next_start - world.now()).total_seconds()
         world.sleep(max(wait, 0) // 60 * 60 + 60)
-    assert longest <= estate.promise.rpo.total_seconds()
+    assert longest <= deployment.promise.rpo.total_seconds()
     assert statuses == {ExitStatus.OK, ExitStatus.WARNINGS, ExitStatus.SOURCE_UNREACHABLE}
-    for name, place in estate.repositories.items():
+    for name, place in deployment.repositories.items():
         repository = place.repository()
         catalogue = read_catalogue(repository).require_sound()
         assert len(catalogue.points) > 60
@@ -99,14 +103,14 @@ def test_three_days_with_real_repositories(tmp_path: Path) -> None:
         assert [each.reached for each in verified.points] == [Level.REBUILT] * 3, name
         levels = {each.level for fact in read_facts(repository) for each in fact.points}
         assert {"intact", "authentic", "rebuilt"} <= levels
-        assert place.live(catalogue.points[-1]).keys() == estate.cluster.live().keys()
+        assert place.live(catalogue.points[-1]).keys() == deployment.cluster.live().keys()
     looks = {}
-    for copy in estate.copies(readable=False):
+    for copy in deployment.copies(readable=False):
         with copy.open() as opened:
             looks[copy.name] = opened.state(world.now())
     standing = judge(
         "prod",
-        estate.promise,
+        deployment.promise,
         [CopyStatus(name, "", "", PLACES[name], look) for name, look in looks.items()],
         world.now(),
     )
@@ -114,6 +118,6 @@ def test_three_days_with_real_repositories(tmp_path: Path) -> None:
     assert standing.exit_status is ExitStatus.OK
     assert standing.rebuilt is not None
     assert standing.rebuilt.seconds is not None
-    later = judge("prod", estate.promise, standing.copies, world.now() + timedelta(hours=1))
+    later = judge("prod", deployment.promise, standing.copies, world.now() + timedelta(hours=1))
     assert later.exit_status is ExitStatus.NOT_RESTORABLE
     assert [each.code for each in later.findings] == ["rpo-breached"]

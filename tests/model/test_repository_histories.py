@@ -12,9 +12,9 @@ from backstay.errors import BackstayError
 from backstay.jobs.automation.heads import read_heads
 from backstay.repository import names
 from backstay.repository.lineage.catalogue import read_catalogue
-from tests.support.backing_up import Cluster, Place
+from tests.support.backing_up import Cluster, SampleRepository
 from tests.support.repository_histories import HISTORIES, check_history
-from tests.support.retaining import Maintained
+from tests.support.retaining import MaintainedRepository
 
 
 @pytest.mark.parametrize("seed", range(HISTORIES))
@@ -23,88 +23,88 @@ def test_every_backup_restores_the_clusters_state(seed: int, tmp_path: Path) -> 
 
 
 def test_a_deletion_that_was_compacted_away_before_the_backup_is_known() -> None:
-    place, cluster = Place(), Cluster()
+    repo, cluster = SampleRepository(), Cluster()
     cluster.put(b"stays", b"1")
     cluster.put(b"goes", b"1")
-    place.back_up(cluster)
+    repo.back_up(cluster)
     cluster.delete(b"goes")
     cluster.put(b"stays", b"2")
     cluster.compact(cluster.revision)
-    point = place.back_up(cluster)
+    point = repo.back_up(cluster)
     assert not point.base_reason
-    assert place.elements(point.manifest) == list(cluster.elements())
-    assert place.live(point.manifest) == {b"stays": b"2"}
+    assert repo.elements(point.manifest) == list(cluster.elements())
+    assert repo.live(point.manifest) == {b"stays": b"2"}
 
 
 def test_a_restored_cluster_that_went_on_otherwise_begins_a_new_lineage_and_both_restore() -> None:
-    place, cluster = Place(), Cluster()
+    repo, cluster = SampleRepository(), Cluster()
     for number in range(9):
         cluster.put(b"a%d" % number, b"1")
-    first = place.back_up(cluster)
+    first = repo.back_up(cluster)
     fork = cluster.copy()
     cluster.put(b"left", b"1")
-    second = place.back_up(cluster)
+    second = repo.back_up(cluster)
     fork.put(b"right", b"2")
     fork.put(b"right", b"3")
-    third = place.back_up(fork)
+    third = repo.back_up(fork)
     assert second.manifest.lineage == first.manifest.lineage
     assert third.manifest.lineage != first.manifest.lineage
     assert third.manifest.parent is not None and third.manifest.parent.sequence == 2
     assert "different" in third.base_reason
-    assert place.live(second.manifest) == cluster.live()
-    assert place.live(third.manifest) == fork.live()
+    assert repo.live(second.manifest) == cluster.live()
+    assert repo.live(third.manifest) == fork.live()
 
 
 def test_a_revision_that_went_back_begins_a_new_lineage() -> None:
-    place, cluster = Place(), Cluster()
+    repo, cluster = SampleRepository(), Cluster()
     cluster.put(b"a", b"1")
     old = cluster.copy()
     cluster.put(b"a", b"2")
-    first = place.back_up(cluster)
-    second = place.back_up(old)
+    first = repo.back_up(cluster)
+    second = repo.back_up(old)
     assert second.manifest.lineage != first.manifest.lineage
-    assert place.live(second.manifest) == old.live()
+    assert repo.live(second.manifest) == old.live()
 
 
 def test_only_new_records_are_stored() -> None:
-    place, cluster = Place(), Cluster()
+    repo, cluster = SampleRepository(), Cluster()
     for number in range(2000):
         cluster.put(b"/registry/pods/%d" % number, random.Random(number).randbytes(200))
-    base = place.back_up(cluster)
+    base = repo.back_up(cluster)
     cluster.put(b"/registry/pods/7", b"new")
     cluster.put(b"/registry/pods/7", b"newer")
-    point = place.back_up(cluster)
+    point = repo.back_up(cluster)
     assert point.new_bytes < base.new_bytes / 50
     kinds = [run.kind for run in point.manifest.runs]
     assert kinds == [ObjectClass.BASE, ObjectClass.STATE, ObjectClass.HISTORY, ObjectClass.ENTRIES]
-    assert place.elements(point.manifest) == list(cluster.elements())
+    assert repo.elements(point.manifest) == list(cluster.elements())
 
 
 def test_a_run_that_is_gone_leads_to_a_new_base() -> None:
-    place, cluster = Place(), Cluster()
+    repo, cluster = SampleRepository(), Cluster()
     cluster.put(b"a", b"1")
-    first = place.back_up(cluster)
-    place.store.delete(first.manifest.runs[0].name)
+    first = repo.back_up(cluster)
+    repo.store.delete(first.manifest.runs[0].name)
     cluster.put(b"a", b"2")
-    second = place.back_up(cluster)
+    second = repo.back_up(cluster)
     assert "missing in the storage" in second.base_reason
-    assert place.live(second.manifest) == {b"a": b"2"}
+    assert repo.live(second.manifest) == {b"a": b"2"}
 
 
 @pytest.mark.parametrize("above", [1, 900])
 @pytest.mark.parametrize("is_remembered", [True, False])
 def test_a_junk_object_above_the_head_does_not_block_backups(above: int, is_remembered: bool) -> None:
-    place, cluster = Place(), Cluster()
+    repo, cluster = SampleRepository(), Cluster()
     cluster.put(b"a", b"1")
-    point = place.back_up(cluster).manifest
-    place.store.put(names.manifest(point.lineage, point.sequence + above), b"planted")
-    assert read_heads(place.repository()).newest == (point,)
+    point = repo.back_up(cluster).manifest
+    repo.store.put(names.manifest(point.lineage, point.sequence + above), b"planted")
+    assert read_heads(repo.repository()).newest == (point,)
     cluster.put(b"a", b"2")
     if not is_remembered:
-        place.memory = None
-    second = place.back_up(cluster).manifest
+        repo.memory = None
+    second = repo.back_up(cluster).manifest
     assert second.lineage != point.lineage
-    catalogue = read_catalogue(place.repository())
+    catalogue = read_catalogue(repo.repository())
     assert [each.id for each in catalogue.points] == [point.id, second.id]
     with pytest.raises(BackstayError) as raised:
         catalogue.require_sound()
@@ -113,22 +113,22 @@ def test_a_junk_object_above_the_head_does_not_block_backups(above: int, is_reme
 
 def test_revisions_that_left_nothing_behind_keep_no_later_point_from_coming_back(tmp_path: Path) -> None:
     """Keys can be created, deleted and compacted between two backups, so no data file covers these revisions."""
-    place, cluster = Maintained(spill=tmp_path), Cluster()
+    repo, cluster = MaintainedRepository(spill=tmp_path), Cluster()
     cluster.put(b"a", b"1")
-    place.back_up(cluster)
+    repo.back_up(cluster)
     for number in range(3):
         cluster.put(b"brief", b"1")
         cluster.delete(b"brief")
         cluster.put(b"also brief", b"1")
         cluster.delete(b"also brief")
         cluster.compact(cluster.revision, keeps_tombstones=False)
-        place.back_up(cluster)
+        repo.back_up(cluster)
         cluster.put(b"a", b"%d" % number)
-        place.back_up(cluster)
-    points = place.catalogue().points
-    assert place.assert_all_restore() == len(points) == 7
-    place.expire(points[1:5])
-    assert place.merge().rows == 1
-    place.pass_time(days=2)
-    place.sweep()
-    assert place.assert_all_restore() == 3
+        repo.back_up(cluster)
+    points = repo.catalogue().points
+    assert repo.assert_all_restore() == len(points) == 7
+    repo.expire(points[1:5])
+    assert repo.merge().rows == 1
+    repo.pass_time(days=2)
+    repo.sweep()
+    assert repo.assert_all_restore() == 3

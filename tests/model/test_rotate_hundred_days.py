@@ -14,7 +14,7 @@ from backstay import errors
 from backstay.blobs.contract import Content, pieces
 from backstay.jobs.rotate.cleanup import clean
 from backstay.jobs.rotate.names import free_time, make_name, record_name
-from backstay.jobs.rotate.places import Place, deliver, examine
+from backstay.jobs.rotate.places import Destination, deliver, examine
 from backstay.jobs.rotate.record import BackupRecord
 from backstay.policy.plain_retention import Retention
 from tests.support.memory_store import MemoryStore
@@ -73,7 +73,7 @@ def _truth(store: MemoryStore, delivered: dict[str, BackupRecord]) -> Iterator[B
             yield record
 
 
-def _deliver_day(place: Place, day: int, now: datetime, chance: random.Random) -> BackupRecord:
+def _deliver_day(place: Destination, day: int, now: datetime, chance: random.Random) -> BackupRecord:
     content = chance.randbytes(200)
     saved = free_time(now, [blob.name for blob in place.store.list()])
     record = BackupRecord(
@@ -87,7 +87,7 @@ def _deliver_day(place: Place, day: int, now: datetime, chance: random.Random) -
 def test_the_newest_good_backup_is_never_removed_and_a_bad_one_never_counts(seed: int) -> None:
     chance = random.Random(seed)
     store, delivered, removed, failed = _TroubledStore(), dict[str, BackupRecord](), 0, 0
-    place, retention = Place(store), Retention(timedelta(days=7), keep_last=2)
+    place, retention = Destination(store), Retention(timedelta(days=7), keep_last=2)
     MemoryStore.put(store, FOREIGN, b"not ours")
     step = timedelta(0)
     for day in range(DAYS):
@@ -125,14 +125,14 @@ def test_a_truncated_upload_is_removed_again() -> None:
     store = _TroubledStore()
     store.trouble = "truncates"
     with pytest.raises(errors.BackstayError) as raised:
-        _deliver_day(Place(store), 0, BEGIN, random.Random(0))
+        _deliver_day(Destination(store), 0, BEGIN, random.Random(0))
     assert raised.value.kind is errors.STORAGE_BROKEN_OFF
-    assert not examine(Place(store)).backups
+    assert not examine(Destination(store)).backups
 
 
 def test_a_rotten_newest_backup_does_not_let_the_older_one_go() -> None:
     store, chance = _TroubledStore(), random.Random(0)
-    place, retention = Place(store), Retention(timedelta(days=1), keep_last=1)
+    place, retention = Destination(store), Retention(timedelta(days=1), keep_last=1)
     old = _deliver_day(place, 0, BEGIN, chance)
     new = _deliver_day(place, 1, BEGIN + timedelta(days=5), chance)
     store.rot(new.file)

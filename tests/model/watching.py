@@ -21,7 +21,7 @@ class WatchEnd(Exception):
     """The stream or the watcher has ended; its argument says how, in a form that can be compared."""
 
 
-class Watching:
+class WatchClient:
     """One watcher on a stream of its own."""
 
     def __init__(

@@ -28,7 +28,7 @@ Submission = list[bytes] | SnapshotRecord
 SECONDS = 30.0
 
 
-class Written(NamedTuple):
+class WriterStep(NamedTuple):
     """One step of a writer."""
 
     step: str
@@ -41,21 +41,21 @@ class HeldSegments:
     is_local = False
 
     def __init__(self) -> None:
-        self.steps: list[Written] = []
+        self.steps: list[WriterStep] = []
         self._entered, self._released = threading.Semaphore(0), threading.Semaphore(0)
 
     def write(self, data: bytes, offset: int) -> None:
-        self.steps.append(Written("write", (data, offset)))
+        self.steps.append(WriterStep("write", (data, offset)))
 
     def sync(self) -> None:
         self._entered.release()
         assert self._released.acquire(timeout=SECONDS)
 
     def prepare(self) -> None:
-        self.steps.append(Written("prepare", ()))
+        self.steps.append(WriterStep("prepare", ()))
 
     def cut(self, head: bytes, first_index: int, used: int) -> None:
-        self.steps.append(Written("cut", (head, first_index, used)))
+        self.steps.append(WriterStep("cut", (head, first_index, used)))
 
     def syncing(self) -> None:
         """Return when a group was written and its sync has begun."""
@@ -84,7 +84,7 @@ def submission(chance: random.Random, *, least: int) -> Submission:
     ]
 
 
-def steps_of(kind: type[PythonLogWriter] | type[NativeLogWriter], seed: int) -> list[Written]:
+def steps_of(kind: type[PythonLogWriter] | type[NativeLogWriter], seed: int) -> list[WriterStep]:
     """What a writer does with the groups of `seed`."""
     chance = random.Random(seed)
     start = LogStart(

@@ -11,7 +11,7 @@ from backstay import native
 from backstay.formats import mvcc, schema
 from backstay.formats.bbolt import build
 from backstay.sources import Selection, Source, open_direct
-from backstay.sources.newest import NativePlaces
+from backstay.sources.newest import NativeLocations
 from backstay.sources.sieve import Sieve
 from backstay.sources.stored import StoredSource
 from backstay.values import Revision
@@ -78,7 +78,7 @@ def test_records_that_are_only_in_the_log_are_included(name: str, tmp_path: Path
 
 
 def test_a_newer_record_elsewhere_replaces_one_in_the_file() -> None:
-    places = NativePlaces(b"")
+    places = NativeLocations(b"")
     places[b"b"], places[b"a"] = 4 << 32 | 4, b"first"
     places[b"a"] = b"later"
     assert (list(places.in_order()), len(places), places.get(b"a")) == (

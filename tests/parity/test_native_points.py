@@ -16,7 +16,7 @@ from backstay.repository.records import record_of
 from backstay.repository.run.rows import decode_rows, encode_rows
 from backstay.snapshot.opened import OpenedStore, open_file
 from backstay.telemetry import SilentProgress
-from tests.support.backing_up import Cluster, Place, entropy_of, small_history
+from tests.support.backing_up import Cluster, SampleRepository, entropy_of, small_history
 from tests.support.native_twins import both
 
 pytestmark = pytest.mark.skipif(native.absent is not None, reason=f"there is nothing to compare: {native.absent}")
@@ -73,13 +73,13 @@ def test_a_store_is_computed_and_put_into_rows_alike(
 
 @pytest.mark.parametrize("seed", range(8))
 def test_a_point_is_rebuilt_alike_at_every_revision(seed: int, tmp_path: Path) -> None:
-    place, cluster = Place(spill=tmp_path), history(seed)
-    place.back_up(cluster)
+    repo, cluster = SampleRepository(spill=tmp_path), history(seed)
+    repo.back_up(cluster)
     for _ in range(3):
         cluster.put(b"/registry/7", b"new")
         cluster.delete(b"/registry/8")
-        committed = place.back_up(cluster)
-    reader = place.reader(committed.manifest)
+        committed = repo.back_up(cluster)
+    reader = repo.reader(committed.manifest)
     assert proven_revisions(reader, tmp_path, entropy_of(seed), SilentProgress()) == reader.proven_revisions()
     revisions = {None, cluster.revision - 1, max(cluster.compact_revision, 1)}
     for revision in revisions:
@@ -87,7 +87,7 @@ def test_a_point_is_rebuilt_alike_at_every_revision(seed: int, tmp_path: Path) -
         def rebuilt(revision: int | None = revision) -> object:
             pages: list[bytes] = []
             built = rebuild(
-                place.reader(committed.manifest), spill=tmp_path, entropy=entropy_of(seed), progress=SilentProgress(),
+                repo.reader(committed.manifest), spill=tmp_path, entropy=entropy_of(seed), progress=SilentProgress(),
                 sink=pages.extend, revision=revision,
             )  # fmt: skip
             return built, b"".join(pages)

@@ -17,8 +17,8 @@ from backstay.etcd import Client, ConnectionOptions
 from backstay.repository.archive.spans import archived_spans
 from backstay.repository.archive.timeline import Timeline
 from backstay.repository.lineage.catalogue import read_catalogue
-from tests.conftest import StartEtcd
 from tests.support.archiving import CLUSTER, archived, hash_of, local_place, state_of, written
+from tests.support.etcd_process import StartEtcd
 from tests.support.peers import Peer
 
 pytestmark = pytest.mark.soak
@@ -29,9 +29,9 @@ GROWTH = 1.15
 def test_memory_stays_flat_and_an_outage_of_the_repository_loses_nothing(
     newest_peer: Peer, start_etcd: StartEtcd, tmp_path: Path
 ) -> None:
-    place, etcd = local_place(tmp_path), start_etcd(newest_peer)
-    state_of(place, tmp_path / "state")
-    repository, runs, away = place.repository(), tmp_path / "place" / "runs", tmp_path / "away"
+    repo, etcd = local_place(tmp_path), start_etcd(newest_peer)
+    state_of(repo, tmp_path / "state")
+    repository, runs, away = repo.repository(), tmp_path / "place" / "runs", tmp_path / "away"
     command = [
         sys.executable, "-m", "backstay", "archive", str(tmp_path / "place"), "--endpoints", etcd.endpoint,
         "--cluster", CLUSTER, "--state-dir", str(tmp_path / "state"), "--scale", str(SCALE), "--quiet",

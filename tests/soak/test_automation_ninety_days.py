@@ -6,7 +6,7 @@ import pytest
 
 from backstay.policy.tiers import BUILT_IN
 from tests.support.automation_promises import check_life, outages_of
-from tests.support.days import DAY, World
+from tests.support.days import DAY, SimulatedClock
 
 pytestmark = pytest.mark.soak
 END = 90 * DAY
@@ -15,4 +15,4 @@ END = 90 * DAY
 @pytest.mark.parametrize("seed", range(10))
 @pytest.mark.parametrize("tier", list(BUILT_IN))
 def test_ninety_days_with_outages_keep_the_promises(tier: str, seed: int) -> None:
-    check_life(World(outages_of(BUILT_IN[tier], END, seed=seed), seed=seed), BUILT_IN[tier], END)
+    check_life(SimulatedClock(outages_of(BUILT_IN[tier], END, seed=seed), seed=seed), BUILT_IN[tier], END)

@@ -13,9 +13,8 @@ import grpc
 import pytest
 
 from backstay.etcd.pb import rpc_pb2 as rpc
-from tests.conftest import StartEtcd
 from tests.support import http2_bytes
-from tests.support.etcd_process import EtcdProcess
+from tests.support.etcd_process import EtcdProcess, StartEtcd
 from tests.support.peers import Peer
 from tests.support.process_memory import resident
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from tests.conftest import StartEtcd
 from tests.model.histories import run_history
+from tests.support.etcd_process import StartEtcd
 from tests.support.peers import Peer
 
 ROUNDS = 20

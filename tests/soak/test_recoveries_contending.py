@@ -6,12 +6,12 @@ import random
 
 import pytest
 
-from tests.support.broken_control_plane import Broken, broken, contend
+from tests.support.broken_control_plane import BrokenControlPlane, broken, contend
 
 __all__ = ["broken"]
 
 pytestmark = pytest.mark.soak
 
 
-def test_a_host_is_recovered_once_and_a_killed_recovery_goes_on(broken: Broken) -> None:
+def test_a_host_is_recovered_once_and_a_killed_recovery_goes_on(broken: BrokenControlPlane) -> None:
     contend(broken, random.Random(7), pairs=200, kills=200)

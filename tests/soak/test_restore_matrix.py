@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from backstay.snapshot.restore import Changes
-from tests.conftest import StartEtcd
 from tests.support import golden
+from tests.support.etcd_process import StartEtcd
 from tests.support.peers import Peer
 from tests.support.restore_checks import BUMPED, KEPT, check_one_member, check_three_members
 

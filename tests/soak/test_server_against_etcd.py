@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from tests.conftest import StartEtcd
 from tests.model.server_histories import OUR_ARGUMENTS, REAL_ARGUMENTS, compare_servers
+from tests.support.etcd_process import StartEtcd
 from tests.support.peers import Peer
 
 

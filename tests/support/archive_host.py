@@ -16,14 +16,14 @@ from backstay.repository.archive.moments import open_chosen
 from backstay.repository.points.choosing import choose
 from backstay.repository.records import StoredRecord, record_of
 from tests.support.archiving import CLUSTER, REACH_SECONDS, state_of
-from tests.support.backing_up import Cluster, Place, small_history
+from tests.support.backing_up import Cluster, SampleRepository, small_history
 
 
 class Host(Closing):
     """Its follower reads the changes of `cluster`. A batch is full with about ten changes."""
 
     def __init__(self, directory: Path) -> None:
-        self.place, self.cluster = Place(spill=directory), small_history()
+        self.place, self.cluster = SampleRepository(spill=directory), small_history()
         self.state = state_of(self.place, directory / "state")
         self.directory = archive_directory(self.state.directory, CLUSTER)
         self.directory.mkdir()

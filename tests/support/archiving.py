@@ -45,30 +45,30 @@ from backstay.repository.trust.documents import TrustedWriter
 from backstay.snapshot.hash import hash_kv_at
 from backstay.telemetry import SilentProgress
 from backstay.values import Revision
-from tests.support.backing_up import Cluster, Place
+from tests.support.backing_up import Cluster, SampleRepository
 
 CLUSTER = "prod"
 QUICK = Pace(ask=0.1, look=0.1, cut=0.4, retry=0.1, back_up=0.0)
 REACH_SECONDS = 60.0
 
 
-def local_place(directory: Path) -> Place:
+def local_place(directory: Path) -> SampleRepository:
     """A repository on the disk, whose clock is that of this machine, as is that of the follower."""
     (directory / "place").mkdir()
-    return Place(LocalStore(directory / "place"), spill=directory)
+    return SampleRepository(LocalStore(directory / "place"), spill=directory)
 
 
-def state_of(place: Place, directory: Path, key: SigningKey | None = None) -> WriterState:
+def state_of(repo: SampleRepository, directory: Path, key: SigningKey | None = None) -> WriterState:
     """The state directory of a host that may write to the repository of `place`, with a key of its own if one is given."""
     if key is not None:
-        writers = (*place.repository().trust.writers, TrustedWriter(key.public, directory.name))
-        put_trust(place.repository(), place.root, now=place.now, writers=writers)
-    state = WriterState(directory, place.repository().id, LocalDisk())
-    state.found(key or place.writer, (place.root.public,))
+        writers = (*repo.repository().trust.writers, TrustedWriter(key.public, directory.name))
+        put_trust(repo.repository(), repo.root, now=repo.now, writers=writers)
+    state = WriterState(directory, repo.repository().id, LocalDisk())
+    state.found(key or repo.writer, (repo.root.public,))
     return state
 
 
-class Following:
+class FollowerThread:
     """A follower in a thread."""
 
     def __init__(self, follower: Follower, state: WriterState) -> None:
@@ -122,7 +122,7 @@ def followed(
     *,
     most_bytes: int = MOST_BYTES,
     pace: Pace = QUICK,
-) -> Iterator[Following]:
+) -> Iterator[FollowerThread]:
     """Follow the etcd at `endpoints` while the block runs."""
     options, clock = ConnectionOptions.of(endpoints.split(",")), SystemClock()
 
@@ -141,7 +141,7 @@ def followed(
         pace=pace,
         most_bytes=most_bytes,
     ) as follower:
-        following = Following(follower, state)
+        following = FollowerThread(follower, state)
         try:
             yield following
         finally:
@@ -185,14 +185,14 @@ def written(endpoint: str) -> Iterator[None]:
         thread.join()
 
 
-class Writing:
+class BatchWriter:
     """Writes batches of a model cluster, as a follower does, without an etcd."""
 
-    def __init__(self, place: Place, point: CommittedPoint) -> None:
-        self._place, self._point = place, point
+    def __init__(self, repo: SampleRepository, point: CommittedPoint) -> None:
+        self._place, self._point = repo, point
         self.end, self.before = point.facts.revision, ""
         self.names: list[str] = []
-        place.archived = self._archived
+        repo.archived = self._archived
 
     def cut(self, cluster: Cluster, *, key: SigningKey | None = None, seconds: Sequence[tuple[int, int]] = ()) -> str:
         """Store a batch with everything since the last one; returns its name."""

@@ -8,7 +8,19 @@ from collections.abc import Sequence
 
 from backstay.jobs.automation.agent import AgentReport
 from backstay.policy.tiers import Tier
-from tests.support.days import CLOCK, DOWN, FULL, HANGING, MINUTE, RUNNER, SLOW, SOURCE, Life, Outage, World
+from tests.support.days import (
+    CLOCK,
+    DOWN,
+    FULL,
+    HANGING,
+    MINUTE,
+    RUNNER,
+    SLOW,
+    SOURCE,
+    Outage,
+    SimulatedClock,
+    Simulation,
+)
 
 KINDS = (
     (SOURCE, DOWN), (RUNNER, DOWN), ("near", DOWN), ("far", DOWN), ("files", DOWN), ("near", FULL), ("far", SLOW),
@@ -34,24 +46,24 @@ def outages_of(tier: Tier, end: float, *, seed: int) -> list[Outage]:
             time += length + chance.uniform(3, 6) * rpo
 
 
-def check_life(world: World, tier: Tier, end: float) -> Life:
+def check_life(world: SimulatedClock, tier: Tier, end: float) -> Simulation:
     """Live until `end` and check every promise."""
-    life = Life(world, tier)
-    life.watch = _Watch(life)
-    life.until(end)
-    check_rpo(life, end)
-    reads_while_well(life)
-    for copy in life.copies.values():
+    simulation = Simulation(world, tier)
+    simulation.watch = _Watch(simulation)
+    simulation.until(end)
+    check_rpo(simulation, end)
+    reads_while_well(simulation)
+    for copy in simulation.copies.values():
         assert copy.points, "a copy lost everything"
-        assert copy.longest_unverified < life.promise.verified_within  # P23
-    return life
+        assert copy.longest_unverified < simulation.promise.verified_within  # P23
+    return simulation
 
 
 class _Watch:
     """After every run: the metrics say what is so."""
 
-    def __init__(self, life: Life) -> None:
-        self._life = life
+    def __init__(self, simulation: Simulation) -> None:
+        self._life = simulation
 
     def __call__(self, report: AgentReport) -> None:
         life = self._life
@@ -83,16 +95,16 @@ class _Watch:
         return None if 0.9 * interval < lag < interval + 120 else lag >= interval
 
 
-def _stepped(life: Life) -> bool:
-    return any(each.what == CLOCK and each.start <= life.world.time for each in life.world.outages)
+def _stepped(simulation: Simulation) -> bool:
+    return any(each.what == CLOCK and each.start <= simulation.world.time for each in simulation.world.outages)
 
 
-def check_rpo(life: Life, end: float) -> None:
+def check_rpo(simulation: Simulation, end: float) -> None:
     """Between two good points no more was at stake than promised, except while something that is needed was away."""
-    rpo = life.promise.rpo.total_seconds()
+    rpo = simulation.promise.rpo.total_seconds()
     retry = max(30.0, rpo / 15)
-    goods, outages = life.goods, _blocking(life.world.outages)
-    steps = [each for each in life.world.outages if each.what == CLOCK]
+    goods, outages = simulation.goods, _blocking(simulation.world.outages)
+    steps = [each for each in simulation.world.outages if each.what == CLOCK]
     assert goods
     for before, after in itertools.pairwise(goods):
         exposed = after.ended - before.taken
@@ -118,11 +130,11 @@ def _edges(outage: Outage, start: float, end: float) -> bool:
     return start <= outage.start <= end or start <= outage.end <= end
 
 
-def reads_while_well(life: Life) -> None:
+def reads_while_well(simulation: Simulation) -> None:
     """The cluster is not read more often for a copy that is ill (P17)."""
-    normal = life.world.time / life.promise.interval.total_seconds()
-    failures = sum(each.end - each.start for each in life.world.outages) / max(
-        30.0, life.promise.rpo.total_seconds() / 15
+    normal = simulation.world.time / simulation.promise.interval.total_seconds()
+    failures = sum(each.end - each.start for each in simulation.world.outages) / max(
+        30.0, simulation.promise.rpo.total_seconds() / 15
     )
-    catching_up = 12 * len(life.world.outages)
-    assert life.world.reads <= 1.2 * normal + failures + catching_up
+    catching_up = 12 * len(simulation.world.outages)
+    assert simulation.world.reads <= 1.2 * normal + failures + catching_up

@@ -1,7 +1,7 @@
 """A cluster that is a list of records, and a repository beside it: for tests of what backups hold and give back.
 
     cluster = Cluster(); cluster.put(b"a", b"1"); cluster.compact(2)
-    place = Place(); point = place.back_up(cluster); place.elements(point) == cluster.elements()
+    repo = SampleRepository(); point = repo.back_up(cluster); repo.elements(point) == cluster.elements()
 
 `Cluster` is written from etcd's rules alone and knows nothing of runs. It is a `RecordSource` by itself.
 """
@@ -166,7 +166,7 @@ class SetClock(SystemClock):
         return self.time
 
 
-class Place:
+class SampleRepository:
     """A repository in a store, with the keys of everybody. Its clock, which the store has too, goes on by itself."""
 
     def __init__(

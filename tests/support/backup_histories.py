@@ -18,8 +18,7 @@ from backstay.formats.mvcc import decode_revision
 from backstay.snapshot.opened import open_file
 from backstay.testing import Etcd
 from backstay.values import Revision
-from tests.conftest import StartEtcd
-from tests.support.etcd_process import EtcdProcess
+from tests.support.etcd_process import EtcdProcess, StartEtcd
 from tests.support.peers import Peer
 
 EMBEDDED = "embedded"
@@ -55,7 +54,7 @@ def ask(client: Client, oldest: int, newest: int) -> Answers:
     )
 
 
-class Life:
+class Workload:
     """What happens to the cluster between two backups."""
 
     def __init__(self, server: EtcdProcess, source: random.Random) -> None:
@@ -123,27 +122,27 @@ def play(
     init = ["init", str(repository), "--new-identity", identity, "--recovery-kit", str(place / "kit.txt")]
     assert run(init, environment) == 0
     source = random.Random(f"{release} {seed}")
-    life = Life(start(peer), source)
+    simulation = Workload(start(peer), source)
     alarmed = source.randrange(POINTS)
     points: list[tuple[str, Path, Answers]] = []
     for number in range(POINTS):
-        life.go_on()
-        with life.client() as client:
+        simulation.go_on()
+        with simulation.client() as client:
             status = client.maintenance.status()
             if number == alarmed:
                 client.maintenance.activate_alarm(status.header.member_id, AlarmType.NOSPACE)
             capsys.readouterr()
-            options = ["--endpoints", life.server.endpoint]
+            options = ["--endpoints", simulation.server.endpoint]
             assert run([*options, "backup", str(repository), "-o", "json", "--quiet"], environment) == 0
             made = json.loads(capsys.readouterr().out)
             saved = place / f"saved-{number}.db"
             assert run([*options, "snapshot", "save", str(saved), "--quiet"], {}) == 0
-            answers = ask(client, life.compacted, made["revision"])
+            answers = ask(client, simulation.compacted, made["revision"])
             assert answers.hash_kv in (None, made["hash_kv"])
             if number == alarmed:
                 client.maintenance.deactivate_alarm(status.header.member_id, AlarmType.NOSPACE)
         points.append((made["id"], saved, answers))
-    life.server.stop()
+    simulation.server.stop()
     assert [number for number, (_, saved, _) in enumerate(points) if elements(saved, schema.ALARM)] == [alarmed]
     for number, (identifier, saved, answers) in enumerate(points):
         file, data = place / f"restored-{number}.db", place / f"data-{number}"

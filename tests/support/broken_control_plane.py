@@ -27,7 +27,7 @@ REFUSED = 9
 COPIES = 9
 
 
-class Broken(NamedTuple):
+class BrokenControlPlane(NamedTuple):
     """A control plane whose etcd is dead, its snapshot, and a copy of its files as they are then."""
 
     plane: ControlPlane
@@ -37,7 +37,7 @@ class Broken(NamedTuple):
 
 
 @pytest.fixture(scope="module")
-def broken(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Broken]:
+def broken(tmp_path_factory: pytest.TempPathFactory) -> Iterator[BrokenControlPlane]:
     place = tmp_path_factory.mktemp("killed")
     peer = peers.newest()
     with ControlPlane(place / "host", peer) as plane:
@@ -47,7 +47,7 @@ def broken(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Broken]:
         break_database(plane)
         for spare in (plane.data / "member/wal").glob("*.tmp"):
             spare.unlink()  # 64 MiB of nothing, copied for every case otherwise
-        yield Broken(plane, snapshot, peer, copy(plane.root, place / "original"))
+        yield BrokenControlPlane(plane, snapshot, peer, copy(plane.root, place / "original"))
 
 
 def stop(plane: ControlPlane) -> None:
@@ -73,7 +73,7 @@ def copy(source: Path, target: Path) -> Path:
     raise AssertionError(done.stderr)
 
 
-def contend(broken: Broken, chance: random.Random, *, pairs: int = 0, kills: int = 0) -> None:
+def contend(broken: BrokenControlPlane, chance: random.Random, *, pairs: int = 0, kills: int = 0) -> None:
     """Pairs of recoveries of one host at once; and recoveries that are killed at any time, then finished or taken back."""
     plane, host = broken.plane, LocalHost(broken.plane.root)
     for number in range(pairs + kills):
@@ -99,7 +99,7 @@ def contend(broken: Broken, chance: random.Random, *, pairs: int = 0, kills: int
         stop(plane)
 
 
-def recovering(broken: Broken, late_seconds: float) -> subprocess.Popen[bytes]:
+def recovering(broken: BrokenControlPlane, late_seconds: float) -> subprocess.Popen[bytes]:
     """A recovery in a process of its own that plans at once, and begins a little later."""
     words = [broken.plane.root, broken.snapshot, broken.peer.etcd, broken.peer.version, 0, late_seconds]
     return subprocess.Popen([sys.executable, "-m", "tests.crash.recover_then_die", *map(str, words)], cwd=REPOSITORY)

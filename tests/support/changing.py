@@ -1,7 +1,7 @@
 """Files that change while a command reads them: two snapshots of the same shape, and somebody who puts one over the other.
 
 old, new = snapshot_of(b"o"), snapshot_of(b"n")        every page of one fits into the other
-with Meddler(path, new, change, seconds): ...          after so many seconds it changes the file at `path`
+with ConcurrentChange(path, new, change, seconds): ... after so many seconds it changes the file at `path`
 """
 
 from __future__ import annotations
@@ -92,7 +92,7 @@ DAMAGING: tuple[Change, ...] = (overwrite, overwrite_at_once, cut_short)
 HARMLESS: tuple[Change, ...] = (replace, leave_alone)
 
 
-class Meddler:
+class ConcurrentChange:
     """Makes one change on a thread while the `with` block runs, which lasts until it is made."""
 
     def __init__(self, path: Path, content: bytes, change: Change, seconds: float) -> None:

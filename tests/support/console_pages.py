@@ -6,7 +6,7 @@ import base64
 import html
 import re
 
-from tests.support.console_server import Visitor
+from tests.support.console_server import ConsoleClient
 
 
 def text_of(body: str) -> str:
@@ -14,7 +14,7 @@ def text_of(body: str) -> str:
     return " ".join(html.unescape(re.sub(r"<[^>]*>", " ", body)).split())
 
 
-def values_of_secrets(console: Visitor) -> list[str]:
+def values_of_secrets(console: ConsoleClient) -> list[str]:
     """The values of the Secret `opaque`, read past the pages."""
     site = console.console._site
     (book,) = site.books.values()
@@ -25,7 +25,7 @@ def values_of_secrets(console: Visitor) -> list[str]:
     return [base64.b64decode(each).decode() for each in found.json["data"].values() if len(each) > 7]
 
 
-def follow(console: Visitor, target: str) -> str:
+def follow(console: ConsoleClient, target: str) -> str:
     """The text of the page to which `target` leads."""
     answer = console.get(target)
     while answer.status == 303:

@@ -35,7 +35,7 @@ class Answer(NamedTuple):
     body: str
 
 
-class Visitor:
+class ConsoleClient:
     """Requests to a running console. `links` are the tokens that the terminal would show, the present one last."""
 
     def __init__(self, console: Console, port: int, links: list[str]) -> None:
@@ -80,7 +80,7 @@ def site_of(source: Path, state: Path, *, show_secrets: bool = False) -> Site:
 
 
 @contextmanager
-def served(site: Site, environment: Mapping[str, str] | None = None) -> Iterator[Visitor]:
+def served(site: Site, environment: Mapping[str, str] | None = None) -> Iterator[ConsoleClient]:
     """Serve `site` until the block ends."""
     links: list[str] = []
     loop = asyncio.new_event_loop()
@@ -90,7 +90,7 @@ def served(site: Site, environment: Mapping[str, str] | None = None) -> Iterator
     links.append(console.guard.token)
     try:
         port = asyncio.run_coroutine_threadsafe(console.listen(0), loop).result(SECONDS)
-        yield Visitor(console, port, links)
+        yield ConsoleClient(console, port, links)
     finally:
         asyncio.run_coroutine_threadsafe(console.close(), loop).result(SECONDS)
         loop.call_soon_threadsafe(loop.stop)

@@ -29,7 +29,7 @@ from backstay.clock import SystemClock
 from backstay.crypto import read_recipients
 from backstay.durable import LocalDisk
 from backstay.errors import BackstayError
-from backstay.jobs.rotate.places import Place, examine, flaw_of_bytes
+from backstay.jobs.rotate.places import Destination, examine, flaw_of_bytes
 from backstay.jobs.rotate.run import RotateOptions, rotate
 from backstay.jobs.rotate.seal import Sealing
 from backstay.policy.plain_retention import Retention
@@ -43,7 +43,7 @@ CLEAR = ("target-exists", "blob-exists", "import-overtaken")
 
 
 @dataclass
-class Ground:
+class Workspace:
     """Where one command runs: a directory that is made anew from `start` for each case."""
 
     start: Path
@@ -66,7 +66,7 @@ class Ground:
         return self.place / "out" / name
 
 
-Check = Callable[[Ground, int], None]
+Check = Callable[[Workspace, int], None]
 """Given how many runs have said "done" (of a killed one nobody knows: -1)."""
 
 
@@ -74,7 +74,7 @@ Check = Callable[[Ground, int], None]
 class Contest:
     """A command, what must be true afterwards, and how many of two that run at once may succeed."""
 
-    act: Callable[[Ground], int]
+    act: Callable[[Workspace], int]
     check: Check
     winners: tuple[int, ...] = (1,)
     is_sealed: bool = True
@@ -90,20 +90,20 @@ def _caught(function: Callable[[], object]) -> int:
     return 0
 
 
-def _save(ground: Ground) -> int:
-    content = (ground.place / "source.db").read_bytes()
-    return _caught(lambda: save_content(ground.target("saved.db"), content))
+def _save(workspace: Workspace) -> int:
+    content = (workspace.place / "source.db").read_bytes()
+    return _caught(lambda: save_content(workspace.target("saved.db"), content))
 
 
-def _rotate(ground: Ground) -> int:
-    content = (ground.place / "source.db").read_bytes()
-    store = LocalStore(ground.place / "out")
+def _rotate(workspace: Workspace) -> int:
+    content = (workspace.place / "source.db").read_bytes()
+    store = LocalStore(workspace.place / "out")
     wish = RotateOptions(Retention(timedelta(days=30)), Sealing(True, read_recipients((RECIPIENT,), {})))
 
     def act() -> None:
         made = rotate(
-            (Place(store, ground.place / "out"),), source_of(content), wish,
-            staging_parent=ground.place / "out", disk=LocalDisk(), clock=SystemClock(), progress=SilentProgress(),
+            (Destination(store, workspace.place / "out"),), source_of(content), wish,
+            staging_parent=workspace.place / "out", disk=LocalDisk(), clock=SystemClock(), progress=SilentProgress(),
         )  # fmt: skip
         for arrival in made.arrivals:
             if arrival.failure is not None:
@@ -112,22 +112,22 @@ def _rotate(ground: Ground) -> int:
     return _caught(act)
 
 
-def _rotated(ground: Ground, done: int) -> None:
-    held = examine(Place(LocalStore(ground.place / "out"), ground.place / "out")).backups
+def _rotated(workspace: Workspace, done: int) -> None:
+    held = examine(Destination(LocalStore(workspace.place / "out"), workspace.place / "out")).backups
     good = [
         each
         for each in held
-        if each.record is not None and not flaw_of_bytes(LocalStore(ground.place / "out"), each.record)
+        if each.record is not None and not flaw_of_bytes(LocalStore(workspace.place / "out"), each.record)
     ]
     assert len(good) >= done, f"{done} said done, {len(good)} are good"
 
 
-def _one_target(ground: Ground, done: int, *, name: str) -> None:
+def _one_target(workspace: Workspace, done: int, *, name: str) -> None:
     """The target is what a run alone writes, or is not there; beside it is nothing once a run has ended in order."""
-    found = _files(ground.place / "out")
+    found = _files(workspace.place / "out")
     whole = {path: data for path, data in found.items() if path.split("/")[0] == name}
     if done > 0 or whole:
-        assert whole == _wanted(ground.start, name), f"half of it: {sorted(whole)}"
+        assert whole == _wanted(workspace.start, name), f"half of it: {sorted(whole)}"
     if done >= 0:
         assert found == whole, f"left behind: {sorted(found.keys() - whole.keys())}"
 
@@ -143,14 +143,14 @@ def _files(directory: Path) -> dict[str, bytes]:
     }
 
 
-def _points(ground: Ground, done: int, *, name: str = "repository", before: int = 1) -> None:
+def _points(workspace: Workspace, done: int, *, name: str = "repository", before: int = 1) -> None:
     """Every point is whole, and there is one for each run that said "done"."""
-    store = ground.place / name
+    store = workspace.place / name
     if not (store / "backstay.json").exists():
         assert done <= 0
         return
     listed = len(list((store / "manifests").rglob("*"))) if (store / "manifests").exists() else 0
-    assert ground.say("check", store, "--read-data", "--quiet") == 0, f"{listed} manifests"
+    assert workspace.say("check", store, "--read-data", "--quiet") == 0, f"{listed} manifests"
 
 
 CONTESTS: dict[str, Contest] = {
@@ -181,7 +181,7 @@ CONTESTS: dict[str, Contest] = {
 }  # fmt: skip
 
 
-def prepare(directory: Path) -> Ground:
+def prepare(directory: Path) -> Workspace:
     """What all cases begin with: two snapshots, and a sealed repository with one point."""
     start = directory / "start"
     for name in ("out", "tmp", "state", "repository"):
@@ -192,26 +192,28 @@ def prepare(directory: Path) -> Ground:
     cluster.file(start / "source.db")
     cluster.put(b"/registry/configmaps/default/new", CANARY)
     cluster.file(start / "newer.db")
-    ground = Ground(start, start)
+    workspace = Workspace(start, start)
     assert (
-        ground.say("init", start / "repository", "--new-identity", start / "key", "--recovery-kit", start / "kit", "-q")
+        workspace.say(
+            "init", start / "repository", "--new-identity", start / "key", "--recovery-kit", start / "kit", "-q"
+        )
         == 0
     )
-    assert ground.say("backup", start / "repository", "--from", start / "source.db", "--quiet") == 0
-    return Ground(start, directory / "case")
+    assert workspace.say("backup", start / "repository", "--from", start / "source.db", "--quiet") == 0
+    return Workspace(start, directory / "case")
 
 
-def begin(ground: Ground, contest: Contest, number: int) -> int:
+def begin(workspace: Workspace, contest: Contest, number: int) -> int:
     """Let a child act; what it says goes to a file, and its status is that of the command."""
     child = os.fork()
     if child:
         return child
     status = 70
     try:
-        said = os.open(ground.place.parent / f"said-{number}", os.O_CREAT | os.O_WRONLY | os.O_TRUNC, 0o600)
+        said = os.open(workspace.place.parent / f"said-{number}", os.O_CREAT | os.O_WRONLY | os.O_TRUNC, 0o600)
         os.dup2(said, 1)
         os.dup2(said, 2)
-        status = contest.act(ground)
+        status = contest.act(workspace)
     except BaseException:
         traceback.print_exc()
     finally:
@@ -225,47 +227,47 @@ def ended(child: int) -> int:
     return os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
 
 
-def no_secret_in_clear(ground: Ground, contest: Contest) -> None:
+def no_secret_in_clear(workspace: Workspace, contest: Contest) -> None:
     """Nothing that a killed run left behind holds a value that is to be sealed."""
     for place in ("tmp", "state", "repository", *(("out",) if contest.is_sealed else ())):
-        for path, data in _files(ground.place / place).items():
+        for path, data in _files(workspace.place / place).items():
             assert CANARY not in data, f"{place}/{path} holds a value in clear"
 
 
 def contend(name: str, pairs: int, kills: int, seed: int, directory: Path) -> dict[str, int]:
     """Run the cases of one command; the counts say how they ended."""
     assert "grpc" not in sys.modules
-    chance, contest, ground, counts = random.Random(seed), CONTESTS[name], prepare(directory), Counter[str]()
-    ground.anew()
+    chance, contest, workspace, counts = random.Random(seed), CONTESTS[name], prepare(directory), Counter[str]()
+    workspace.anew()
     begun = time.monotonic()
-    assert ended(begin(ground, contest, 0)) == 0, (directory / "said-0").read_text()
+    assert ended(begin(workspace, contest, 0)) == 0, (directory / "said-0").read_text()
     seconds = time.monotonic() - begun
-    shutil.copytree(ground.place, directory / "alone")
+    shutil.copytree(workspace.place, directory / "alone")
     try:
         for _ in range(pairs):
-            ground.anew()
-            first = begin(ground, contest, 1)
+            workspace.anew()
+            first = begin(workspace, contest, 1)
             time.sleep(chance.uniform(0, seconds) * chance.choice((0, 0.1, 1)))
-            second = begin(ground, contest, 2)
+            second = begin(workspace, contest, 2)
             statuses = [ended(first), ended(second)]
             done = statuses.count(0)
             assert done in contest.winners, statuses
             for number, status in enumerate(statuses, 1):
                 said = (directory / f"said-{number}").read_text()
                 assert status == 0 or any(code in said for code in CLEAR), f"{status} without a clear word"
-            contest.check(ground, done)
+            contest.check(workspace, done)
             counts[f"pairs: {done} done"] += 1
         while counts["killed"] < kills:
-            ground.anew()
-            child = begin(ground, contest, 1)
+            workspace.anew()
+            child = begin(workspace, contest, 1)
             time.sleep(chance.uniform(0, seconds * 1.2))
             os.kill(child, signal.SIGKILL)
             was_killed = ended(child) < 0
-            contest.check(ground, -1 if was_killed else 1)
-            no_secret_in_clear(ground, contest)
-            again = ended(begin(ground, contest, 2))
+            contest.check(workspace, -1 if was_killed else 1)
+            no_secret_in_clear(workspace, contest)
+            again = ended(begin(workspace, contest, 2))
             assert again == 0 or "target-exists" in (directory / "said-2").read_text(), again
-            contest.check(ground, int(again == 0))
+            contest.check(workspace, int(again == 0))
             counts["killed"] += was_killed
             counts["refused afterwards, for it was whole"] += was_killed and again != 0
     except AssertionError as problem:

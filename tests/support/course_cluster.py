@@ -95,7 +95,7 @@ spec: {schedule: "0 */6 * * *", keep: 30}
 """
 
 
-class Desk:
+class Kubectl:
     """kubectl at the cluster."""
 
     def __init__(self, plane: ControlPlane, kubernetes: Tool) -> None:
@@ -171,63 +171,63 @@ def make(directory: Path, peer: Peer, kubernetes: Tool) -> None:
         )
         with plane:
             plane.wait_ready()
-            desk = Desk(plane, kubernetes)
-            _live(desk)
+            cli = Kubectl(plane, kubernetes)
+            _live(cli)
             time.sleep(3)
-            _keep(desk, directory / "before.db.xz", Path(scratch) / "before.db")
-            desk.kubectl("delete pods --all -n production --grace-period=0 --force")
-            desk.kubectl("delete namespace production --wait=false")
+            _keep(cli, directory / "before.db.xz", Path(scratch) / "before.db")
+            cli.kubectl("delete pods --all -n production --grace-period=0 --force")
+            cli.kubectl("delete namespace production --wait=false")
             for _ in range(60):
-                desk.kubectl("delete pods --all -n production --grace-period=0 --force", fails=True)
-                if "production" not in desk.kubectl("get namespaces -o name"):
+                cli.kubectl("delete pods --all -n production --grace-period=0 --force", fails=True)
+                if "production" not in cli.kubectl("get namespaces -o name"):
                     break
                 time.sleep(1)
-            _keep(desk, directory / "after.db.xz", Path(scratch) / "after.db")
+            _keep(cli, directory / "after.db.xz", Path(scratch) / "after.db")
 
 
-def _live(desk: Desk) -> None:
-    desk.wait_for(lambda: "default" in desk.kubectl("get serviceaccounts -o name", fails=True), "no ServiceAccount")
-    desk.kubectl("apply -f -", given=NODES)
-    desk.kubectl("apply -f -", given=CLUSTER)
-    desk.kubectl("create deployment nginx --image=nginx")
-    desk.wait_for(lambda: len(desk.pods("default")) == 1, "no pod")
+def _live(cli: Kubectl) -> None:
+    cli.wait_for(lambda: "default" in cli.kubectl("get serviceaccounts -o name", fails=True), "no ServiceAccount")
+    cli.kubectl("apply -f -", given=NODES)
+    cli.kubectl("apply -f -", given=CLUSTER)
+    cli.kubectl("create deployment nginx --image=nginx")
+    cli.wait_for(lambda: len(cli.pods("default")) == 1, "no pod")
     time.sleep(1.5)
-    desk.run_pods("default")
-    desk.kubectl("expose deployment nginx --port=80 --name=web")
-    desk.kubectl("create configmap my-config --from-literal=colour=blue")
-    desk.kubectl("create secret generic db-password --from-literal=username=admin --from-literal=password=password123")
-    desk.kubectl("create namespace production")
-    desk.wait_for(lambda: "default" in desk.kubectl("get sa -n production -o name"), "no ServiceAccount")
-    desk.kubectl("create deployment web --image=registry.example.com/shop/web:1.4 --replicas=2 -n production")
-    desk.kubectl("create deployment api --image=registry.example.com/shop/api:2.0 -n production")
-    desk.wait_for(lambda: len(desk.pods("production")) == 3, "no pods")
-    desk.run_pods("production")
-    desk.kubectl("expose deployment web --port=80 -n production")
-    desk.kubectl("create secret generic db-credentials --from-literal=password=s3cret-of-the-shop -n production")
-    desk.wait_for(lambda: bool(desk.kubectl("get crd backups.example.com -o name", fails=True)), "no kind")
+    cli.run_pods("default")
+    cli.kubectl("expose deployment nginx --port=80 --name=web")
+    cli.kubectl("create configmap my-config --from-literal=colour=blue")
+    cli.kubectl("create secret generic db-password --from-literal=username=admin --from-literal=password=password123")
+    cli.kubectl("create namespace production")
+    cli.wait_for(lambda: "default" in cli.kubectl("get sa -n production -o name"), "no ServiceAccount")
+    cli.kubectl("create deployment web --image=registry.example.com/shop/web:1.4 --replicas=2 -n production")
+    cli.kubectl("create deployment api --image=registry.example.com/shop/api:2.0 -n production")
+    cli.wait_for(lambda: len(cli.pods("production")) == 3, "no pods")
+    cli.run_pods("production")
+    cli.kubectl("expose deployment web --port=80 -n production")
+    cli.kubectl("create secret generic db-credentials --from-literal=password=s3cret-of-the-shop -n production")
+    cli.wait_for(lambda: bool(cli.kubectl("get crd backups.example.com -o name", fails=True)), "no kind")
     time.sleep(3)
-    desk.kubectl("apply -f -", given=PRODUCTION)
+    cli.kubectl("apply -f -", given=PRODUCTION)
     time.sleep(1)
-    desk.kubectl("set image deployment/web web=registry.example.com/shop/web:1.5 -n production")
-    desk.kubectl("scale deployment web --replicas=3 -n production")
-    desk.wait_for(lambda: _rolled_out(desk), "no end of the rollout")
+    cli.kubectl("set image deployment/web web=registry.example.com/shop/web:1.5 -n production")
+    cli.kubectl("scale deployment web --replicas=3 -n production")
+    cli.wait_for(lambda: _rolled_out(cli), "no end of the rollout")
 
 
-def _rolled_out(desk: Desk) -> bool:
+def _rolled_out(cli: Kubectl) -> bool:
     """Whether the new pods run and the old ones are gone; does what a kubelet does for both."""
-    for pod in desk.pods("production"):
+    for pod in cli.pods("production"):
         if pod["metadata"].get("deletionTimestamp"):
-            desk.kubectl(f"delete pod {pod['metadata']['name']} -n production --grace-period=0 --force", fails=True)
-    desk.run_pods("production")
-    pods = desk.pods("production")
+            cli.kubectl(f"delete pod {pod['metadata']['name']} -n production --grace-period=0 --force", fails=True)
+    cli.run_pods("production")
+    pods = cli.pods("production")
     return len(pods) == 4 and all(
         each["status"].get("phase") == "Running" and "web:1.4" not in each["spec"]["containers"][0]["image"]
         for each in pods
     )
 
 
-def _keep(desk: Desk, target: Path, scratch: Path) -> None:
-    desk.save(scratch)
+def _keep(cli: Kubectl, target: Path, scratch: Path) -> None:
+    cli.save(scratch)
     target.write_bytes(lzma.compress(scratch.read_bytes(), preset=9 | lzma.PRESET_EXTREME))
 
 

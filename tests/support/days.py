@@ -3,7 +3,7 @@
     world = World(outages); life = Life(world, tier); life.until(days=90)
 
 Real are the agent, the schedule, the journal's bytes, the metrics, and every decision of retention and verification; simulated
-are the clock, etcd, and what lies at the copies. A cron looks once a minute. `Life` compares what the code says with what
+are the clock, etcd, and what lies at the copies. A cron looks once a minute. `Simulation` compares what the code says with what
 really happened, by the true time, which no clock step changes.
 """
 
@@ -23,7 +23,7 @@ from backstay.jobs.automation.copy import Care, CopyState, Stored
 from backstay.jobs.automation.journal import RunMemory, decode, encode
 from backstay.jobs.automation.metrics import Sample, samples
 from backstay.jobs.automation.promised import Promised, promised
-from backstay.policy.copies import CopyPlace
+from backstay.policy.copies import CopyStorage
 from backstay.policy.retention.decide import Kept, decide, only_oldest
 from backstay.policy.retention.guards import LARGEST_SHARE, Guard, Reach, guards_of
 from backstay.policy.retention.points import Point
@@ -51,7 +51,7 @@ class Outage:
     step: float = 0.0
 
 
-class World:
+class SimulatedClock:
     """The true time, and what is wrong in it. It is a `Clock`, whose wall time can have been stepped."""
 
     def __init__(self, outages: Sequence[Outage] = (), seed: int = 1) -> None:
@@ -122,7 +122,7 @@ class World:
 
 
 @dataclass(slots=True)
-class Held:
+class StoredBackup:
     """A point at a copy: its number, its wall time, its true time (of the reading), and when it was last verified."""
 
     number: int
@@ -137,10 +137,10 @@ class SimulatedCopy:
     """A place with points. `removed` counts what retention took, `longest_unverified` the worst wait that was seen."""
 
     name: str
-    place: CopyPlace
-    world: World
+    place: CopyStorage
+    world: SimulatedClock
     promise: Promised
-    points: list[Held] = field(default_factory=list)
+    points: list[StoredBackup] = field(default_factory=list)
     removed: int = 0
     refused: int = 0
     longest_unverified: timedelta = timedelta(0)
@@ -172,7 +172,7 @@ class SimulatedCopy:
         if self.world.time > self.world.waited_until:
             raise errors.COPY_LATE.error("too late", where=self.name)
         self._numbers += 1
-        self.points.append(Held(self._numbers, taken, read, self.world.true(self.world.time)))
+        self.points.append(StoredBackup(self._numbers, taken, read, self.world.true(self.world.time)))
         return Stored(str(self._numbers), 1000)
 
     def care(self, now: datetime, last: datetime | None) -> Care:
@@ -221,29 +221,29 @@ class SimulatedCopy:
 
 
 PLACES = {
-    "near": CopyPlace("storage.fra", "fra", object_store=False, plain=False),
-    "far": CopyPlace("s3.ams", "ams", object_store=True, plain=False),
-    "files": CopyPlace("this host", "fra", object_store=False, plain=True),
+    "near": CopyStorage("storage.fra", "fra", object_store=False, plain=False),
+    "far": CopyStorage("s3.ams", "ams", object_store=True, plain=False),
+    "files": CopyStorage("this host", "fra", object_store=False, plain=True),
 }
 
 
 @dataclass(frozen=True, slots=True)
-class Good:
+class SavedSnapshot:
     """A reading that at least one copy has: when it was taken, and when the first copy had it; true times."""
 
     taken: float
     ended: float
 
 
-class Life:
+class Simulation:
     """A cluster's days. `watch` is called after every run with its report and the metrics."""
 
-    def __init__(self, world: World, tier: Tier, paces: Mapping[str, timedelta] | None = None) -> None:
+    def __init__(self, world: SimulatedClock, tier: Tier, paces: Mapping[str, timedelta] | None = None) -> None:
         self.world = world
         self.promise = promised("prod", "fra", tier, paces=paces)
         self.copies = {name: SimulatedCopy(name, place, world, self.promise) for name, place in PLACES.items()}
         self.memory = RunMemory()
-        self.goods: list[Good] = []
+        self.goods: list[SavedSnapshot] = []
         self.runs = 0
         self.metrics: dict[tuple[str, ...], float] = {}
         self.watch: Callable[[AgentReport], None] = lambda report: None
@@ -293,7 +293,7 @@ class Life:
         if stored:
             newest = [self.copies[name].points[-1] for name in stored]
             first = min((each.stored - BEGIN).total_seconds() for each in newest)
-            self.goods.append(Good(min(each.true for each in newest) - 30, first))
+            self.goods.append(SavedSnapshot(min(each.true for each in newest) - 30, first))
 
     def _check_success(self, before: Mapping[tuple[str, ...], float], report: AgentReport) -> None:
         """Metrics of success move with a success and with nothing else."""

@@ -22,7 +22,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from types import TracebackType
-from typing import Self
+from typing import Any, Protocol, Self
 
 from tests.support.peers import Peer
 
@@ -409,3 +409,9 @@ class EtcdCluster:
             initial_cluster=self.initial_cluster,
             extra_args=self.extra_args,
         )
+
+
+class StartEtcd(Protocol):
+    """Start an etcd that ends with the test. Takes what `EtcdProcess` takes; the directory is new unless given."""
+
+    def __call__(self, peer: Peer, data_dir: Path | None = None, **settings: Any) -> EtcdProcess: ...

@@ -46,14 +46,14 @@ class Break:
 
 
 @dataclass(frozen=True, slots=True)
-class Say:
+class ScriptedMessage:
     """One message of the test's own."""
 
     remaining: int
     blob: bytes
 
 
-Step = Send | Stall | Break | Say
+Step = Send | Stall | Break | ScriptedMessage
 
 
 def chunks_of(content: bytes) -> list[rpc.SnapshotResponse]:
@@ -146,7 +146,7 @@ class FakeMember:
                 case Send(count):
                     for _, message in zip(range(count if count is not None else 1 << 30), honest, strict=False):
                         yield message
-                case Say(remaining, blob):
+                case ScriptedMessage(remaining, blob):
                     yield rpc.SnapshotResponse(remaining_bytes=remaining, blob=blob)
                 case Stall():
                     self.reached.set()

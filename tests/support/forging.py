@@ -25,15 +25,15 @@ from backstay.repository.records import StoredRecord
 from backstay.repository.repository import new_epoch, open_repository, sha256_text
 from backstay.repository.run.reader import RunReader
 from backstay.repository.run.writer import RunFacts, write_records
-from tests.support.retaining import Maintained
+from tests.support.retaining import MaintainedRepository
 
 
 class Forger:
     """Somebody with `key` at `place`. His clock says what he likes."""
 
-    def __init__(self, place: Maintained, key: SigningKey, *, seed: int = 99) -> None:
-        self._place, self._key, self._source = place, key, random.Random(seed)
-        self.repository = open_repository(place.store, ())
+    def __init__(self, repo: MaintainedRepository, key: SigningKey, *, seed: int = 99) -> None:
+        self._place, self._key, self._source = repo, key, random.Random(seed)
+        self.repository = open_repository(repo.store, ())
         self.forged: set[str] = set()
 
     def lineages(self) -> tuple[Lineage, ...]:

@@ -18,7 +18,7 @@ from backstay.jobs.points.restore import plan_restore, restore
 from backstay.repository.points.memory import encode_memory
 from backstay.telemetry import SilentProgress
 from tests.support.backing_up import small_history
-from tests.support.retaining import Maintained
+from tests.support.retaining import MaintainedRepository
 
 
 def write(directory: Path) -> None:
@@ -26,37 +26,39 @@ def write(directory: Path) -> None:
     expected: dict[str, list[dict[str, object]]] = {}
     for name in ("sealed", "plaintext"):
         (directory / name).mkdir()
-        place = Maintained(seed=11, plaintext=name == "plaintext", spill=directory, store=LocalStore(directory / name))
+        repo = MaintainedRepository(
+            seed=11, plaintext=name == "plaintext", spill=directory, store=LocalStore(directory / name)
+        )
         cluster = small_history()
         cluster.put(b"doomed", b"1")
-        place.back_up(cluster)
+        repo.back_up(cluster)
         fork = cluster.copy()
         cluster.delete(b"doomed")
         cluster.write([(b"a", b"new"), (b"b", b"also new"), (b"a/b", None)])
         cluster.compact(cluster.revision)
-        place.back_up(cluster)
+        repo.back_up(cluster)
         cluster.put(b"/registry/pods/one", b"x" * 3000)
-        place.back_up(cluster)
-        assert place.memory is not None
-        memory = replace(place.memory)
+        repo.back_up(cluster)
+        assert repo.memory is not None
+        memory = replace(repo.memory)
         fork.put(b"a", b"another history")
         fork.put(b"b", b"another history")
         fork.put(b"c", b"another history")
-        place.back_up(fork)
-        place.expire(place.catalogue().points[1:2])
-        place.fade(place.catalogue().points[:1])
-        assert place.merge().rows == 1
+        repo.back_up(fork)
+        repo.expire(repo.catalogue().points[1:2])
+        repo.fade(repo.catalogue().points[:1])
+        assert repo.merge().rows == 1
         # The files have this machine's times.
-        place.now = SystemClock().now() + timedelta(days=9)
-        assert place.sweep().points
+        repo.now = SystemClock().now() + timedelta(days=9)
+        assert repo.sweep().points
         (directory / f"memory-{name}").write_bytes(b"".join(encode_memory(memory)))
-        (directory / "identity").write_text(place.recovery.secret + "\n")
+        (directory / "identity").write_text(repo.recovery.secret + "\n")
         expected[name] = []
-        for point in place.catalogue().points:
-            reader, target = place.reader(point), directory / "restored"
+        for point in repo.catalogue().points:
+            reader, target = repo.reader(point), directory / "restored"
             restored = restore(
                 reader, plan_restore(reader, target),
-                disk=LocalDisk(), clock=SystemClock(), entropy=place.entropy, progress=SilentProgress(),
+                disk=LocalDisk(), clock=SystemClock(), entropy=repo.entropy, progress=SilentProgress(),
             )  # fmt: skip
             target.unlink()
             facts = reader.facts

@@ -20,7 +20,7 @@ from urllib.parse import parse_qs, unquote, urlsplit
 from xml.sax.saxutils import escape
 
 
-class Stored(NamedTuple):
+class StoredObject(NamedTuple):
     """One object."""
 
     content: bytes
@@ -37,7 +37,7 @@ class GoogleStandIn:
     BUCKET, TOKEN, PAGE = "backups", "not-a-secret-at-all", 10
 
     def __init__(self) -> None:
-        self.objects: dict[str, Stored] = {}
+        self.objects: dict[str, StoredObject] = {}
         self.uploads: dict[str, dict[int, bytes]] = {}
         self.lock = threading.Lock()
         stand_in = self
@@ -112,7 +112,7 @@ class _Handler(BaseHTTPRequestHandler):
     def _put(self, name: str, query: dict[str, str], body: bytes) -> None:
         if "uploadId" in query:
             self.service.uploads[query["uploadId"]][int(query["partNumber"])] = body
-            self._answer(200, ETag=Stored(body, datetime.now(UTC)).etag)
+            self._answer(200, ETag=StoredObject(body, datetime.now(UTC)).etag)
         elif self.headers.get("x-goog-if-generation-match") == "0" and name in self.service.objects:
             self._refuse(412, "PreconditionFailed", "At least one of the pre-conditions you specified did not hold.")
         else:
@@ -134,7 +134,7 @@ class _Handler(BaseHTTPRequestHandler):
             self._answer(200, f"<CompleteMultipartUploadResult>{inside}</CompleteMultipartUploadResult>".encode())
 
     def _store(self, name: str, content: bytes) -> None:
-        self.service.objects[name] = Stored(content, datetime.now(UTC))
+        self.service.objects[name] = StoredObject(content, datetime.now(UTC))
 
     def _get(self, name: str, query: dict[str, str], body: bytes) -> None:
         if (found := self.service.objects.get(name)) is None:

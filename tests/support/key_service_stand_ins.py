@@ -23,7 +23,7 @@ from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 
-class Asked(NamedTuple):
+class ReceivedRequest(NamedTuple):
     """One request that came in: what for, and bound to what."""
 
     operation: str
@@ -40,7 +40,7 @@ class _StandIn:
 
     def __init__(self) -> None:
         self.busy = 0
-        self.requests: list[Asked] = []
+        self.requests: list[ReceivedRequest] = []
         self.cipher = AESGCM(bytes(range(32)))
         stand_in = self
 
@@ -139,7 +139,7 @@ class AwsKmsStandIn(_StandIn):
         asked = json.loads(body)
         operation = headers["X-Amz-Target"].removeprefix("TrentService.")
         bound = json.dumps(asked["EncryptionContext"], sort_keys=True)
-        self.requests.append(Asked(operation, bound))
+        self.requests.append(ReceivedRequest(operation, bound))
         named = self._alias_of if asked.get("KeyId") == self.ALIAS else asked.get("KeyId")
         if named not in (self.ARN, self.NEWER_ARN, None):
             return 400, {"__type": "NotFoundException", "message": f"Key '{named}' does not exist"}
@@ -216,7 +216,7 @@ class VaultStandIn(_StandIn):
             return 403, {"errors": ["1 error occurred:\n\t* permission denied\n\n"]}
         asked = json.loads(body)
         bound = base64.b64decode(asked["associated_data"]).decode()
-        self.requests.append(Asked(found[1], bound))
+        self.requests.append(ReceivedRequest(found[1], bound))
         if found[1] == "encrypt":
             sealed = base64.b64encode(self.seal(base64.b64decode(asked["plaintext"]), bound)).decode()
             return 200, {"data": {"ciphertext": f"vault:v1:{sealed}", "key_version": 1}}

@@ -23,7 +23,7 @@ CASES = [name for name in kubernetes_cases.NAMES if (ROOT / name / "kubectl").is
 AGE = re.compile(r"(?<![\w.-])(\d+[smhdy])+(?![\w.-])")
 
 
-class Printed(NamedTuple):
+class RecordedOutput(NamedTuple):
     """One file of kubectl's: what was asked for, when, and what came."""
 
     name: str
@@ -69,12 +69,12 @@ def cluster(name: str) -> Cluster:
     return Cluster(name)
 
 
-def printed(name: str, ending: str) -> Iterator[Printed]:
+def printed(name: str, ending: str) -> Iterator[RecordedOutput]:
     directory = ROOT / name / "kubectl"
     for file, facts in json.loads((directory / "INDEX.json").read_bytes()).items():
         if file.endswith(ending):
             at = datetime.fromisoformat(facts["printedAt"])
-            yield Printed(file, facts["args"][1:], at, (directory / file).read_text("utf-8"))
+            yield RecordedOutput(file, facts["args"][1:], at, (directory / file).read_text("utf-8"))
 
 
 def without_ages(text: str) -> list[str]:

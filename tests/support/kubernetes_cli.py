@@ -18,7 +18,7 @@ SETTLE_SECONDS = 120.0
 COMMAND_SECONDS = 300.0
 
 
-class Desk:
+class ClusterCli:
     """An administrator's commands at one cluster."""
 
     def __init__(self, plane: ControlPlane, kubernetes: Tool) -> None:

@@ -33,7 +33,7 @@ from backstay.kube.compare import Change, ObjectChange, shown
 from backstay.kube.compare.sets import differences
 from backstay.kube.decode import ObjectDecoder
 from backstay.kube.encryption import read_configuration
-from backstay.kube.exporting import Surroundings, applicable, left_out, sort_key
+from backstay.kube.exporting import ExportContext, applicable, left_out, sort_key
 from backstay.kube.keys import Layout
 from backstay.kube.printing.json_text import compact_json, json_of
 from backstay.kube.printing.yaml_text import yaml_of
@@ -68,7 +68,7 @@ def corpus() -> list[KeyValue]:
     return items
 
 
-class Spoiler:
+class ValueMutator:
     """Makes hostile values of good ones."""
 
     def __init__(self, items: list[KeyValue], seed: int) -> None:
@@ -173,7 +173,7 @@ def _varint(number: int) -> bytes:
     return bytes(out)
 
 
-class Examiner:
+class ValueExerciser:
     """Does everything with a value that backstay does with an object."""
 
     def __init__(self) -> None:
@@ -219,13 +219,13 @@ def _compare(before: KubernetesObject, after: KubernetesObject) -> None:
 
 
 def _export(before: KubernetesObject, after: KubernetesObject) -> None:
-    everything = Surroundings(
+    everything = ExportContext(
         exists=lambda *_: True,
         has_selector=lambda *_: True,
         lives_in_target=lambda *_: True,
         has_volume=lambda *_: True,
     )
-    for surroundings in (Surroundings(), everything):
+    for surroundings in (ExportContext(), everything):
         if left_out(after.identity, after.json, surroundings) is None and after.json is not None:
             ready = applicable(after.identity, after.json, surroundings)
             (yaml_of if after.mod_revision % 8 == 1 else json_of)(ready).encode()
@@ -270,11 +270,11 @@ def main() -> int:
     options = parser.parse_args()
     resource.setrlimit(resource.RLIMIT_AS, (MEMORY, MEMORY))
     signal.signal(signal.SIGALRM, _too_slow)
-    items, examiner = corpus(), Examiner()
+    items, examiner = corpus(), ValueExerciser()
     deadline, seed, values, failures = time.monotonic() + options.seconds, options.seed, 0, 0
     slowest = 0.0
     while time.monotonic() < deadline:
-        for number, (good, hostile) in enumerate(Spoiler(items, seed).items(options.count)):
+        for number, (good, hostile) in enumerate(ValueMutator(items, seed).items(options.count)):
             begun = time.monotonic()
             signal.alarm(SECONDS)
             try:

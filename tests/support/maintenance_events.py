@@ -9,7 +9,7 @@ from typing import Any
 from backstay.blobs.contract import BlobStore
 from backstay.repository.points.continuing import BaseRule
 from tests.support.backing_up import Cluster, small_history
-from tests.support.retaining import Maintained
+from tests.support.retaining import MaintainedRepository
 
 LONG = BaseRule(timedelta(days=9000), 1e9)
 WORDS = ("expire", "fade")
@@ -51,23 +51,23 @@ def nothing() -> None:
     """What happens where nothing does."""
 
 
-def ready(step: str, *, plaintext: bool = False) -> tuple[Maintained, Cluster]:
+def ready(step: str, *, plaintext: bool = False) -> tuple[MaintainedRepository, Cluster]:
     """A repository in which `step` has something to do."""
-    place, cluster = Maintained(plaintext=plaintext), small_history()
+    repo, cluster = MaintainedRepository(plaintext=plaintext), small_history()
     for number in range(5):
         cluster.put(b"number", b"%d" % number)
         cluster.put(b"number", b"%d again" % number)
         cluster.put(b"other-%d" % (number % 2), b"x")
         cluster.compact(cluster.revision - 3)  # so that each point has a history that no other needs
-        place.back_up(cluster, rule=LONG)
+        repo.back_up(cluster, rule=LONG)
     if step in WORDS:
-        return place, cluster
-    points = place.catalogue().points
-    place.expire([points[0], points[2], points[3]])
-    place.fade([points[1]])
+        return repo, cluster
+    points = repo.catalogue().points
+    repo.expire([points[0], points[2], points[3]])
+    repo.fade([points[1]])
     if step == "merge":
-        return place, cluster
-    place.merge()
-    place.store.put("runs/" + points[0].lineage + "/state/2026/11/25/" + "0" * 16 + "-" + "0" * 64, b"an orphan")
-    place.pass_time(days=8)
-    return place, cluster
+        return repo, cluster
+    repo.merge()
+    repo.store.put("runs/" + points[0].lineage + "/state/2026/11/25/" + "0" * 16 + "-" + "0" * 64, b"an orphan")
+    repo.pass_time(days=8)
+    return repo, cluster

@@ -1,6 +1,6 @@
 """A repository of as many points as wanted, made of manifests alone: its runs are names with a byte behind them.
 
-    crowd = Crowd(lineages=4); crowd.repository()       12 points in each lineage, some merged, held, verified, tagged
+    LargeRepository(lineages=4).repository()       12 points in each lineage, some merged, held, verified, tagged
 
 And the work of a call, counted in steps of the interpreter: the same on every machine, however busy.
 """
@@ -34,13 +34,13 @@ from backstay.repository.lineage.manifest import (
 from backstay.repository.notes.facts import Fact, PointFact, put_fact
 from backstay.repository.repository import Repository, new_epoch
 from backstay.repository.retention.holds import put_hold, release_hold
-from tests.support.backing_up import BEGIN, Place
+from tests.support.backing_up import BEGIN, SampleRepository
 
 POINTS = 12
 """Of each lineage."""
 
 
-class Crowd(Place):
+class LargeRepository(SampleRepository):
     """Every lineage is of a cluster of its own, with a key of its own. Its points are a quarter of an hour apart."""
 
     def __init__(self, *, lineages: int) -> None:
@@ -105,19 +105,19 @@ _COUNTED = re.compile(
 
 
 @dataclass(slots=True)
-class Work:
+class StepCounts:
     """How many steps were done."""
 
     steps: int = 0
 
 
 @contextmanager
-def counted() -> Iterator[Work]:
+def counted() -> Iterator[StepCounts]:
     """Count what the block does in the product's own loops; each document is read once, and that is left out.
 
     Whoever traces already, a debugger or a coverage tool, waits meanwhile.
     """
-    work, before = Work(), sys.gettrace()
+    work, before = StepCounts(), sys.gettrace()
 
     def trace(frame: FrameType, event: str, _: Any) -> Callable[..., Any] | None:
         if event == "call" and not _COUNTED.search(frame.f_code.co_filename):
@@ -134,7 +134,7 @@ def counted() -> Iterator[Work]:
         sys.settrace(before)
 
 
-def growth(act: Callable[[Crowd, Repository], object]) -> float:
+def growth(act: Callable[[LargeRepository, Repository], object]) -> float:
     """How many times the work of `act` grows when there are four times as many points."""
     few, many = _crowds()
     steps = []
@@ -146,10 +146,10 @@ def growth(act: Callable[[Crowd, Repository], object]) -> float:
     return steps[2] / steps[1]
 
 
-_made: list[Crowd] = []
+_made: list[LargeRepository] = []
 
 
-def _crowds() -> list[Crowd]:
+def _crowds() -> list[LargeRepository]:
     if not _made:
-        _made.extend((Crowd(lineages=5), Crowd(lineages=20)))
+        _made.extend((LargeRepository(lineages=5), LargeRepository(lineages=20)))
     return _made

@@ -30,7 +30,7 @@ _LISTENING = "0A"
 
 
 @dataclass(slots=True)
-class Look:
+class Observations:
     """What he has seen: the place, and which canary; and how often he has looked at everything."""
 
     seen: list[str] = field(default_factory=list)
@@ -38,11 +38,11 @@ class Look:
 
 
 @contextmanager
-def onlooker(canaries: Iterable[bytes], places: Sequence[Path] = ()) -> Iterator[Look]:
-    """Look until the block ends; then `Look` is filled in."""
+def onlooker(canaries: Iterable[bytes], places: Sequence[Path] = ()) -> Iterator[Observations]:
+    """Look until the block ends; then `Observations` is filled in."""
     wanted = json.dumps({"canaries": [each.hex() for each in canaries], "places": [str(each) for each in places]})
     command = [sys.executable, __file__, wanted]
-    look = Look()
+    look = Observations()
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
         assert process.stdout is not None
         assert process.stdout.readline() == b"looking\n"

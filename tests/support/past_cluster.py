@@ -14,7 +14,7 @@ from backstay.blobs.local import LocalStore
 from backstay.formats.mvcc import KeyValue, Record
 from backstay.repository.notes.facts import Fact, PointFact, put_fact
 from backstay.snapshot.opened import open_file
-from tests.support.backing_up import Cluster, Place
+from tests.support.backing_up import Cluster, SampleRepository
 
 SNAPSHOT = Path(__file__).resolve().parents[1] / "data/kubernetes/k1.37.2-disaster/snapshot.db.xz"
 DISASTER = 2226
@@ -49,15 +49,15 @@ class Replay(Cluster):
 
 def past_cluster(
     directory: Path, *, backups: int, now: datetime | None = None, hole: bool = True, cluster: str = "prod"
-) -> Place:
+) -> SampleRepository:
     """Make the repository in `directory`, without encryption. The last backup is two hours old at `now`."""
     now = (now or datetime.now(UTC)).replace(microsecond=0)
     store = snapshot(directory / "all.db")
     with open_file(store) as opened:
         replay = Replay([each for each in opened.records() if each.revision.main > 0])
     store.unlink()
-    place = Place(LocalStore(directory), plaintext=True, spill=directory.parent)
-    place.cluster = cluster
+    repo = SampleRepository(LocalStore(directory), plaintext=True, spill=directory.parent)
+    repo.cluster = cluster
     begin, every = now - timedelta(hours=2 + 6 * (backups - 1)), timedelta(hours=6)
     last = replay._left[0].revision.main
     facts = []
@@ -67,10 +67,10 @@ def past_cluster(
         replay.go_to(share)
         if hole and number in range(backups // 3, backups // 3 + 5) and backups > 20:
             continue
-        place.now = begin + number * every
-        point = place.back_up(replay).manifest
+        repo.now = begin + number * every
+        point = repo.back_up(replay).manifest
         level = "listed" if number == backups - 1 and backups % 2 else LEVELS[number % len(LEVELS)]
-        facts.append((place.clock.time, PointFact(point.lineage, point.sequence, level, level, 300)))
+        facts.append((repo.clock.time, PointFact(point.lineage, point.sequence, level, level, 300)))
     for time, fact in facts:
-        put_fact(place.repository(), Fact(time, "etcd 3.7.3", (fact,)), place.writer, place.entropy)
-    return place
+        put_fact(repo.repository(), Fact(time, "etcd 3.7.3", (fact,)), repo.writer, repo.entropy)
+    return repo

@@ -12,7 +12,7 @@ from backstay.cli.main import run
 from tests.support.backing_up import Cluster
 
 
-class Desk:
+class RepositoryCli:
     """A directory with a repository's place, keys and state, and the commands with it."""
 
     def __init__(self, directory: Path, capsys: pytest.CaptureFixture[str]) -> None:

@@ -7,7 +7,7 @@ from datetime import timedelta
 from pathlib import Path
 
 from backstay.repository.points.continuing import BaseRule
-from tests.support.backing_up import Cluster, Element, Place, normalised
+from tests.support.backing_up import Cluster, Element, SampleRepository, normalised
 
 HISTORIES = 60
 KEYS = [
@@ -25,26 +25,26 @@ KEYS = [
 def check_history(seed: int, tmp_path: Path) -> None:
     """Back up one random history at random moments, and compare every backup with the cluster."""
     source = random.Random(seed)
-    place, cluster = Place(seed=seed, spill=tmp_path, plaintext=seed % 9 == 0), Cluster()
+    repo, cluster = SampleRepository(seed=seed, spill=tmp_path, plaintext=seed % 9 == 0), Cluster()
     kept: list[tuple[str, list[Element], dict[bytes, bytes], list[tuple[bytes, bytes, bytes]], int]] = []
     for _ in range(source.randrange(3, 9)):
         for _ in range(source.randrange(0, 40)):
             step(cluster, source)
         if source.random() < 0.1:
-            place.memory = None  # the state directory is lost
+            repo.memory = None  # the state directory is lost
         rule = BaseRule(timedelta(hours=source.choice((1, 24))), source.choice((0.5, 8.0)))
-        point = place.back_up(cluster, rule=rule)
+        point = repo.back_up(cluster, rule=rule)
         kept.append(
             (point.manifest.id, normalised(cluster), cluster.live(), list(cluster.entries()), cluster.hash_kv())
         )
-    points = {each.id: each for each in place.catalogue().points}
+    points = {each.id: each for each in repo.catalogue().points}
     assert list(points) == [each[0] for each in kept]
     for identifier, elements, live, entries, hash_kv in kept:
         point = points[identifier]
-        assert place.elements(point) == elements, f"{identifier} of seed {seed}"
-        assert place.live(point) == live
-        assert list(place.reader(point).entries()) == entries
-        assert place.reader(point).facts.hash_kv.hash == hash_kv
+        assert repo.elements(point) == elements, f"{identifier} of seed {seed}"
+        assert repo.live(point) == live
+        assert list(repo.reader(point).entries()) == entries
+        assert repo.reader(point).facts.hash_kv.hash == hash_kv
 
 
 def step(cluster: Cluster, source: random.Random) -> None:

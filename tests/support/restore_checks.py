@@ -9,9 +9,8 @@ from pathlib import Path
 from typing import Any
 
 from backstay.snapshot.restore import Changes
-from tests.conftest import StartEtcd
 from tests.support import golden, peers
-from tests.support.etcd_process import EtcdCluster, EtcdProcess
+from tests.support.etcd_process import EtcdCluster, EtcdProcess, StartEtcd
 from tests.support.restoring import Restored, golden_snapshot, restore_all, restore_one
 
 BUMPED = Changes(clear_alarms=True)

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from backstay.durable import Disk, LocalDisk
-from backstay.jobs.points.restore import DirectoryWish
+from backstay.jobs.points.restore import DataDirOptions
 from backstay.snapshot.restore import (
     Changes,
     NewCluster,
@@ -95,6 +95,6 @@ def _restore(
     return Restored(plan, result)
 
 
-def one_directory(target: Path) -> DirectoryWish:
+def one_directory(target: Path) -> DataDirOptions:
     """The data directory of a cluster of one member."""
-    return DirectoryWish(new_cluster(), (Target(DEFAULT_NAME, target),))
+    return DataDirOptions(new_cluster(), (Target(DEFAULT_NAME, target),))

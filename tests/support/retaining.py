@@ -1,6 +1,7 @@
 """A repository that is maintained, with a clock that is set: for tests of marks, merges and sweeps.
 
-    kept = Maintained(); kept.back_up(cluster); kept.expire(points); kept.fade(points); kept.pass_time(hours=25); kept.merge()
+    kept = MaintainedRepository()
+    kept.back_up(cluster); kept.expire(points); kept.fade(points); kept.pass_time(hours=25); kept.merge()
     kept.sweep()
 
 Every point is remembered with what the cluster held; `assert_all_restore` compares each that is listed.
@@ -27,14 +28,14 @@ from backstay.repository.points.reading import PointReader
 from backstay.repository.repository import Repository, open_repository
 from backstay.repository.retention.pins import TTL
 from backstay.telemetry import SilentProgress
-from tests.support.backing_up import Cluster, Element, Place, SetClock, normalised
+from tests.support.backing_up import Cluster, Element, SampleRepository, SetClock, normalised
 from tests.support.memory_store import MemoryStore
 
 GRACE = timedelta(hours=24)
 assert TTL < GRACE
 
 
-class Maintained(Place):
+class MaintainedRepository(SampleRepository):
     """A place whose points are remembered; its time goes only when it is told to, a quarter of an hour with each backup."""
 
     def __init__(

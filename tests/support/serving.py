@@ -46,7 +46,7 @@ def on_a_loop(test: Callable[[], Coroutine[Any, Any, None]]) -> None:
 
 
 @dataclass
-class Served:
+class RecordingServer:
     """A server with a recording handler."""
 
     server: StoreServer
@@ -66,20 +66,20 @@ class Served:
 
 @asynccontextmanager
 async def serving(
-    answers: Callable[[Served, list[Call]], tuple[list[Reply], Sequence[bytes]]] | None = None,
+    answers: Callable[[RecordingServer, list[Call]], tuple[list[Reply], Sequence[bytes]]] | None = None,
     *,
     listeners: Sequence[Listener] = (Listener("127.0.0.1", 0),),
     journal: HeldJournal | None = None,
     statistics: Statistics | None = None,
     native: bool | None = None,
     **options: Any,
-) -> AsyncIterator[Served]:
+) -> AsyncIterator[RecordingServer]:
     """A server that answers with `answers` (by default as `answering` says), stopped at the end."""
     handler = RecordingHandler()
     journal = journal or QuickJournal()
     made_of = ServerOptions(IDENTITY, tuple(listeners), native=is_native if native is None else native, **options)
     server = StoreServer(handler, journal, statistics or NoStatistics(), made_of)
-    served = Served(server, handler, journal)
+    served = RecordingServer(server, handler, journal)
     made = answers or answering
     handler.answers = lambda calls: made(served, calls)
     await server.start()
@@ -89,7 +89,7 @@ async def serving(
         await server.stop(0)
 
 
-def answering(served: Served, calls: list[Call]) -> tuple[list[Reply], Sequence[bytes]]:
+def answering(served: RecordingServer, calls: list[Call]) -> tuple[list[Reply], Sequence[bytes]]:
     """Puts are journalled; Txn is refused; a Lock waits; streams say back what they hear, and end when it ends."""
     replies: list[Reply] = []
     entries: list[bytes] = []

@@ -9,15 +9,17 @@ from typing import Any
 from backstay.crypto.signing import SigningKey, parse_object, sign_document
 from backstay.repository import names
 from backstay.repository.trust.documents import Trust, encode_trust
-from tests.support.backing_up import Place
+from tests.support.backing_up import SampleRepository
 from tests.support.memory_store import MemoryStore
 
 
-def resigned(place: Place, name: str, key: SigningKey, change: Callable[[dict[str, Any]], None]) -> MemoryStore:
+def resigned(
+    repo: SampleRepository, name: str, key: SigningKey, change: Callable[[dict[str, Any]], None]
+) -> MemoryStore:
     """The repository with one document changed and signed again."""
     store = MemoryStore()
-    for blob in place.store.list():
-        data = b"".join(place.store.get(blob.name))
+    for blob in repo.store.list():
+        data = b"".join(repo.store.get(blob.name))
         if blob.name == name:
             fields = parse_object(data.split(b"\n")[0], name)
             change(fields)
@@ -26,8 +28,8 @@ def resigned(place: Place, name: str, key: SigningKey, change: Callable[[dict[st
     return store
 
 
-def with_trust(place: Place, change: Callable[[Trust], Trust]) -> None:
+def with_trust(repo: SampleRepository, change: Callable[[Trust], Trust]) -> None:
     """Put the next trust document."""
-    before = place.repository().trust
+    before = repo.repository().trust
     after = change(replace(before, number=before.number + 1))
-    place.store.put(names.trust(after.number), encode_trust(after, place.repository().id, before.sha256, place.root))
+    repo.store.put(names.trust(after.number), encode_trust(after, repo.repository().id, before.sha256, repo.root))

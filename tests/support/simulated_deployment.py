@@ -15,14 +15,14 @@ from backstay.jobs.automation.promised import promised
 from backstay.jobs.automation.repository_copy import RepositoryCopy, Tools
 from backstay.jobs.backup.reading import ReadCluster
 from backstay.jobs.backup.state import WriterState
-from backstay.jobs.rotate.places import Place as PlainPlace
+from backstay.jobs.rotate.places import Destination as PlainPlace
 from backstay.jobs.rotate.seal import Sealing
 from backstay.policy.tiers import BUILT_IN, Tier
 from backstay.repository.repository import Repository, open_repository
 from backstay.snapshot.save import SnapshotSource, save
 from backstay.telemetry import SilentProgress
-from tests.support.backing_up import Cluster, Place, entropy_of
-from tests.support.days import DAY, DOWN, FULL, PLACES, Outage, World
+from tests.support.backing_up import Cluster, SampleRepository, entropy_of
+from tests.support.days import DAY, DOWN, FULL, PLACES, Outage, SimulatedClock
 from tests.support.memory_store import MemoryStore
 from tests.support.saving import answering, chunks_of
 
@@ -37,10 +37,10 @@ OUTAGES = (
 TIER = BUILT_IN["production"]
 
 
-class Troubled(MemoryStore):
+class OutageStore(MemoryStore):
     """A store of the world: down or full when the world says so."""
 
-    def __init__(self, name: str, world: World) -> None:
+    def __init__(self, name: str, world: SimulatedClock) -> None:
         super().__init__(world)
         self._name, self._world = name, world
 
@@ -63,18 +63,19 @@ class Troubled(MemoryStore):
         return super().list(prefix)
 
 
-class Estate:
+class SimulatedDeployment:
     """A cluster, two repositories and a place of plain files."""
 
     def __init__(self, directory: Path, tier: Tier = TIER, outages: Sequence[Outage] = OUTAGES) -> None:
-        self.world = World(outages)
+        self.world = SimulatedClock(outages)
         self.directory = directory
         self.cluster = Cluster()
         self.promise = promised("prod", "fra", tier)
         self.repositories = {
-            name: Place(Troubled(name, self.world), seed=number) for number, name in enumerate(("near", "far"), 1)
+            name: SampleRepository(OutageStore(name, self.world), seed=number)
+            for number, name in enumerate(("near", "far"), 1)
         }
-        self.files = Troubled("files", self.world)
+        self.files = OutageStore("files", self.world)
         self.tools = Tools(self.world, entropy_of(7), directory, SilentProgress())
 
     def copies(self, *, readable: bool) -> list[RepositoryCopy | PlainCopy]:
@@ -95,13 +96,13 @@ class Estate:
         )
         return found
 
-    def _repository_copy(self, name: str, place: Place, *, readable: bool) -> RepositoryCopy:
+    def _repository_copy(self, name: str, repo: SampleRepository, *, readable: bool) -> RepositoryCopy:
         @contextmanager
         def opened() -> Iterator[Repository]:
-            yield open_repository(place.store, (place.operator,) if readable else ())
+            yield open_repository(repo.store, (repo.operator,) if readable else ())
 
         def state_of(repository: Repository) -> WriterState:
-            key: SigningKey = place.writer
+            key: SigningKey = repo.writer
             return WriterState(self.directory / "state", repository.id, LocalDisk(), key)
 
         return RepositoryCopy(

@@ -31,7 +31,7 @@ import trustme
 from backstay.cli.main import run
 from backstay.clock import SystemClock
 from backstay.cluster.agreement import HashPromise, agreed
-from backstay.cluster.sealing import sealed
+from backstay.cluster.sealing import guarded_manifest
 from backstay.errors import BackstayError
 from backstay.etcd.client import Client
 from backstay.etcd.connection import ConnectionOptions
@@ -128,7 +128,7 @@ class Hosts:
         """Give every manifest the form that `recover` leaves; nothing may run. Before, empty disks would found a cluster."""
         for plane in self:
             manifest = plane.manifests / "etcd.yaml"
-            manifest.write_text(sealed(manifest.read_text(), plane.name, [plane.peer_url]))
+            manifest.write_text(guarded_manifest(manifest.read_text(), plane.name, [plane.peer_url]))
 
     def wipe(self, *names: str) -> None:
         """Remove the data of these hosts, of all unless some are named; nothing may run there."""

@@ -8,7 +8,7 @@ from backstay import errors
 from backstay.jobs.automation.workers import Result, outcome
 
 
-class InTurn:
+class SequentialWorkers:
     """One after the other, however long that takes."""
 
     def work(

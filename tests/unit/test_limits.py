@@ -27,7 +27,7 @@ from backstay.kube.release import Release
 from backstay.repository.compression import pack, unpack
 from backstay.snapshot.opened import archives, compression, open_file, unpacking
 from tests.support.backing_up import Cluster
-from tests.support.retaining import Maintained
+from tests.support.retaining import MaintainedRepository
 
 
 def refused(act: Callable[[], object]) -> BackstayError:
@@ -132,19 +132,19 @@ def test_a_document_that_readers_would_refuse_is_not_signed(monkeypatch: pytest.
 def test_a_sweep_deletes_up_to_the_document_limit_and_the_next_sweep_the_rest(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    place, cluster = Maintained(spill=tmp_path), Cluster()
+    repo, cluster = MaintainedRepository(spill=tmp_path), Cluster()
     for number in range(6):
         cluster.put(b"key", b"%d" % number)
-        place.memory = None  # a base each
-        place.back_up(cluster)
-    points = place.catalogue().points
-    place.expire(points[:-1])
-    place.pass_time(days=2)
+        repo.memory = None  # a base each
+        repo.back_up(cluster)
+    points = repo.catalogue().points
+    repo.expire(points[:-1])
+    repo.pass_time(days=2)
     monkeypatch.setattr(closure, "MOST_RUNS", 4)
     removed = []
-    while len(place.run_names()) > len(points[-1].runs):
-        removed.append(place.sweep().removed)
+    while len(repo.run_names()) > len(points[-1].runs):
+        removed.append(repo.sweep().removed)
         assert len(removed) < 9
     assert len(removed) > 1
     assert max(removed) <= 4
-    assert place.assert_all_restore() == 1
+    assert repo.assert_all_restore() == 1

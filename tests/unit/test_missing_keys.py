@@ -82,7 +82,7 @@ def test_the_key_of_the_user_who_called_sudo_and_a_missing_mount_are_found(
 
     monkeypatch.setattr(explaining, "unmounted", lambda path: "/mnt/nas")
     problem = errors.REPOSITORY_MISSING.error("no repository")
-    explaining.explain_place(problem, "/mnt/nas/etcd")
+    explaining.explain_location(problem, "/mnt/nas/etcd")
     assert "mount /mnt/nas" in problem.next_step
     assert "init" not in problem.next_step
 

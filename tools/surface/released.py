@@ -7,7 +7,7 @@ import tomllib
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
-from backstay.server.settings import Standing
+from backstay.server.settings import FlagSupport
 from tools.surface import call_forms, command_forms
 from tools.surface.today import Part
 
@@ -16,7 +16,7 @@ HEAD = """\
 # What released versions of backstay have promised to programs, scripts and people: written by `python -m tools.surface --write`.
 # Nothing here may vanish, want more or take less. A line is only ever taken out because it was wrong from the beginning.
 """
-STANDINGS = [each.value for each in (Standing.REFUSED, Standing.ACCEPTED, Standing.SUPPORTED)]
+STANDINGS = [each.value for each in (FlagSupport.REFUSED, FlagSupport.ACCEPTED, FlagSupport.SUPPORTED)]
 """What may become of a flag of the server: each may turn into a later one."""
 
 

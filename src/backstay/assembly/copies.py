@@ -11,7 +11,7 @@ from typing import TypeAlias
 from backstay.assembly.identities import with_recipient_files
 from backstay.assembly.repositories import Access, opened_repository, opened_store
 from backstay.blobs import parse_location
-from backstay.blobs.wrappers.retrying import Patience
+from backstay.blobs.wrappers.retrying import RetryPolicy
 from backstay.clock import SystemClock
 from backstay.config.configuration import Cluster, Form, RepositoryEntry
 from backstay.config.promise import promise_of
@@ -22,9 +22,9 @@ from backstay.jobs.automation.plain_copy import PlainCopy
 from backstay.jobs.automation.promised import Promised, promised
 from backstay.jobs.automation.repository_copy import RepositoryCopy, Tools
 from backstay.jobs.backup.state import WriterState
-from backstay.jobs.rotate.places import Place
+from backstay.jobs.rotate.places import Destination
 from backstay.jobs.rotate.seal import Sealing
-from backstay.policy.copies import CopyPlace
+from backstay.policy.copies import CopyStorage
 from backstay.quick_dataclass import dataclass
 from backstay.repository.repository import Repository
 from backstay.telemetry import Reporter
@@ -52,18 +52,20 @@ class Wiring:
         storages = {copy.name: copy.place for copy in promise_of(cluster).copies}
         return [self._copy(cluster, entry, storages[entry.name], promise) for entry in cluster.repositories]
 
-    def _copy(self, cluster: Cluster, entry: RepositoryEntry, storage: CopyPlace, promise: Promised) -> ConfiguredCopy:
+    def _copy(
+        self, cluster: Cluster, entry: RepositoryEntry, storage: CopyStorage, promise: Promised
+    ) -> ConfiguredCopy:
         # Limit the time that a run waits for one storage. Otherwise the next run, and with it all copies, would be late.
-        seconds = min(LONGEST_PATIENCE_SECONDS, promise.patience.total_seconds() / 4)
-        retry_policy = Patience(attempts=ATTEMPTS, total_seconds=seconds)
+        seconds = min(LONGEST_PATIENCE_SECONDS, promise.copy_timeout.total_seconds() / 4)
+        retry_policy = RetryPolicy(attempts=ATTEMPTS, total_seconds=seconds)
         if entry.form is Form.PLAIN:
             sealing = Sealing(
                 compress=True,
                 recipients=read_recipients(with_recipient_files(entry.recipients), self.access.environment),
             )
 
-            def opened_place() -> AbstractContextManager[Place]:
-                return self._place(entry.location, retry_policy)
+            def opened_place() -> AbstractContextManager[Destination]:
+                return self._open_destination(entry.location, retry_policy)
 
             return PlainCopy(
                 entry.name,
@@ -99,10 +101,10 @@ class Wiring:
         )
 
     @contextmanager
-    def _place(self, location: str, retry_policy: Patience) -> Iterator[Place]:
+    def _open_destination(self, location: str, retry_policy: RetryPolicy) -> Iterator[Destination]:
         where = parse_location(location)
         with opened_store(location, self.access, retry_policy) as store:
-            yield Place(store, Path(where.path) if where.scheme == "file" else None)
+            yield Destination(store, Path(where.path) if where.scheme == "file" else None)
 
     def _state_of(self, repository: Repository) -> WriterState:
         trusted = (key for key in self.keys if repository.trust.writer(key.public) is not None)

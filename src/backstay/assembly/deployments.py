@@ -34,7 +34,7 @@ def deployment_of(path: Path, cluster: str, *, state: str, metrics: str) -> Depl
         state=host_path(state, "--state-dir"),
         pki=tuple(PurePosixPath(file) for file in (chosen.cacert, chosen.cert, chosen.key) if file is not None),
         authorities=_authorities(chosen),
-        places=_places(chosen),
+        places=_local_repositories(chosen),
         credentials=_schemes(chosen),
         needs_password=bool(chosen.user),
         companions=chosen.companions,
@@ -56,7 +56,7 @@ def host_path(text: str, option: str) -> PurePosixPath:
     return path
 
 
-def _places(cluster: Cluster) -> tuple[PurePosixPath, ...]:
+def _local_repositories(cluster: Cluster) -> tuple[PurePosixPath, ...]:
     locations = [parse_location(repository.location) for repository in cluster.repositories]
     return tuple(PurePosixPath(location.path) for location in locations if location.scheme == "file")
 

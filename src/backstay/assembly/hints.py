@@ -39,7 +39,7 @@ class TriedKeys(NamedTuple):
     has_asked: bool  # an identity from a passphrase or a key service
 
 
-def explain_place(problem: errors.BackstayError, location: str) -> None:
+def explain_location(problem: errors.BackstayError, location: str) -> None:
     """Complete the error about a location without a repository."""
     if problem.kind not in (errors.REPOSITORY_MISSING, errors.STORAGE_ABSENT):
         return

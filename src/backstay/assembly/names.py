@@ -83,11 +83,11 @@ def _unknown(text: str, configuration: Configuration, file: Path) -> errors.Back
     names = [name for name, entry in configuration.repositories.items() if entry.form is Form.REPOSITORY]
     better = nearest(text, names)
     if text in configuration.clusters:
-        repositories = ", ".join(repository.name for repository in configuration.clusters[text].repositories)
+        listed = ", ".join(repository.name for repository in configuration.clusters[text].repositories)
         return errors.USAGE.error(
             f"`{text}` is a cluster, not a repository",
             where=str(file),
-            next_step=f"specify a repository of this cluster: {repositories}, or the cluster with `{suggest('--cluster {}', text)}`",
+            next_step=f"specify a repository of this cluster: {listed}, or the cluster with `{suggest('--cluster {}', text)}`",
         )
     if text == "latest":
         return errors.USAGE.error(

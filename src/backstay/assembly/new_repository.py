@@ -17,7 +17,7 @@ from backstay.crypto.slots import AgeIdentity, identity_of
 from backstay.durable import LocalDisk, write_durable
 from backstay.durable.mounts import unmounted
 from backstay.jobs.backup import founding
-from backstay.jobs.backup.founding import Founded, FoundingWish
+from backstay.jobs.backup.founding import Founded, InitOptions
 from backstay.telemetry import Reporter
 
 
@@ -32,10 +32,10 @@ class Keys:
 def make_repositories(repositories: dict[str, str], keys: Keys, access: Access, reporter: Reporter) -> None:
     """Create the repositories, all for the same new identity. Each key is saved before its repository exists."""
     disk, own = LocalDisk(), identity_of(os.urandom(32))
-    options = FoundingWish(socket.gethostname() or "this host", (("operator", own.public),))
+    options = InitOptions(socket.gethostname() or "this host", (("operator", own.public),))
     # If a later place failed, the keys and repositories of the earlier ones would prevent a second attempt.
     for location in repositories.values() if len(repositories) > 1 else ():
-        _prepare_place(location, options, access, reporter)
+        _prepare_storage(location, options, access, reporter)
     for name, location in repositories.items():
 
         def keep(made: Founded, kit: str, path: Path = keys.recovery[name]) -> None:
@@ -47,10 +47,10 @@ def make_repositories(repositories: dict[str, str], keys: Keys, access: Access, 
 
 
 def make_repository(
-    location: str, options: FoundingWish, access: Access, reporter: Reporter, keep: Callable[[Founded, str], None]
+    location: str, options: InitOptions, access: Access, reporter: Reporter, keep: Callable[[Founded, str], None]
 ) -> Founded:
     """Create a repository. `keep` must save the new keys and the recovery kit. If `keep` fails, no repository is created."""
-    _make_place(location, access, reporter)
+    _make_directory(location, access, reporter)
     with opened_store(location, access) as store:
 
         def keep_all(made: Founded) -> None:
@@ -71,9 +71,9 @@ def make_repository(
     return made
 
 
-def _prepare_place(location: str, options: FoundingWish, access: Access, reporter: Reporter) -> None:
+def _prepare_storage(location: str, options: InitOptions, access: Access, reporter: Reporter) -> None:
     """Raise the error that `make_repository` would raise for this storage. Creates nothing but its directory."""
-    _make_place(location, access, reporter)
+    _make_directory(location, access, reporter)
     with opened_store(location, access) as store:
         founding.require_usable(store, options, SystemClock(), random.Random())
 
@@ -84,7 +84,7 @@ def identity_text(made: Founded, identity: AgeIdentity) -> bytes:
     return f"{head}{identity.secret}\n".encode()
 
 
-def _make_place(location: str, access: Access, reporter: Reporter) -> None:
+def _make_directory(location: str, access: Access, reporter: Reporter) -> None:
     """Create the directory `location`, but never its parent: if the parent is missing too, a disk is probably not mounted."""
     parsed = parse_location(location)
     if parsed.scheme == "sftp" and create_sftp_directory(parsed, access.environment):

@@ -25,7 +25,7 @@ from backstay.telemetry import Reporter
 if TYPE_CHECKING:  # loaded when a repository is opened: commands that only read a file do not need it
     from backstay.blobs import BlobStore
     from backstay.blobs.wrappers.limited import Rate
-    from backstay.blobs.wrappers.retrying import Patience
+    from backstay.blobs.wrappers.retrying import RetryPolicy
     from backstay.config.configuration import Configuration
     from backstay.crypto.key_services import KeyServices
     from backstay.crypto.signing import SigningKey
@@ -166,14 +166,14 @@ def _rate(kibibytes: int | None) -> Rate | None:
 
 @contextmanager
 def opened_store(
-    location: str, access: Access, retry_policy: Patience | None = None, *, read_only: bool = False
+    location: str, access: Access, retry_policy: RetryPolicy | None = None, *, read_only: bool = False
 ) -> Iterator[BlobStore]:
     """The store at `location`, with the speed limits of `access`. Calls to a remote store are repeated."""
     import random
 
     from backstay.blobs import open_store, parse_location
     from backstay.blobs.wrappers.read_only import ReadOnlyStore
-    from backstay.blobs.wrappers.retrying import Patience, RetryingStore
+    from backstay.blobs.wrappers.retrying import RetryingStore, RetryPolicy
 
     where = parse_location(location)
     with closing(open_store(where, access.environment)) as store:
@@ -182,7 +182,7 @@ def opened_store(
 
             store = LimitedStore(store, upload=access.upload, download=access.download)
         if where.scheme != "file":
-            store = RetryingStore(store, SystemClock(), random.Random(), retry_policy or Patience())
+            store = RetryingStore(store, SystemClock(), random.Random(), retry_policy or RetryPolicy())
         yield ReadOnlyStore(store) if read_only else store
 
 
@@ -191,7 +191,7 @@ def opened_repository(
     location: str,
     access: Access,
     reporter: Reporter,
-    retry_policy: Patience | None = None,
+    retry_policy: RetryPolicy | None = None,
     *,
     read_only: bool = False,
     cache: Path | None = None,
@@ -218,9 +218,9 @@ def opened_repository(
         try:
             repository = open_repository(store, identities, services=services)
         except errors.BackstayError as problem:
-            from backstay.assembly.hints import explain_place
+            from backstay.assembly.hints import explain_location
 
-            explain_place(problem, location)
+            explain_location(problem, location)
             raise
         if not repository.is_sealed:
             reporter.warn("this repository is NOT encrypted: anyone who can read the storage can read every Secret")

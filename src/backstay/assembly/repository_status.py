@@ -11,7 +11,7 @@ from backstay.jobs.automation.copy_state import copy_state_of
 from backstay.jobs.automation.heads import Heads
 from backstay.jobs.automation.status import ClusterStatus, CopyStatus, judge
 from backstay.jobs.retention.judging import leaving_points, notice
-from backstay.policy.copies import CopyPlace
+from backstay.policy.copies import CopyStorage
 from backstay.repository.archive.timeline import Timeline
 from backstay.repository.lineage.catalogue import Catalogue, read_catalogue
 from backstay.repository.notes.facts import read_facts
@@ -39,7 +39,7 @@ def read_status(location: str, cluster: str, access: Access, reporter: Reporter)
         points = {name: [point for point in catalogue.points if point.cluster == name] for name in names}
         ends = {name: Timeline(repository, own).archive_end() for name, own in points.items()}
         store_keys = {name: newest_store_keys(repository, own) for name, own in points.items()}
-    place = CopyPlace("", "", object_store=False, plain=False)
+    place = CopyStorage("", "", object_store=False, plain=False)
     found = []
     for name, own in points.items():
         state = replace(

@@ -25,7 +25,7 @@ from obstore.store import AzureStore
 from backstay import errors
 from backstay.blobs.contract import Answer
 from backstay.blobs.endpoint import authority_of, first_of, invalid, is_plain_http
-from backstay.blobs.objects import PART_ATTEMPTS, ObjectBlobStore, client_options, patience
+from backstay.blobs.objects import PART_ATTEMPTS, ObjectBlobStore, client_options, retry_config
 from backstay.blobs.refusals import ServiceCodes
 
 if TYPE_CHECKING:
@@ -187,4 +187,4 @@ def _container(options: AzureOptions, *, retries: int) -> AzureStore:
         else:
             config["credential_type"] = "managed_identity"
     client = client_options(allow_http=options.allow_http, authority=options.authority)
-    return AzureStore(options.container, config=config, client_options=client, retry_config=patience(retries))
+    return AzureStore(options.container, config=config, client_options=client, retry_config=retry_config(retries))

@@ -25,7 +25,7 @@ from obstore.store import GCSStore
 from backstay import errors
 from backstay.blobs.contract import Answer
 from backstay.blobs.endpoint import authority_of, first_of, is_plain_http, unreadable
-from backstay.blobs.objects import PART_ATTEMPTS, ObjectBlobStore, client_options, patience
+from backstay.blobs.objects import PART_ATTEMPTS, ObjectBlobStore, client_options, retry_config
 from backstay.blobs.refusals import ServiceCodes
 
 if TYPE_CHECKING:
@@ -115,7 +115,7 @@ def _bucket(options: GcsOptions, *, retries: int) -> GCSStore:
         config["application_credentials"] = options.credentials_file
     client = client_options(allow_http=options.allow_http, authority=options.authority)
     try:
-        return GCSStore(options.bucket, config=config, client_options=client, retry_config=patience(retries))
+        return GCSStore(options.bucket, config=config, client_options=client, retry_config=retry_config(retries))
     except BaseError as problem:
         # The message does not repeat the text of obstore, which may contain secrets.
         why = "the file is neither that of a service account nor that of `gcloud auth application-default login`"

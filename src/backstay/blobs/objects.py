@@ -269,7 +269,7 @@ def client_options(*, allow_http: bool, authority: bytes = b"", relay: str = "")
     return chosen
 
 
-def patience(attempts: int) -> RetryConfig:
+def retry_config(attempts: int) -> RetryConfig:
     """How often a client repeats a request by itself."""
     return {"max_retries": attempts, "retry_timeout": timedelta(minutes=4)}
 

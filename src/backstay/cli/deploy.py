@@ -21,7 +21,7 @@ from backstay.cli.serve.plan import program_of
 from backstay.config.reading import load
 from backstay.deploy.deployment import Deployment
 from backstay.deploy.kubernetes import cronjob_objects
-from backstay.deploy.pod import SYSTEM, ClusterWish
+from backstay.deploy.pod import SYSTEM, PodOptions
 from backstay.deploy.systemd import systemd_units
 from backstay.durable import LocalDisk, write_durable
 from backstay.formats.schedules import first_times, longest_pause, read_schedule
@@ -171,7 +171,7 @@ def cronjob(
     output show how to create it. Nothing is applied. If the tier of the cluster has an archive, a Deployment writes it.
     """
     deployment = deployment_of(chosen_file(config), cluster, state=state_dir, metrics=metrics_dir)
-    options = ClusterWish(
+    options = PodOptions(
         image,
         namespace,
         node,

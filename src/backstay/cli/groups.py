@@ -81,7 +81,7 @@ def spell_out_switches(parameters: Sequence[click.Parameter], arguments: Sequenc
 
 def expand_home(parameters: Sequence[click.Parameter], arguments: Sequence[str]) -> list[str]:
     """Expand `~` in `--identity=~/op.key`, because bash does that only at the beginning of a word."""
-    files = {name for parameter in parameters if _is_place(parameter) for name in parameter.opts}
+    files = {name for parameter in parameters if _takes_path(parameter) for name in parameter.opts}
     expanded = []
     for text in arguments:
         name, equals, value = text.partition("=")
@@ -90,7 +90,7 @@ def expand_home(parameters: Sequence[click.Parameter], arguments: Sequence[str])
     return expanded
 
 
-def _is_place(parameter: click.Parameter) -> bool:
+def _takes_path(parameter: click.Parameter) -> bool:
     """Whether the value of the option can be a path."""
     shown = parameter.metavar or ""
     return isinstance(parameter.type, click.Path) or any(word in shown for word in ("FILE", "DIR", "REPO", "LOCATION"))

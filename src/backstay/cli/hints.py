@@ -199,7 +199,7 @@ def unknown_option(problem: click.NoSuchOption, command: click.Command, path: st
     arguments = [parameter for parameter in command.params if isinstance(parameter, click.Argument)]
     if name in _REPOSITORY and any(argument.name == "repository" for argument in arguments):
         return _with_hint(problem, f"The repository is an argument, not an option: `{path} REPO`")
-    if meant := _same_option(name, own) or (name in _PLACES and _required_place(command)):
+    if meant := _same_option(name, own) or (name in _PLACES and _required_path_option(command)):
         return _with_hint(problem, f"Did you mean `{meant}`?{_described(command, meant)}")
     if any(name == f"--{argument.name}" for argument in arguments):
         return _with_hint(problem, "Write the value without the option")
@@ -211,7 +211,7 @@ def unknown_option(problem: click.NoSuchOption, command: click.Command, path: st
     return click.NoSuchOption(name, None, _similar_options(name, own), problem.ctx)
 
 
-def _required_place(command: click.Command) -> str:
+def _required_path_option(command: click.Command) -> str:
     """The required option of `command` that takes a directory or a file; empty if it has none."""
     options = (parameter for parameter in command.params if isinstance(parameter, click.Option) and parameter.required)
     return next(

@@ -15,8 +15,8 @@ from backstay.cli.render.tables import columns, printable
 from backstay.cluster.certificates import (
     Action,
     Algorithm,
+    PkiOptions,
     PkiPlan,
-    PkiWish,
     TlsFiles,
     files_for,
     make_plan,
@@ -78,7 +78,7 @@ def init(call: Call, *, directory: Path, hosts: str, days: int, ca_days: int, ke
     will soon. Only the owner can read the keys.
     """
     named = tuple(part for part in hosts.split(",") if part.strip())
-    options = PkiWish(directory.absolute(), named, days, ca_days, Algorithm(key_algorithm), renew)
+    options = PkiOptions(directory.absolute(), named, days, ca_days, Algorithm(key_algorithm), renew)
     plan = make_plan(options, call.now())
     if not call.dry_run:
         write(plan, LocalDisk(), os.urandom)

@@ -20,7 +20,7 @@ from backstay.console.templates import filled
 from backstay.durable import LocalDisk, write_durable
 from backstay.jobs.automation.status import ClusterStatus, CopyStatus, judge
 from backstay.kube.objects import Settings
-from backstay.policy.copies import CopyPlace
+from backstay.policy.copies import CopyStorage
 
 
 def made_site(
@@ -95,7 +95,7 @@ def _status_of(source: str, access: Access, reporting: Reporting) -> Status:
         try:
             return next(iter(repository_statuses(found[0], book.cluster, found[2], reporting)), None)
         except errors.BackstayError as problem:  # the page reports it, beside the backups that can still be read
-            storage = CopyPlace("", "", object_store=False, plain=False)
+            storage = CopyStorage("", "", object_store=False, plain=False)
             copy = CopyStatus(found[0], "repository", found[0], storage, None, problem)
             return judge(book.name, None, [copy], SystemClock().now())
 

@@ -88,7 +88,7 @@ def _in_full(statuses: Sequence[ClusterStatus]) -> str:
 
 def _lines(statuses: Sequence[ClusterStatus]) -> str:
     """One line for each cluster, the worst first. The last line names the option that shows everything about one cluster."""
-    ordered = sorted(statuses, key=lambda status: (_place(status), status.cluster))
+    ordered = sorted(statuses, key=lambda status: (_sort_key(status), status.cluster))
     rows = [
         (
             status.cluster,
@@ -102,7 +102,7 @@ def _lines(statuses: Sequence[ClusterStatus]) -> str:
     return f"{table}\n\nTo see everything about one cluster, add --cluster NAME."
 
 
-def _place(cluster: ClusterStatus) -> int:
+def _sort_key(cluster: ClusterStatus) -> int:
     """The sort key that puts the worst cluster first."""
     return _ORDER.index(cluster.exit_status) if cluster.exit_status in _ORDER else len(_ORDER)
 

@@ -1,14 +1,14 @@
-"""Seals a member's manifest, so that etcd never creates an empty cluster on an empty disk.
+"""Guards a member's manifest, so that etcd never creates an empty cluster on an empty disk.
 
     - --initial-cluster=cp1=https://10.0.0.1:2380      only the member itself
     - --initial-cluster-state=existing
 
 A member with a log ignores both flags. A member without a log obeys them, and with the flags that kubeadm writes after every
-upgrade, it creates a new cluster beside the old cluster, behind the same load balancer. With a sealed manifest, etcd refuses to
+upgrade, it creates a new cluster beside the old cluster, behind the same load balancer. With a guarded manifest, etcd refuses to
 start until it joins the cluster. Flags for a discovery service are removed, because etcd refuses them with --initial-cluster.
 
 This module changes only these lines of the manifest's text, so comments and order stay. recover uses it; doctor reports
-manifests that are not sealed.
+manifests that are not guarded.
 """
 
 from __future__ import annotations
@@ -30,8 +30,8 @@ _ITEM = re.compile(
 )
 
 
-def sealed(manifest: str, name: str, peer_urls: Iterable[str]) -> str:
-    """`manifest` with the two flags of a sealed member. Raises `ValueError` if they cannot be changed line by line."""
+def guarded_manifest(manifest: str, name: str, peer_urls: Iterable[str]) -> str:
+    """`manifest` with the two flags of a guarded member. Raises `ValueError` if they cannot be changed line by line."""
     wanted = {MEMBERS: ",".join(f"{name}={url}" for url in peer_urls), STATE: EXISTING}
     lines, missing = [], dict(wanted)
     for line in manifest.splitlines():
@@ -44,19 +44,19 @@ def sealed(manifest: str, name: str, peer_urls: Iterable[str]) -> str:
         lines = _with_more(lines, missing)
     text = "\n".join(lines) + "\n"
     before, after = _flags_of(manifest), _flags_of(text)
-    if after != sealed_settings(before, wanted):
+    if after != guarded_settings(before, wanted):
         raise ValueError(
             f"add --{STATE}={EXISTING} to etcd's flags by hand, because backstay can only edit a manifest with one flag per line"
         )
     return text
 
 
-def sealed_settings(settings: Mapping[str, str], wanted: Mapping[str, str]) -> dict[str, str]:
+def guarded_settings(settings: Mapping[str, str], wanted: Mapping[str, str]) -> dict[str, str]:
     """etcd's `settings` with the `wanted` settings, and without the settings for discovery."""
     return {name: value for name, value in settings.items() if not name.startswith(DISCOVERY)} | dict(wanted)
 
 
-def is_sealed(settings: Mapping[str, str]) -> bool:
+def is_guarded(settings: Mapping[str, str]) -> bool:
     """Whether an etcd with these flags creates no cluster on an empty disk."""
     return settings.get(STATE) == EXISTING
 

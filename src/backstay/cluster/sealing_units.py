@@ -1,4 +1,4 @@
-"""Seals a member that systemd runs, with a drop-in: its unit and its environment files stay unchanged.
+"""Guards a member that systemd runs, with a drop-in: its unit and its environment files stay unchanged.
 
     /etc/systemd/system/etcd.service.d/sealed-by-backstay.conf
         [Service]
@@ -9,8 +9,8 @@ flag already sets one of these two settings, the drop-in replaces ExecStart: the
 removed. With --config-file, etcd ignores everything else, so both settings are written into that file. Settings for a discovery
 service are removed in the same way.
 
-Afterwards this module reads the unit and its drop-ins again, merges them as systemd does, and checks that the seal has an effect.
-recover uses this module; `sealing` explains the purpose of a seal.
+Afterwards this module reads the unit and its drop-ins again, merges them as systemd does, and checks that the guard has an effect.
+recover uses this module; `sealing` explains the purpose of the guard.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ import re
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 
-from backstay.cluster.sealing import DISCOVERY, EXISTING, MEMBERS, STATE, sealed_settings
+from backstay.cluster.sealing import DISCOVERY, EXISTING, MEMBERS, STATE, guarded_settings
 from backstay.durable import Disk, rewrite
 from backstay.etcd.discovery import HostFiles, flags, units
 from backstay.etcd.discovery.systemd import read_unit
@@ -34,28 +34,28 @@ _PROGRAM = re.compile(r"""(?:^|(?<=[\s@:+!|"'-]))(?:[\w./-]*/)?etcd(?=\s|$|["'])
 _SETTING = re.compile(r"""["']?(?P<name>initial-cluster(?:-state)?|discovery[\w-]*)["']?\s*:""")
 
 
-def changed_by_sealing(files: HostFiles, unit: str) -> Path:
-    """The file that `seal_unit` creates or changes. Raises `OSError`, and `ValueError` if the unit cannot be parsed."""
+def guard_file(files: HostFiles, unit: str) -> Path:
+    """The file that `guard_unit` creates or changes. Raises `OSError`, and `ValueError` if the unit cannot be parsed."""
     settings = read_unit(files, _unit_file(files, unit)).flags.get("config-file")
     return files.path(settings or f"{units.DIRECTORIES[0]}/{unit}.d/{DROP_IN}")
 
 
-def seal_unit(files: HostFiles, unit: str, name: str, peer_urls: Iterable[str], disk: Disk) -> None:
+def guard_unit(files: HostFiles, unit: str, name: str, peer_urls: Iterable[str], disk: Disk) -> None:
     """Make sure that the etcd of `unit` creates no cluster on an empty disk.
 
-    Raises the errors of `changed_by_sealing`, and `ValueError` if no seal has an effect.
+    Raises the errors of `guard_file`, and `ValueError` if no guard has an effect.
     """
     wanted = {MEMBERS: ",".join(f"{name}={url}" for url in peer_urls), STATE: EXISTING}
-    drop_in, unit_file = changed_by_sealing(files, unit), _unit_file(files, unit)
+    drop_in, unit_file = guard_file(files, unit), _unit_file(files, unit)
     if drop_in.name != DROP_IN:
         rewrite(disk, drop_in, _with_settings(drop_in.read_text(encoding="utf-8"), wanted).encode())
         return
-    drop_in.unlink(missing_ok=True)  # remove an earlier seal, because the new seal depends on the settings without it
-    if _is_sealed(files, unit_file, wanted):
+    drop_in.unlink(missing_ok=True)  # remove an earlier guard, because the new guard depends on the settings without it
+    if _is_guarded(files, unit_file, wanted):
         return
     for form in _drop_ins(units.read_service(files, unit_file), wanted):
         rewrite(disk, drop_in, form.encode())
-        if _is_sealed(files, unit_file, wanted):
+        if _is_guarded(files, unit_file, wanted):
             return
     drop_in.unlink()
     raise ValueError(
@@ -63,9 +63,9 @@ def seal_unit(files: HostFiles, unit: str, name: str, peer_urls: Iterable[str], 
     )
 
 
-def _is_sealed(files: HostFiles, unit_file: str, wanted: Mapping[str, str]) -> bool:
+def _is_guarded(files: HostFiles, unit_file: str, wanted: Mapping[str, str]) -> bool:
     settings = read_unit(files, unit_file).flags
-    return settings == sealed_settings(settings, wanted)
+    return settings == guarded_settings(settings, wanted)
 
 
 def _unit_file(files: HostFiles, unit: str) -> str:
@@ -108,7 +108,7 @@ def _with_settings(text: str, wanted: Mapping[str, str]) -> str:
         elif found["name"] in missing:
             lines.append(f'{found["name"]}: "{missing.pop(found["name"])}"')
     changed = "\n".join([*lines, *(f'{name}: "{value}"' for name, value in missing.items())]) + "\n"
-    if flags.of_yaml(changed) != sealed_settings(flags.of_yaml(text), wanted):
+    if flags.of_yaml(changed) != guarded_settings(flags.of_yaml(text), wanted):
         raise ValueError(
             f"add `{STATE}: {EXISTING}` to etcd's --config-file by hand, because backstay can only edit a file "
             "with one setting per line"

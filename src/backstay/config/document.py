@@ -160,7 +160,7 @@ class DocumentReader:
     def places(self, repositories: Mapping[str, RepositoryEntry | None]) -> None:
         first: dict[tuple[object, ...], str] = {}
         for name, entry in repositories.items():
-            if entry is not None and (other := first.setdefault(_place(entry.location), name)) != name:
+            if entry is not None and (other := first.setdefault(_location_key(entry.location), name)) != name:
                 problem = f"the repository `{other}` has the same location, so the two are only one copy"
                 hint = f"remove one of the two repositories, or give `{name}` another location"
                 self.note(
@@ -280,7 +280,7 @@ class DocumentReader:
         self.mistakes.append(Mistake(line, _dotted(path), wrong.problem, wrong.expected, wrong.suggestion))
 
 
-def _place(location: str) -> tuple[object, ...]:
+def _location_key(location: str) -> tuple[object, ...]:
     """A value that is equal for all spellings of one location."""
     where = parse_location(location)
     other = tuple(where.parameters.get(parameter, "") for parameter in ("endpoint", "account"))

@@ -7,7 +7,7 @@ from urllib.parse import urlsplit
 
 from backstay.blobs.location import Location, parse_location
 from backstay.config.configuration import Cluster, Form, RepositoryEntry
-from backstay.policy.copies import CopyPlace, missing
+from backstay.policy.copies import CopyStorage, missing
 from backstay.policy.retention.periods import Period
 from backstay.policy.schedule import usual_interval
 from backstay.policy.tiers import Tier
@@ -35,9 +35,9 @@ class Copy:
     requires_copy: bool = False
 
     @property
-    def place(self) -> CopyPlace:
+    def place(self) -> CopyStorage:
         """The properties that count for the 3-2-1 rule."""
-        return CopyPlace(self.system, self.site, self.object_store, self.form is Form.PLAIN)
+        return CopyStorage(self.system, self.site, self.object_store, self.form is Form.PLAIN)
 
 
 @dataclass(frozen=True, slots=True)

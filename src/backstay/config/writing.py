@@ -10,7 +10,7 @@ from backstay.policy.tiers import BUILT_IN, Tier
 
 
 @dataclass(frozen=True, slots=True)
-class Wish:
+class ClusterSettings:
     """The settings of one cluster for the file. `repositories` are locations by name; `companions` are names of layouts."""
 
     cluster: str
@@ -27,12 +27,12 @@ class Wish:
     state_directory: str = ""
 
 
-def text_of(options: Wish) -> str:
+def text_of(options: ClusterSettings) -> str:
     """The text of the file."""
     return "\n".join(_lines(options)) + "\n"
 
 
-def _lines(options: Wish) -> Iterator[str]:
+def _lines(options: ClusterSettings) -> Iterator[str]:
     yield "# Settings of backstay. After a change: backstay config check"
     if options.alert:
         yield f"alert = {_text(options.alert)}  # is told when backups fail, and when they work again"

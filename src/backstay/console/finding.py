@@ -91,7 +91,7 @@ class Search(NamedTuple):
             rows = [row for row, item in self._objects(rows, needed) if self._meets_conditions(item)]
             counts = self._counted(rows)
         if len(rows) <= _MOST_RANKED:
-            rows.sort(key=lambda row: _place(self.state.identity(row), question))
+            rows.sort(key=lambda row: _sort_key(self.state.identity(row), question))
         return Found(rows, +counts)
 
     def _by_value(self) -> Found:
@@ -160,7 +160,7 @@ class Search(NamedTuple):
             and self._is_chosen(row)
             and all(part in row.name.lower() for part in question.name_parts(row))
         )
-        return heapq.nsmallest(_MOST_DELETED, found, key=lambda identity: _place(identity, question))
+        return heapq.nsmallest(_MOST_DELETED, found, key=lambda identity: _sort_key(identity, question))
 
 
 def is_about(identity: Identity, resource: Resource | None, namespace: str) -> bool:
@@ -172,7 +172,7 @@ def is_about(identity: Identity, resource: Resource | None, namespace: str) -> b
     return not namespace or identity.namespace == ("" if namespace == WITHOUT_NAMESPACE else namespace)
 
 
-def _place(identity: Identity, question: Question) -> tuple[bool, ...]:
+def _sort_key(identity: Identity, question: Question) -> tuple[bool, ...]:
     """The sort key: first exact names, then objects of a named kind, then names that contain a word. Events come last."""
     name, words = identity.name.lower(), question.words
     has_word = any(word in name for word in words)

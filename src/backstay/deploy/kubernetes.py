@@ -25,8 +25,8 @@ from backstay.deploy.pod import (
     SCRATCH,
     SIGNING_KEY,
     SYSTEM,
-    ClusterWish,
     KubernetesObject,
+    PodOptions,
     pod_spec,
 )
 
@@ -38,7 +38,7 @@ _ENDINGS = {"agent": "", "archive": "-archive", "maintainer": "-maint"}
 """The end of the names of each component's objects. `-maintain` could exceed the 52 characters of a CronJob's name."""
 
 
-def cronjob_objects(deployment: Deployment, options: ClusterWish) -> list[KubernetesObject]:
+def cronjob_objects(deployment: Deployment, options: PodOptions) -> list[KubernetesObject]:
     """All objects, in the order in which to apply them."""
     objects = [
         _object("v1", "ServiceAccount", _metadata(deployment, options), {"automountServiceAccountToken": False}),
@@ -59,14 +59,14 @@ def cronjob_objects(deployment: Deployment, options: ClusterWish) -> list[Kubern
     return objects
 
 
-def _agent(deployment: Deployment, options: ClusterWish) -> KubernetesObject:
+def _agent(deployment: Deployment, options: PodOptions) -> KubernetesObject:
     schedule = options.schedule or cron_text(deployment.minutes)
     starts_within = max(60 * deployment.minutes, _LEAST_DEADLINE_SECONDS)
     pod = pod_spec(deployment, options, command_of(deployment, options))
     return _cronjob(deployment, options, "agent", pod, schedule, starts_within, deployment.longest)
 
 
-def _maintainer(deployment: Deployment, options: ClusterWish) -> KubernetesObject:
+def _maintainer(deployment: Deployment, options: PodOptions) -> KubernetesObject:
     """The CronJob that tests restores, merges files and deletes expired backups."""
     words = [*command_of(deployment, options, "-maintain"), "--identity", str(IDENTITY)]
     pod = pod_spec(deployment, options, words, maintains=True)
@@ -75,7 +75,7 @@ def _maintainer(deployment: Deployment, options: ClusterWish) -> KubernetesObjec
 
 def _cronjob(
     deployment: Deployment,
-    options: ClusterWish,
+    options: PodOptions,
     component: str,
     pod: KubernetesObject,
     schedule: str,
@@ -102,7 +102,7 @@ def _cronjob(
     return _object("batch/v1", "CronJob", _metadata(deployment, options, component), {"spec": spec})
 
 
-def _archive(deployment: Deployment, options: ClusterWish) -> KubernetesObject:
+def _archive(deployment: Deployment, options: PodOptions) -> KubernetesObject:
     """The Deployment that runs the archive. An update ends the old pod before it starts the new pod (`Recreate`)."""
     labels = _labels(deployment.name, "archive")
     words = _words(deployment, ["backstay", "archive", "--cluster", deployment.cluster])
@@ -121,7 +121,7 @@ def _archive(deployment: Deployment, options: ClusterWish) -> KubernetesObject:
     return _object("apps/v1", "Deployment", metadata, {"spec": spec})
 
 
-def _security_context(deployment: Deployment, options: ClusterWish) -> KubernetesObject:
+def _security_context(deployment: Deployment, options: PodOptions) -> KubernetesObject:
     """The rights of the pods on OpenShift: what `pod_spec` uses, for this ServiceAccount alone."""
     allowed = {
         "allowHostDirVolumePlugin": True,
@@ -148,7 +148,7 @@ def _security_context(deployment: Deployment, options: ClusterWish) -> Kubernete
     return _object("security.openshift.io/v1", "SecurityContextConstraints", metadata, allowed)
 
 
-def command_of(deployment: Deployment, options: ClusterWish, role: str = "") -> list[str]:
+def command_of(deployment: Deployment, options: PodOptions, role: str = "") -> list[str]:
     """The command of the container: one program and its arguments, without a shell. `role` is a part of the name of the metrics."""
     words = _words(deployment, ["backstay", "run", "--once", "--cluster", deployment.cluster])
     if options.signing_key_secret:
@@ -177,6 +177,6 @@ def _labels(name: str, component: str = "agent") -> dict[str, str]:
     }
 
 
-def _metadata(deployment: Deployment, options: ClusterWish, component: str = "agent") -> KubernetesObject:
+def _metadata(deployment: Deployment, options: PodOptions, component: str = "agent") -> KubernetesObject:
     labels = _labels(deployment.name, component) | {"app.kubernetes.io/version": backstay.__version__}
     return {"name": deployment.name + _ENDINGS[component], "namespace": options.namespace, "labels": labels}

@@ -39,7 +39,7 @@ _TAINTS = (_CONTROL_PLANE, _MASTER, _ETCD, "CriticalAddonsOnly")
 
 
 @dataclass(frozen=True, slots=True)
-class ClusterWish:
+class PodOptions:
     """The settings of the pods. `node` binds them to one host, so that every run finds the same state directory.
 
     `identity_secret` has the file `operator.key`, which decrypts backups: with it, another CronJob maintains the repositories.
@@ -102,7 +102,7 @@ def companion_paths(companions: Sequence[str]) -> tuple[HostPath, ...]:
 
 
 def pod_spec(
-    deployment: Deployment, options: ClusterWish, command: Sequence[str], *, maintains: bool = False
+    deployment: Deployment, options: PodOptions, command: Sequence[str], *, maintains: bool = False
 ) -> KubernetesObject:
     """The pod that runs `command`. One that maintains gets the identity, and no access to etcd."""
     volumes, mounts = _volumes(deployment, options, maintains=maintains)
@@ -153,7 +153,7 @@ def pod_spec(
 
 
 def _volumes(
-    deployment: Deployment, options: ClusterWish, *, maintains: bool
+    deployment: Deployment, options: PodOptions, *, maintains: bool
 ) -> tuple[list[KubernetesObject], list[KubernetesObject]]:
     volumes: list[KubernetesObject] = []
     mounts: list[KubernetesObject] = []

@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import replace
 from pathlib import Path
 
-from backstay.cluster.certificates.files import CertificatePlace, read
+from backstay.cluster.certificates.files import CertificatePaths, read
 from backstay.cluster.control_plane import API_SERVER
 from backstay.cluster.host import Host
 from backstay.cluster.readiness import DEFAULT_PORT, address_of, readiness
@@ -53,4 +53,4 @@ def look_at_api_server(host: Host, discovery: EtcdHost | None) -> ApiServerFacts
 def _trusts(authority: Path | None, etcd: Installation | None) -> bool | None:
     """Whether `authority` has signed the certificate that etcd shows its clients; None if unknown."""
     shown = etcd.paths.get("cert-file") if etcd is not None else None
-    return read(CertificatePlace("", shown, authority=authority)).is_issued_by_authority if shown is not None else None
+    return read(CertificatePaths("", shown, authority=authority)).is_issued_by_authority if shown is not None else None

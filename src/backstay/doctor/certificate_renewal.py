@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from ipaddress import ip_address
 from pathlib import Path
 
-from backstay.cluster.certificates.files import CertificateFile, CertificatePlace, read
+from backstay.cluster.certificates.files import CertificateFile, CertificatePaths, read
 from backstay.suggest import Command, arguments, suggest
 
 AUTHORITY = "certificate authority"
@@ -52,7 +52,7 @@ def sign_authority_again(authority: CertificateFile) -> Command:
 
 
 def _key_of(authority: Path) -> Path | None:
-    return next((key for key in _keys_near(authority) if read(CertificatePlace("", authority, key)).key_fits), None)
+    return next((key for key in _keys_near(authority) if read(CertificatePaths("", authority, key)).key_fits), None)
 
 
 def _keys_near(authority: Path) -> Iterator[Path]:

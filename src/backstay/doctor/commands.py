@@ -12,7 +12,7 @@ from urllib.parse import urlsplit
 
 from backstay.cluster.service_commands import control
 from backstay.doctor.checks.backups import OLD
-from backstay.doctor.facts import BackupFile, Facts, OtherMember, Rest, WayBack
+from backstay.doctor.facts import BackupFile, Facts, OtherMember, Rest, RestoreSource
 from backstay.doctor.firewall import open_ports
 from backstay.doctor.quorum import blocked
 from backstay.doctor.replacing import is_by_hand, remove_lost, replace_member, url_of_joined
@@ -42,7 +42,7 @@ def install_again(facts: Facts) -> str:
 
 def go_on_recovering(facts: Facts) -> str:
     """Finish an unfinished recovery. If this host waits to join another host, explain what to do if no other host is left."""
-    way = best_way_back(facts)
+    way = best_restore_source(facts)
     source = _source_of(way) if way is not None else Command("BACKUP")
     found = suggest(
         "sudo backstay recover --from {}{}", source, options("--gone", [member.name for member in facts.others])
@@ -102,7 +102,7 @@ def bring_back(facts: Facts) -> str:
         join = suggest("sudo backstay recover --join {}", others[0])
         why = f"if most members run, copy all data from them: {join}"
         return suggest("backstay ctl endpoint status -w table --endpoints {}", ",".join(others), note=why)
-    way = best_way_back(facts)
+    way = best_restore_source(facts)
     if fetched := _from_repository(facts, way):
         return fetched
     if way is None:
@@ -130,14 +130,14 @@ def _go_on_alone(facts: Facts, other: OtherMember) -> str:
     return suggest("{} && {}", stand_by, on_host(host_of(other.name, facts), found), note=why)
 
 
-def _from_repository(facts: Facts, way: WayBack | None) -> str:
+def _from_repository(facts: Facts, way: RestoreSource | None) -> str:
     """Restore the newest backup of a repository.
 
     Returns "" if there is no repository, or if the member's own files or a recent backup file can be restored instead.
     """
     newest = newest_whole_backup(facts)
     is_fresh = newest is not None and facts.now - newest.modified <= OLD
-    if not facts.repositories or (way is not None and (way == _own_way(facts) or is_fresh)):
+    if not facts.repositories or (way is not None and (way == _own_data(facts) or is_fresh)):
         return ""
     if facts.installation is None and facts.data_dir is not None:
         return suggest("sudo backstay restore {} --to {}.restored/", facts.repositories[0], facts.data_dir)
@@ -149,7 +149,7 @@ def _fetched(facts: Facts, revision: int | None = None) -> str:
     repository = facts.repositories[0]
     file = Path(SNAPSHOTS, f"{repository.partition(' ')[0]}.db")
     at = options("--at", [] if revision is None else [revision])
-    then = restored(facts, WayBack(file, 0))
+    then = restored(facts, RestoreSource(file, 0))
     return suggest(
         "sudo mkdir -p {} && sudo backstay restore {}{} --to {}", SNAPSHOTS, repository, at, file, note=f"then: {then}"
     )
@@ -161,13 +161,13 @@ def bring_back_earlier(facts: Facts) -> str:
     assert earlier is not None
     if earlier.source is None:
         return _fetched(facts, earlier.revision)  # the newest backup may come from the new cluster
-    return restored(facts, WayBack(earlier.source, earlier.revision))
+    return restored(facts, RestoreSource(earlier.source, earlier.revision))
 
 
-def restored(facts: Facts, way: WayBack) -> str:
+def restored(facts: Facts, way: RestoreSource) -> str:
     """Restore from `way` with the tools for this kind of host."""
     if way.rest in (Rest.LOG, Rest.LOG_WITH_SNAPSHOTS):
-        then = Command(restored(facts, WayBack(way.source, way.revision)))
+        then = Command(restored(facts, RestoreSource(way.source, way.revision)))
         return suggest("{} && {}", _move_database(way), then)
     source = _source_of(way)
     kind = facts.installation.kind if facts.installation is not None else None
@@ -182,29 +182,29 @@ def restored(facts: Facts, way: WayBack) -> str:
     return suggest("sudo backstay snapshot restore {} --data-dir {}.restored", source, facts.data_dir or way.source)
 
 
-def _move_database(way: WayBack) -> Command:
+def _move_database(way: RestoreSource) -> Command:
     database = way.source / "member" / "snap" / "db"
     return suggest("sudo mv {} {}.damaged-$(date +%s)", database, database)
 
 
-def _source_of(way: WayBack) -> Command:
+def _source_of(way: RestoreSource) -> Command:
     return suggest("{}{}", way.source, Command(" --skip-hash-check" if way.rest is Rest.DATABASE else ""))
 
 
-def best_way_back(facts: Facts) -> WayBack | None:
+def best_restore_source(facts: Facts) -> RestoreSource | None:
     """The member's own files if they have at least the revision of the newest backup; otherwise the newest backup."""
-    backup, own = newest_whole_backup(facts), _own_way(facts)
+    backup, own = newest_whole_backup(facts), _own_data(facts)
     if own is not None and (backup is None or backup.revision is None or backup.revision <= own.revision):
         return own
-    return WayBack(backup.path, backup.revision or 0) if backup is not None else None
+    return RestoreSource(backup.path, backup.revision or 0) if backup is not None else None
 
 
-def _own_way(facts: Facts) -> WayBack | None:
+def _own_data(facts: Facts) -> RestoreSource | None:
     """What is left of the member's own files: all of them if doctor can read them, whatever etcd's log says about them."""
     stored, data_dir = facts.stored, facts.data_dir
     if facts.own_way_back is not None or stored is None or stored.inspection is None or data_dir is None:
         return facts.own_way_back
-    return None if stored.is_damaged or facts.has_no_data else WayBack(data_dir, facts.revision or 0)
+    return None if stored.is_damaged or facts.has_no_data else RestoreSource(data_dir, facts.revision or 0)
 
 
 def newest_whole_backup(facts: Facts) -> BackupFile | None:
@@ -268,7 +268,7 @@ def bring_back_quorum(facts: Facts) -> str:
         return stand_by if running is facts.survivors[0] else on_host(host_of(running.name, facts), stand_by)
     chosen = best(facts.survivors)
     if chosen is None:
-        way = best_way_back(facts)
+        way = best_restore_source(facts)
         return _from_repository(facts, way) or (
             restored(facts, way) if way is not None else "sudo backstay recover --from BACKUP"
         )

@@ -152,7 +152,7 @@ class Rest(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class WayBack:
+class RestoreSource:
     """A source for a restore, and the revision that it restores.
 
     If only the log can be used, the damaged database must be moved away.
@@ -198,7 +198,7 @@ class OtherMember:
     names: tuple[str, ...] = ()
     is_unstarted: bool = False
 
-    def is_apart_from(self, other: OtherMember) -> bool:
+    def is_in_other_cluster_than(self, other: OtherMember) -> bool:
         """Whether the two belong to different clusters.
 
         A recovered cluster may have the same id as the old cluster, but it has other members. Hosts that each restored a backup
@@ -258,7 +258,7 @@ class Facts:
     large_keys: tuple[LargeKey, ...] = ()
     sync_seconds: tuple[float, ...] = ()
     """Latencies of the fsync probe; empty without --probe."""
-    own_way_back: WayBack | None = None
+    own_way_back: RestoreSource | None = None
     """The restore that is possible from the member's own files. The files are examined only if etcd cannot start with them."""
     unreadable: tuple[Path, ...] = ()
     """Manifests and data that this user may not read."""

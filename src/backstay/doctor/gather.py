@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING
 
 from backstay.clock import Clock
 from backstay.cluster.certificates import files as certificate_files
-from backstay.cluster.certificates.files import CertificateFile, CertificatePlace
+from backstay.cluster.certificates.files import CertificateFile, CertificatePaths
 from backstay.cluster.control_plane import KUBELET, is_locked
 from backstay.cluster.host import Host, UnitState
 from backstay.cluster.service_commands import manager_of
@@ -241,13 +241,13 @@ def _survivors(search: Search, installation: Installation | None, progress: Prog
     """This host's member, and the members in the lines from other hosts (--seen). Empty without such lines."""
     if not search.seen or installation is None or installation.data_dir is None:
         return ()
-    data_paths = _DataPlace(installation.name, installation.data_dir, installation.wal_dir)
+    data_paths = _DataPaths(installation.name, installation.data_dir, installation.wal_dir)
     others = [survivor for survivor in search.seen if survivor.name != installation.name]
     return (look(data_paths, stands_by=False, progress=progress), *others)
 
 
 @dataclass(frozen=True, slots=True)
-class _DataPlace:
+class _DataPaths:
     cluster_name: str
     data_directory: Path
     log_directory: Path | None
@@ -359,7 +359,7 @@ def _certificates(
 ) -> tuple[CertificateFile, ...]:
     """The certificates of etcd and its clients, and the serving certificate of the API server."""
     certificate_paths = (
-        list(_places_of_etcd(installation, api_server, serves=serves)) if installation is not None else []
+        list(_certificate_paths(installation, api_server, serves=serves)) if installation is not None else []
     )
     shown: Path | None = None
     if api_server is not None:
@@ -367,22 +367,22 @@ def _certificates(
     elif discovery is not None and discovery.server is not None:
         shown = discovery.server.directory / "tls" / "serving-kube-apiserver.crt"
     if shown is not None and shown.exists():
-        certificate_paths.append(CertificatePlace("certificate of the API server", shown))
+        certificate_paths.append(CertificatePaths("certificate of the API server", shown))
     return tuple(certificate_files.read(paths) for paths in _once_each(certificate_paths))
 
 
-def _places_of_etcd(
+def _certificate_paths(
     installation: Installation, api_server: ApiServerFacts | None, *, serves: bool
-) -> list[CertificatePlace]:
+) -> list[CertificatePaths]:
     hosts = frozenset(Endpoint.parse(url).host for url in installation.client_urls)
     advertised = installation.flags.get("initial-advertise-peer-urls", "").split(",")
     has_peers = installation.member_count > 1 and not serves
     peer_hosts = frozenset(Endpoint.parse(url.strip()).host for url in advertised if url.strip() and has_peers)
-    certificate_paths = certificate_files.places(installation.paths, hosts, peer_hosts)
+    certificate_paths = certificate_files.paths_from_flags(installation.paths, hosts, peer_hosts)
     authority = Path(installation.credentials.cacert) if installation.credentials.cacert else None
     if installation.credentials.cert:
         certificate_paths.append(
-            CertificatePlace(
+            CertificatePaths(
                 "client certificate of this tool",
                 Path(installation.credentials.cert),
                 Path(installation.credentials.key),
@@ -391,7 +391,7 @@ def _places_of_etcd(
         )
     if api_server is not None and "etcd-certfile" in api_server.paths:
         certificate_paths.append(
-            CertificatePlace(
+            CertificatePaths(
                 "client certificate of the API server",
                 api_server.paths["etcd-certfile"],
                 api_server.paths.get("etcd-keyfile"),
@@ -401,6 +401,6 @@ def _places_of_etcd(
     return certificate_paths
 
 
-def _once_each(certificate_paths: Sequence[CertificatePlace]) -> list[CertificatePlace]:
+def _once_each(certificate_paths: Sequence[CertificatePaths]) -> list[CertificatePaths]:
     """Remove duplicates. If this tool uses the server's certificate as its client certificate, only the server's entry stays."""
     return list({paths.certificate: paths for paths in reversed(certificate_paths)}.values())[::-1]

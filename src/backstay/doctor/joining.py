@@ -12,7 +12,7 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 from backstay.doctor import commands, setting_commands, supervisor
-from backstay.doctor.facts import Facts, WayBack
+from backstay.doctor.facts import Facts, RestoreSource
 from backstay.doctor.mistakes import ADVERTISED, DEFAULT_PEER_URL
 from backstay.doctor.quorum import describe_lost_quorum
 from backstay.doctor.replacing import is_by_hand
@@ -104,7 +104,7 @@ def stop_other_cluster(facts: Facts) -> str:
     The cluster with less history was left over from a recovery, or was created on an emptied disk.
     """
     own = facts.own_member
-    strangers = [member for member in facts.others if member.is_apart_from(own)]
+    strangers = [member for member in facts.others if member.is_in_other_cluster_than(own)]
     best = max(strangers, key=lambda stranger: (stranger.revision, len(stranger.lists)), default=None)
     if best is None:  # only the endpoints that the user has specified disagree
         why = "run it on each of these hosts; it compares their data, and shows which hosts must join"
@@ -129,7 +129,7 @@ def rewrite_members(facts: Facts) -> str:
     """Write a new list of members, and keep all data of this member. If there are other members, their data comes first."""
     if facts.others or facts.data_dir is None:
         return commands.bring_back(facts)
-    return commands.restored(facts, WayBack(facts.data_dir, facts.revision or 0))
+    return commands.restored(facts, RestoreSource(facts.data_dir, facts.revision or 0))
 
 
 def describe_unstarted(facts: Facts) -> str:

@@ -69,7 +69,7 @@ def time_of(line: str) -> str:
     return f"{datetime.fromisoformat(f'{found[1]}T{found[2]}{found[3]}').astimezone(UTC):%Y-%m-%d %H:%M} UTC"
 
 
-def told_at(moment: datetime | None) -> str:
+def time_prefix(moment: datetime | None) -> str:
     """The time before a quoted line, "" if it is unknown."""
     return f"{moment:%Y-%m-%d %H:%M} UTC: " if moment is not None else ""
 

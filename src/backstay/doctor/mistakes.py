@@ -92,19 +92,21 @@ def _overlapping(flags: Mapping[str, str]) -> Iterator[Mistake]:
     """The first two addresses that etcd cannot use together: 0.0.0.0 includes every other address with the same port."""
     listening = [(name, url) for name in _LISTENING for url in _urls(flags, name) if url.startswith("http")]
     for (name, url), (other_name, other) in combinations(listening, 2):
-        (host, port), (other_host, other_port) = _place(url), _place(other)
+        (host, port), (other_host, other_port) = _host_and_port(url), _host_and_port(other)
         includes = host != other_host and not _EVERYWHERE.isdisjoint((host, other_host))
         if port == other_port and (includes or (host == other_host and name != other_name)):
             broad = url if host in _EVERYWHERE else other
             kept = [
-                listen_url for listen_url in _urls(flags, name) if _place(listen_url)[1] != port or listen_url == broad
+                listen_url
+                for listen_url in _urls(flags, name)
+                if _host_and_port(listen_url)[1] != port or listen_url == broad
             ]
             why = f"--{name} has {url}, and --{other_name} has {other}, but etcd cannot listen twice at one port"
             yield Mistake(why, name, ",".join(kept) if name == other_name else "")
             return
 
 
-def _place(url: str) -> tuple[str, str]:
+def _host_and_port(url: str) -> tuple[str, str]:
     """The host and the port of an address."""
     host, _, port = url.partition("://")[2].rpartition(":")
     return host, port

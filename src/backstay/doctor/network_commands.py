@@ -19,7 +19,7 @@ from backstay.doctor.checks.api_server_address import wrong_server
 from backstay.doctor.checks.connections import unknown_name
 from backstay.doctor.checks.peers import own_member
 from backstay.doctor.corrections import contains, replace_path, sed_pattern, text_of
-from backstay.doctor.facts import Facts, WayBack
+from backstay.doctor.facts import Facts, RestoreSource
 from backstay.doctor.firewall import open_ports
 from backstay.doctor.mistakes import Mistake, own_address
 from backstay.etcd.discovery import InstallationKind
@@ -48,7 +48,7 @@ def correct_address(facts: Facts) -> str:
         why = "the loopback interface is down, so no program can use 127.0.0.1"
         return suggest("sudo ip link set lo up{}", and_start, note=why)
     hosts = facts.root / "etc/hosts"
-    if refused and contains(hosts, refused) and not any(refused in value for value in _told(facts)):
+    if refused and contains(hosts, refused) and not any(refused in value for value in _flag_values(facts)):
         why = f"a name in etcd's settings has the address {refused} in this file; localhost must be 127.0.0.1"
         if re.search(rf"^{re.escape(refused)}\s.*\blocalhost\b", text_of(hosts), re.MULTILINE):
             return suggest("sudo sed -i {} {}{}", f"s/^{sed_pattern(refused)}/127.0.0.1/", hosts, and_start, note=why)
@@ -57,7 +57,7 @@ def correct_address(facts: Facts) -> str:
         return _correct_missing(facts, _missing_address(facts), and_start)
     if any(member.serves for member in facts.others):
         return commands.bring_back(facts)
-    anew = commands.restored(facts, WayBack(facts.data_dir or Path("DIRECTORY"), facts.revision or 0))
+    anew = commands.restored(facts, RestoreSource(facts.data_dir or Path("DIRECTORY"), facts.revision or 0))
     return suggest("ip -brief address", note=f"give this host its old address back; if it is gone for good: {anew}")
 
 
@@ -133,7 +133,7 @@ def _in_url(host: str) -> str:
     return f"[{host}]" if ":" in host else host
 
 
-def _told(facts: Facts) -> Iterable[str]:
+def _flag_values(facts: Facts) -> Iterable[str]:
     return facts.installation.flags.values() if facts.installation is not None else ()
 
 

@@ -53,7 +53,7 @@ def _twins(unlisted: Iterable[OtherMember], listed: Sequence[OtherMember]) -> It
     A host with another cluster id is left out: it was probably removed, and is now used for something else.
     """
     for host in unlisted:
-        if any(host.cluster_id == member.cluster_id and host.is_apart_from(member) for member in listed):
+        if any(host.cluster_id == member.cluster_id and host.is_in_other_cluster_than(member) for member in listed):
             yield host
 
 

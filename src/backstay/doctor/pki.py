@@ -13,7 +13,7 @@ from backstay.cluster.certificates import (
     KINDS,
     CertificateKind,
 )
-from backstay.cluster.certificates.files import CertificateFile, CertificatePlace, read
+from backstay.cluster.certificates.files import CertificateFile, CertificatePaths, read
 from backstay.doctor.checks.certificates import judge
 from backstay.doctor.checks.permissions import MODE_TOO_OPEN
 from backstay.findings import Finding
@@ -48,16 +48,16 @@ def check_directory(directory: Path, now: datetime) -> tuple[list[ShownCertifica
             next_step="create them with `backstay pki init DIR --hosts LIST`; "
             "with kubeadm, specify the directory /etc/kubernetes/pki",
         )
-    certificates = [(kind, read(_certificate_place(kind, directory))) for kind in present]
+    certificates = [(kind, read(_certificate_paths(kind, directory))) for kind in present]
     shown = [_shown(kind, certificate, directory, now) for kind, certificate in certificates]
     found = [finding for kind, certificate in certificates for finding in _findings(kind, certificate, directory, now)]
     return shown, found
 
 
-def _certificate_place(kind: CertificateKind, directory: Path) -> CertificatePlace:
+def _certificate_paths(kind: CertificateKind, directory: Path) -> CertificatePaths:
     key = kind.key_in(directory)
     authority = None if kind.is_authority else AUTHORITY.certificate_in(directory)
-    return CertificatePlace(
+    return CertificatePaths(
         f"{kind.name} certificate", kind.certificate_in(directory), key if key.exists() else None, authority
     )
 

@@ -13,7 +13,7 @@ from backstay.cluster.host import Process
 from backstay.cluster.service_commands import ServiceManager, restart_changed
 from backstay.doctor import commands, setting_commands, supervisor
 from backstay.doctor.corrections import contains, replace_path
-from backstay.doctor.facts import Facts, WayBack
+from backstay.doctor.facts import Facts, RestoreSource
 from backstay.doctor.second_etcd import data_dir_of
 from backstay.etcd.discovery import InstallationKind
 from backstay.suggest import Command, arguments, suggest
@@ -114,7 +114,10 @@ def free_port(facts: Facts) -> str:
             note=why,
         )
     data_dir = data_dir_of(second)
-    why = f"this stops the second etcd; its data stays in {data_dir}, and is not copied; if you need both, give them different ports"
+    why = (
+        f"this stops the second etcd; its data stays in {data_dir}, and is not copied; "
+        "if you need both, give them different ports"
+    )
     return suggest("{}{}", _stop_second(facts, second), supervisor.and_start(facts), note=why)
 
 
@@ -159,7 +162,7 @@ def read_old_data(facts: Facts) -> str:
     """Rewrite the data for the release on this host. In a cluster of several members, choose the right release instead."""
     if facts.others or facts.data_dir is None:
         return choose_release(facts)
-    return commands.restored(facts, WayBack(facts.data_dir, facts.revision or 0))
+    return commands.restored(facts, RestoreSource(facts.data_dir, facts.revision or 0))
 
 
 def choose_release(facts: Facts) -> str:

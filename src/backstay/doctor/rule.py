@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from backstay.doctor import commands, supervisor
 from backstay.doctor.facts import Facts
-from backstay.doctor.log_lines import line_before_failure, message_of, newest_error, told_at
+from backstay.doctor.log_lines import line_before_failure, message_of, newest_error, time_prefix
 from backstay.etcd.discovery import InstallationKind
 
 Command = Callable[[Facts], str]
@@ -61,7 +61,7 @@ def is_down(facts: Facts) -> str:
         number = line_before_failure(words.lines)
     if number is None:
         return f"etcd does not run. Its log ({words.place}) has no error, so it was probably stopped"
-    error = f"{told_at(words.written(number))}{message_of(words.lines[number])}"
+    error = f"{time_prefix(words.written(number))}{message_of(words.lines[number])}"
     return f"etcd does not run, and doctor does not know the reason. Its last error in {words.place}: {error}"
 
 

@@ -140,7 +140,7 @@ def as_it_ran(found: EtcdHost, host: Host, clock: Clock) -> EtcdHost:
         newest = journal.newest(host.path(journal.DIRECTORY), LocalDisk(), clock)
     except (BackstayError, OSError):
         return found
-    if newest is None or not newest.is_standing_by:
+    if newest is None or not newest.is_on_standby:
         return found
     return discover(host.root, files=files_of(host, newest.plan))
 
@@ -148,7 +148,7 @@ def as_it_ran(found: EtcdHost, host: Host, clock: Clock) -> EtcdHost:
 def known_to_recovery(host: Host, clock: Clock) -> tuple[tuple[str, str], ...]:
     """Names and addresses of the members on other hosts, from the last recovery of this host.
 
-    They are needed because a sealed manifest does not name the other members, and an emptied disk has no data about them.
+    They are needed because a guarded manifest does not name the other members, and an emptied disk has no data about them.
     """
     if not os.access(host.path("/var/lib/backstay"), os.R_OK | os.X_OK):
         return ()

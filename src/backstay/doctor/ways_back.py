@@ -9,44 +9,46 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
-from backstay.doctor.facts import Rest, StoredFacts, WayBack
+from backstay.doctor.facts import Rest, RestoreSource, StoredFacts
 from backstay.errors import BackstayError
 from backstay.findings import Severity, worst
 from backstay.telemetry import Progress
 
 
-def of_member(data_dir: Path, log_dir: Path | None, progress: Progress) -> WayBack | None:
+def of_member(data_dir: Path, log_dir: Path | None, progress: Progress) -> RestoreSource | None:
     """The whole data directory if it can be restored; otherwise its log or its database, whichever has the higher revision.
 
     None if nothing can be restored.
     """
     whole = _restorable_revision(data_dir, log_dir, progress)
     if whole is not None:
-        return WayBack(data_dir, whole)
+        return RestoreSource(data_dir, whole)
     return max(_parts(data_dir, log_dir, progress), key=lambda back: back.revision, default=None)
 
 
-def of_silent_member(data_dir: Path, stored: StoredFacts) -> WayBack | None:
+def of_silent_member(data_dir: Path, stored: StoredFacts) -> RestoreSource | None:
     """The database of an etcd that runs, but with the log of another member.
 
     The database is valid, but can be opened only after this etcd has ended.
     """
     if stored.inspection is None or worst(stored.findings) is Severity.ERROR:
         return None
-    return WayBack(data_dir / "member" / "snap" / "db", stored.inspection.current_revision, Rest.DATABASE)
+    return RestoreSource(data_dir / "member" / "snap" / "db", stored.inspection.current_revision, Rest.DATABASE)
 
 
-def _parts(data_dir: Path, log_dir: Path | None, progress: Progress) -> Iterator[WayBack]:
+def _parts(data_dir: Path, log_dir: Path | None, progress: Progress) -> Iterator[RestoreSource]:
     database = data_dir / "member" / "snap" / "db"
     if (revision := _restorable_revision(database, None, progress)) is not None:
-        yield WayBack(database, revision, Rest.DATABASE)
+        yield RestoreSource(database, revision, Rest.DATABASE)
     # A log that begins with its first entry has all data, so it can be read without the database.
     with tempfile.TemporaryDirectory() as scratch_dir:
         for name in ("snap", "wal"):
             (Path(scratch_dir) / "member" / name).mkdir(parents=True)
         revision = _restorable_revision(Path(scratch_dir), log_dir or data_dir / "member" / "wal", progress)
     if revision is not None:
-        yield WayBack(data_dir, revision, Rest.LOG_WITH_SNAPSHOTS if any(database.parent.glob("*.snap")) else Rest.LOG)
+        yield RestoreSource(
+            data_dir, revision, Rest.LOG_WITH_SNAPSHOTS if any(database.parent.glob("*.snap")) else Rest.LOG
+        )
 
 
 def _restorable_revision(source: Path, log_dir: Path | None, progress: Progress) -> int | None:

@@ -28,7 +28,7 @@ from backstay.https.aws_domains import domain_of
 from backstay.https.aws_file import CHOICES, saved_key
 from backstay.https.connection import HttpResponse
 from backstay.https.exchange import NoAnswer, exchange
-from backstay.https.patience import patiently
+from backstay.https.patience import with_retries
 from backstay.https.signature_v4 import Credentials
 from backstay.https.variables import tidied
 
@@ -160,7 +160,7 @@ class AwsCredentials:
     ) -> HttpResponse:
         seconds = _PATIENCE_SECONDS if urlsplit(address).scheme == "http" else 10.0
         try:
-            return patiently(
+            return with_retries(
                 lambda: exchange(method, address, body, headers, authority=authority, timeout=seconds), self._clock
             )
         except NoAnswer as problem:

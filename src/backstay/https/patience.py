@@ -19,7 +19,7 @@ _BUSY_CODES = re.compile(
 """AWS reports some of these with status 400."""
 
 
-def patiently(ask: Callable[[], HttpResponse], clock: Clock) -> HttpResponse:
+def with_retries(ask: Callable[[], HttpResponse], clock: Clock) -> HttpResponse:
     """The answer of `ask`, which is called again while the service is busy. After the last pause, any answer is returned."""
     for pause in PAUSES_SECONDS:
         answer = ask()

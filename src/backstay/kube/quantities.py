@@ -57,7 +57,7 @@ def quantity(text: str) -> Fraction | None:
     return value
 
 
-def is_quantity_place(parent: str, name: str) -> bool:
+def is_quantity_field(parent: str, name: str) -> bool:
     """Whether the field `name` below `parent` holds a quantity in Kubernetes' own types."""
     return parent in _MAPS or (name in _FIELDS and parent not in _TEXTS)
 

@@ -10,7 +10,7 @@ from backstay.lab.cluster.scene import Scene
 from backstay.lab.cluster.settings import LabSettings, read_settings
 from backstay.lab.lab import Lab
 from backstay.lab.notes.attempt import Attempt, write_attempt
-from backstay.lab.notes.place import LabPlace
+from backstay.lab.notes.place import LabDirectory
 from backstay.suggest import suggest
 
 
@@ -19,7 +19,7 @@ class Current:
     """The learner's current lab. `interrupted` is the reason why it no longer runs although it was not paused."""
 
     lab: Lab
-    place: LabPlace
+    place: LabDirectory
     attempt: Attempt
     interrupted: str = ""
     not_saved: str = ""

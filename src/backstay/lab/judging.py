@@ -15,7 +15,7 @@ from backstay.lab.lab import Lab, Unsolvable
 PATIENCE_SECONDS = 20.0
 
 
-class Standing(Enum):
+class FactState(Enum):
     """The state of a fact. Facts after the first one that does not hold have to wait for it."""
 
     YES = "yes"
@@ -28,7 +28,7 @@ class Row:
     """The judge's result for one fact. `why` is set only for the first fact that does not hold, and for the opening question."""
 
     text: str
-    standing: Standing
+    standing: FactState
     why: str = ""
 
 
@@ -43,7 +43,7 @@ class Judgement:
     @property
     def held(self) -> int:
         """How many facts hold."""
-        return sum(row.standing is Standing.YES for row in self.rows)
+        return sum(row.standing is FactState.YES for row in self.rows)
 
     @property
     def is_solved(self) -> bool:
@@ -54,22 +54,22 @@ class Judgement:
 def judge(lab: Lab, scene: Scene, *, answered: bool, patience_seconds: float = PATIENCE_SECONDS) -> Judgement:
     """Judge the lab, after it has settled."""
     restless = "" if scene.wait_settled(patience_seconds) else _why_not_settled(scene, patience_seconds)
-    rows = [Row("the opening question", Standing.YES if answered else Standing.NO, _unanswered(lab, answered))]
+    rows = [Row("the opening question", FactState.YES if answered else FactState.NO, _unanswered(lab, answered))]
     has_stopped, unsolvable, safe = False, "", []
     for fact in lab.facts:
         if fact.is_kept and has_stopped:
             if fact.still_safe and not _why_not(fact.why_not, scene):
                 safe.append(fact.still_safe)
-            rows.append(Row(fact.text, Standing.WAITS))
+            rows.append(Row(fact.text, FactState.WAITS))
             continue
         try:
             why = _why_not(fact.why_not, scene)
         except Unsolvable as lost:
             unsolvable, why = str(lost), str(lost)
         if why and not has_stopped:
-            rows.append(Row(fact.text, Standing.NO, restless or why))
+            rows.append(Row(fact.text, FactState.NO, restless or why))
         else:
-            rows.append(Row(fact.text, Standing.WAITS if why else Standing.YES))
+            rows.append(Row(fact.text, FactState.WAITS if why else FactState.YES))
         has_stopped = has_stopped or bool(why)
     return Judgement(tuple(rows), unsolvable, "" if unsolvable else "; ".join(safe))
 

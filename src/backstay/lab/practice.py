@@ -22,7 +22,7 @@ from backstay.lab.isolation import enclosure
 from backstay.lab.judging import PATIENCE_SECONDS, Judgement, judge
 from backstay.lab.lab import NAMES, Lab, load
 from backstay.lab.notes.attempt import Attempt, now, read_attempt, read_beat
-from backstay.lab.notes.place import LabPlace, LabsPlace, remove
+from backstay.lab.notes.place import LabDirectory, LabsDirectory, remove
 from backstay.lab.notes.progress import Achievement, Progress, read_progress, write_progress
 from backstay.lab.refusals import LEFT_BYTES, refuse_full_disk, refuse_machine
 from backstay.lab.shell import write_shell
@@ -47,7 +47,7 @@ class Start:
 class Practice:
     """The labs of one user."""
 
-    def __init__(self, labs_dir: LabsPlace, environment: Mapping[str, str]) -> None:
+    def __init__(self, labs_dir: LabsDirectory, environment: Mapping[str, str]) -> None:
         self.place = labs_dir
         self.environment = environment
 
@@ -270,7 +270,7 @@ class Practice:
         with self.place.held():
             self._pause()
             removed = []
-            for lab_dir in self._places():
+            for lab_dir in self._lab_directories():
                 stop_supervisor(lab_dir)
                 lab_dir.clear()
                 notes = lab_dir.host / "notes"
@@ -283,7 +283,7 @@ class Practice:
                 write_progress(self.place, progress)
             return removed
 
-    def _places(self) -> list[LabPlace]:
+    def _lab_directories(self) -> list[LabDirectory]:
         if not self.place.directory.is_dir():
             return []
         return [self.place.of(path.name) for path in sorted(self.place.directory.iterdir()) if path.is_dir()]

@@ -23,7 +23,7 @@ from backstay.lab.cluster.scene import Scene
 from backstay.lab.current import Current
 from backstay.lab.judging import Judgement
 from backstay.lab.lab import Lab
-from backstay.lab.notes.place import LabsPlace
+from backstay.lab.notes.place import LabsDirectory
 from backstay.lab.practice import Practice, Start
 from backstay.lab.shell import shell_environment
 from backstay.telemetry import Progress
@@ -109,7 +109,7 @@ def bench(
 ) -> Iterator[Bench]:
     """A lab in a temporary directory, removed at the end of the block. Its kubelet reads the manifests more often than usual."""
     with tempfile.TemporaryDirectory(prefix="lab-", dir=within, ignore_cleanup_errors=True) as directory:
-        practice = Practice(LabsPlace(Path(directory)), os.environ)
+        practice = Practice(LabsDirectory(Path(directory)), os.environ)
         current, _ = practice.begin(lab, Start(engine, is_owned=True, look_seconds=look_seconds), watching)
         try:
             yield Bench(practice, current)

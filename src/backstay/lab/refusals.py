@@ -7,7 +7,7 @@ import shutil
 from pathlib import Path
 
 from backstay import errors
-from backstay.lab.notes.place import LabsPlace
+from backstay.lab.notes.place import LabsDirectory
 
 NEEDED_BYTES, LEFT_BYTES = 1 << 30, 1 << 27
 """The free space needed to start a lab, and to continue one: etcd reserves 64 MiB for its log."""
@@ -31,7 +31,7 @@ def refuse_machine(marks: tuple[Path, ...] = CLUSTER_MARKS) -> None:
         )
 
 
-def refuse_full_disk(labs_dir: LabsPlace, needed: int = NEEDED_BYTES) -> None:
+def refuse_full_disk(labs_dir: LabsDirectory, needed: int = NEEDED_BYTES) -> None:
     """Raise `TARGET_FULL` if the disk has less free space than a lab needs."""
     existing = next(ancestor for ancestor in (labs_dir.directory, *labs_dir.directory.parents) if ancestor.exists())
     free = shutil.disk_usage(existing).free

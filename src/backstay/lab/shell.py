@@ -16,7 +16,7 @@ from backstay.cluster.etcd_program import EtcdProgram, find_etcd
 from backstay.lab.cluster.settings import LabSettings
 from backstay.lab.isolation import marks
 from backstay.lab.lab import Lab
-from backstay.lab.notes.place import LabPlace, write_whole
+from backstay.lab.notes.place import LabDirectory, write_whole
 
 FOREIGN = ("KUBE", "ETCD", "BACKSTAY_", "AWS_", "AZURE_", "GOOGLE_", "GCLOUD_", "CLOUDSDK_", "VAULT_", "HELM_", "TALOS")
 GATED = ("etcd", "etcdctl", "etcdutl", "backstay")
@@ -42,7 +42,7 @@ export -f ctl
 """
 
 
-def write_shell(lab: Lab, lab_dir: LabPlace, settings: LabSettings) -> None:
+def write_shell(lab: Lab, lab_dir: LabDirectory, settings: LabSettings) -> None:
     """Write the programs and the shell's start file. This happens at each start, because the ports change."""
     programs = lab_dir.behind / "bin"
     programs.mkdir(exist_ok=True)
@@ -66,7 +66,7 @@ def write_shell(lab: Lab, lab_dir: LabPlace, settings: LabSettings) -> None:
 
 
 def shell_environment(
-    lab: Lab, lab_dir: LabPlace, settings: LabSettings, environment: Mapping[str, str]
+    lab: Lab, lab_dir: LabDirectory, settings: LabSettings, environment: Mapping[str, str]
 ) -> dict[str, str]:
     """The environment of a lab's shell."""
     kept = {name: text for name, text in environment.items() if not name.startswith(FOREIGN)}
@@ -106,7 +106,7 @@ def _outer_path(environment: Mapping[str, str]) -> str:
     return os.pathsep.join(folder for folder in folders if folder != stand_ins)
 
 
-def shell_command(lab_dir: LabPlace) -> list[str]:
+def shell_command(lab_dir: LabDirectory) -> list[str]:
     """An interactive bash with the lab's prompt; a plain shell if there is no bash."""
     if bash := shutil.which("bash"):
         return [bash, "--noprofile", "--rcfile", str(lab_dir.behind / "bashrc"), "-i"]
@@ -117,7 +117,7 @@ def _script(path: Path, line: str) -> None:
     write_whole(path, f"#!/bin/sh\n{line}\n", 0o755)
 
 
-def _write_kubeconfig(lab_dir: LabPlace, settings: LabSettings) -> None:
+def _write_kubeconfig(lab_dir: LabDirectory, settings: LabSettings) -> None:
     """Write a kubeconfig, so that other programs find the lab's API server and never the learner's own cluster."""
     port = settings.ports.get("api-server", 1)
     cluster = {

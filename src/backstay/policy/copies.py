@@ -18,7 +18,7 @@ PLAIN_COPY = "a plain copy, readable without backstay"
 
 
 @dataclass(frozen=True, slots=True)
-class CopyPlace:
+class CopyStorage:
     """The place of one copy. `system` is the unit that fails as a whole; `site` is empty if it is not configured."""
 
     system: str
@@ -27,7 +27,7 @@ class CopyPlace:
     plain: bool
 
 
-def missing(site: str, copies: Sequence[CopyPlace]) -> tuple[str, ...]:
+def missing(site: str, copies: Sequence[CopyStorage]) -> tuple[str, ...]:
     """The requirements that `copies` do not meet, for a cluster at `site`."""
     wanted = {
         SECOND_COPY: len(copies) > 1,

@@ -133,7 +133,7 @@ def manifest(lineage: str, sequence: int) -> str:
     return f"{MANIFESTS}{lineage}/{sequence:0{_DIGITS}d}"
 
 
-def manifest_place(name: str) -> tuple[str, int] | None:
+def parse_manifest_name(name: str) -> tuple[str, int] | None:
     """Lineage and sequence in the name of a manifest; None for another name."""
     found = _MANIFEST.fullmatch(name)
     return (found[1], int(found[2])) if found else None

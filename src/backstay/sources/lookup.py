@@ -58,7 +58,7 @@ def all_records(buffer: Buffer, bucket: Bucket, key: bytes, *, descriptor: int |
 def _candidates(buffer: Buffer, key: bytes, descriptor: int | None) -> set[RevisionKey]:
     """The revisions directly before `key`'s bytes anywhere in the file."""
     found: set[RevisionKey] = set()
-    for hits, position in enumerate(_places(buffer, protowire.bytes_field(1, key), descriptor), 1):
+    for hits, position in enumerate(_offsets(buffer, protowire.bytes_field(1, key), descriptor), 1):
         for size in (mvcc.KEY_SIZE, mvcc.TOMBSTONE_KEY_SIZE):
             if position >= size and buffer[position - size + 8] == mvcc.SEPARATOR:
                 _add(found, buffer[position - size : position])
@@ -67,14 +67,14 @@ def _candidates(buffer: Buffer, key: bytes, descriptor: int | None) -> set[Revis
     return found
 
 
-def _places(buffer: Buffer, needle: bytes, descriptor: int | None) -> Iterable[int]:
+def _offsets(buffer: Buffer, needle: bytes, descriptor: int | None) -> Iterable[int]:
     """The positions of `needle`. If its first byte occurs only once, hits cannot overlap, and the extension can search."""
     if native.absent is None and descriptor is not None and needle.rfind(needle[:1]) == 0:
         return native.extension.find_all(descriptor, len(buffer), [needle], HIT_LIMIT + 1)
-    return _places_in_python(buffer, needle)
+    return _offsets_in_python(buffer, needle)
 
 
-def _places_in_python(buffer: Buffer, needle: bytes) -> Iterator[int]:
+def _offsets_in_python(buffer: Buffer, needle: bytes) -> Iterator[int]:
     for start in range(0, len(buffer), CHUNK_BYTES):
         # Copying first is worth it: searching bytes is several times faster than searching a mapped file.
         first = max(0, start - len(needle) + 1)

@@ -19,7 +19,7 @@ from backstay.formats import hashkv, mvcc, protowire
 from backstay.formats.bbolt import layout
 from backstay.formats.mvcc import KeyValue, Record, RevisionKey
 from backstay.snapshot.opened import OpenedStore
-from backstay.sources.newest import NativePlaces, Place, Places, PlainPlaces, keys_to_compare
+from backstay.sources.newest import NativeLocations, PlainLocations, RecordLocation, RecordLocations, keys_to_compare
 from backstay.sources.selection import Selection
 from backstay.sources.sieve import Sieve
 from backstay.sources.source import Entry, EntryFields
@@ -42,15 +42,15 @@ _NUMBERS = re.compile(
 )
 
 
-def alive_places(store: OpenedStore, selection: Selection, at: Revision) -> Places:
+def live_locations(store: OpenedStore, selection: Selection, at: Revision) -> RecordLocations:
     """The place of each selected key's newest record at `at`, without keys that are deleted at that revision."""
     matches = None if selection.pattern is None and not selection.prefix else selection.matches
     if native.absent is None and selection.pattern is None:
-        found = NativePlaces(store.database.buffer)
+        found = NativeLocations(store.database.buffer)
         if found.read(store, selection.prefix, at):
             _Walk(store, matches, at, found).tail()
             return found
-    walk = _Walk(store, matches, at, PlainPlaces())
+    walk = _Walk(store, matches, at, PlainLocations())
     has_pages = is_over = False
     for number in store.leaf_numbers():
         has_pages, is_over = True, walk.leaf(number)
@@ -67,7 +67,7 @@ class _Walk:
     """One pass over the records of a store, leaf by leaf."""
 
     def __init__(
-        self, store: OpenedStore, matches: Callable[[bytes], object] | None, at: Revision, alive: Places
+        self, store: OpenedStore, matches: Callable[[bytes], object] | None, at: Revision, alive: RecordLocations
     ) -> None:
         self.alive = alive
         self._store = store
@@ -162,9 +162,9 @@ class _Walk:
         return True
 
 
-def entries(store: OpenedStore, alive: Places) -> Iterator[Entry]:
+def entries(store: OpenedStore, alive: RecordLocations) -> Iterator[Entry]:
     """The fields of the records except their values, in the order of keys."""
-    if not isinstance(alive, NativePlaces):
+    if not isinstance(alive, NativeLocations):
         yield from _plain_entries(store, alive)
         return
     make, whole = tuple.__new__, len(Entry._fields)
@@ -172,14 +172,14 @@ def entries(store: OpenedStore, alive: Places) -> Iterator[Entry]:
         yield make(Entry, entry) if len(entry) == whole else entry_of(entry[0], _bytes(store, entry[1]))
 
 
-def entry_fields(store: OpenedStore, alive: Places) -> Iterator[EntryFields]:
+def entry_fields(store: OpenedStore, alive: RecordLocations) -> Iterator[EntryFields]:
     """Like `entries`, but as plain tuples, which take a third less time."""
-    if not isinstance(alive, NativePlaces):
+    if not isinstance(alive, NativeLocations):
         return _plain_entries(store, alive)
     return (entry_of(entry[0], _bytes(store, entry[1])) if len(entry) == 2 else entry for entry in alive.entries())
 
 
-def _plain_entries(store: OpenedStore, alive: Places) -> Iterator[Entry]:
+def _plain_entries(store: OpenedStore, alive: RecordLocations) -> Iterator[Entry]:
     buffer = store.database.buffer
     match, make = _NUMBERS.match, tuple.__new__
     for key, location in alive.in_order():
@@ -199,16 +199,16 @@ def _plain_entries(store: OpenedStore, alive: Places) -> Iterator[Entry]:
         yield entry_of(key, _bytes(store, location))
 
 
-def items(store: OpenedStore, alive: Places) -> Iterator[KeyValue]:
+def items(store: OpenedStore, alive: RecordLocations) -> Iterator[KeyValue]:
     """The records themselves, in the order of keys."""
     for _, location in alive.in_order():
         yield mvcc.decode_key_value(_bytes(store, location))
 
 
-def sifted_items(store: OpenedStore, alive: Places, sieve: Sieve) -> Iterator[KeyValue]:
-    """The `items` that `sieve` accepts. With `NativePlaces`, most other records are not read completely."""
+def sifted_items(store: OpenedStore, alive: RecordLocations, sieve: Sieve) -> Iterator[KeyValue]:
+    """The `items` that `sieve` accepts. With `NativeLocations`, most other records are not read completely."""
     found = alive.in_order()
-    if isinstance(alive, NativePlaces) and (hits := _hits(store, sieve.needles)) is not None:
+    if isinstance(alive, NativeLocations) and (hits := _hits(store, sieve.needles)) is not None:
         found = alive.sifted(hits, sieve.lets_through)
     for _, location in found:
         item = mvcc.decode_key_value(_bytes(store, location))
@@ -225,7 +225,7 @@ def _hits(store: OpenedStore, needles: tuple[bytes, ...]) -> list[int] | None:
 
 
 def differing(
-    before: OpenedStore, alive_before: Places, after: OpenedStore, alive_after: Places
+    before: OpenedStore, alive_before: RecordLocations, after: OpenedStore, alive_after: RecordLocations
 ) -> Iterator[tuple[bytes, KeyValue | None, KeyValue | None]]:
     """The keys whose records differ in their bytes, with both records, in the order of keys; None stands for a missing record.
 
@@ -237,19 +237,19 @@ def differing(
             yield key, item(before, mine), item(after, other)
 
 
-def item(store: OpenedStore, location: Place | None) -> KeyValue | None:
+def item(store: OpenedStore, location: RecordLocation | None) -> KeyValue | None:
     """The record at a place; None if there is no place."""
     return mvcc.decode_key_value(_bytes(store, location)) if location is not None else None
 
 
-def _bytes(store: OpenedStore, location: Place) -> bytes:
+def _bytes(store: OpenedStore, location: RecordLocation) -> bytes:
     if isinstance(location, bytes):
         return location
     at = location >> _LENGTH_BITS
     return store.database.buffer[at : at + (location & _LENGTH_MASK)]
 
 
-def stored_bytes(location: Place) -> int:
+def stored_bytes(location: RecordLocation) -> int:
     """The size of a record as it is stored, in bytes."""
     return location & _LENGTH_MASK if isinstance(location, int) else len(location)
 

@@ -16,7 +16,7 @@ from backstay.formats import hashkv, mvcc, schema
 from backstay.formats.mvcc import KeyValue, Record
 from backstay.snapshot.opened import OpenedStore
 from backstay.sources import lookup, places
-from backstay.sources.newest import Places, chosen
+from backstay.sources.newest import RecordLocations, chosen
 from backstay.sources.selection import Selection
 from backstay.sources.sieve import Sieve
 from backstay.sources.source import FIRST, NEWEST, Counts, Entry, EntryFields
@@ -30,7 +30,7 @@ class StoredSource(Closing):
 
     def __init__(self, store: OpenedStore) -> None:
         self._store = store
-        self._whole: tuple[Revision, Places] | None = None
+        self._whole: tuple[Revision, RecordLocations] | None = None
 
     def describe(self) -> str:
         return self._store.describe()
@@ -172,13 +172,13 @@ class StoredSource(Closing):
     def close(self) -> None:
         self._store.close()
 
-    def _alive(self, selection: Selection, revision: Revision) -> Places:
+    def _alive(self, selection: Selection, revision: Revision) -> RecordLocations:
         """The places of the selected keys. The result for all keys is cached, so that listing again is fast."""
         at = self._checked(revision)
         if self._whole is not None and self._whole[0] == at:
             everything = self._whole[1]
             return everything if selection == _ALL else chosen(everything, selection)
-        alive = places.alive_places(self._store, selection, at)
+        alive = places.live_locations(self._store, selection, at)
         if selection == _ALL:
             self._whole = at, alive
         return alive

@@ -79,10 +79,10 @@ class SortedKeys:
             return (0, 0), (0, 0)
         if end is None:
             last = len(self._chunks) - 1
-            return self._place(start), (last, len(self._chunks[last]))
-        return self._place(start), self._place(end)
+            return self._position(start), (last, len(self._chunks[last]))
+        return self._position(start), self._position(end)
 
-    def _place(self, key: bytes) -> tuple[int, int]:
+    def _position(self, key: bytes) -> tuple[int, int]:
         index = max(bisect_right(self._firsts, key) - 1, 0)
         return index, bisect_left(self._chunks[index], key)
 

@@ -22,11 +22,11 @@ class Certificates:
     @classmethod
     def make(cls, directory: Path) -> Certificates:
         """Create the certificates in `directory`, or use the existing certificates in this directory."""
-        from backstay.cluster.certificates import PkiWish, make_plan, write_certificates  # slow to import
+        from backstay.cluster.certificates import PkiOptions, make_plan, write_certificates  # slow to import
         from backstay.cluster.certificates.layout import AUTHORITY, HEALTHCHECK, SERVER
         from backstay.durable import LocalDisk
 
-        plan = make_plan(PkiWish(directory), SystemClock().now())
+        plan = make_plan(PkiOptions(directory), SystemClock().now())
         write_certificates(plan, LocalDisk(), os.urandom)
         return cls(
             AUTHORITY.certificate_in(directory),

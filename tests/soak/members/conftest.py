@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import random
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -22,16 +22,15 @@ import pytest
 from backstay.etcd.client import Client
 from backstay.etcd.messages.operations import Operation
 from tests.support import peers
+from tests.support.member_soak import TOGETHER, VALUE_BYTES, VALUES, Report
 from tests.support.peers import Peer
 from tests.support.recovering import save
 from tests.support.three_hosts import Hosts
 
 VERSIONS = [version for version in peers.VERSIONS if version not in ("3.5.1", "3.4.23")]
-VALUES, VALUE_BYTES, TOGETHER = 6_400, 16 << 10, 50  # 100 MiB
 LOADING_SECONDS = 60.0
 """For 800 KiB, on a machine that is busy with other things."""
 
-Tell = Callable[[str, str], None]
 
 MEASURED: dict[str, dict[str, str]] = {}
 """What was promised -> release -> figures."""
@@ -62,7 +61,7 @@ def backup(hosts: Hosts, tmp_path: Path) -> Path:
 
 
 @pytest.fixture
-def tell(peer: Peer) -> Tell:
+def tell(peer: Peer) -> Report:
     """Say what was measured: now, and in the table at the end."""
 
     def tell(what: str, figures: str) -> None:

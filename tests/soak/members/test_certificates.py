@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.soak.members.conftest import Tell
 from tests.support.kubelet import ControlPlane
+from tests.support.member_soak import Report
 from tests.support.three_hosts import Hosts, accepts, command, quickly, refused
 
 pytestmark = pytest.mark.soak
@@ -18,7 +18,7 @@ pytestmark = pytest.mark.soak
 SECONDS_LEFT = 20.0
 
 
-def test_expired_certificates_are_renewed_and_nothing_is_restored(hosts: Hosts, backup: Path, tell: Tell) -> None:
+def test_expired_certificates_are_renewed_and_nothing_is_restored(hosts: Hosts, backup: Path, tell: Report) -> None:
     end = datetime.now(UTC) + timedelta(seconds=SECONDS_LEFT)
     for plane in hosts:
         plane.issue_certificates(not_after=end)

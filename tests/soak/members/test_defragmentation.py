@@ -16,9 +16,9 @@ from backstay.clock import SystemClock
 from backstay.errors import BackstayError
 from backstay.etcd.connection import Endpoint
 from backstay.jobs.defragment import members
-from tests.soak.members.conftest import Tell
 from tests.support.acknowledged import writing
 from tests.support.kubelet import ControlPlane
+from tests.support.member_soak import Report
 from tests.support.three_hosts import Hosts, command
 
 pytestmark = pytest.mark.soak
@@ -26,7 +26,7 @@ pytestmark = pytest.mark.soak
 PATIENCE_SECONDS = 2.0
 
 
-def test_members_are_defragmented_one_after_the_other(hosts: Hosts, tell: Tell) -> None:
+def test_members_are_defragmented_one_after_the_other(hosts: Hosts, tell: Report) -> None:
     leader, there = hosts.leader(), ",".join(plane.endpoint for plane in hosts)
     for plane in hosts:
         plane.wait_ready()

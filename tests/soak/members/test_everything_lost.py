@@ -11,8 +11,8 @@ from typing import Any
 import pytest
 
 from backstay.errors import BackstayError
-from tests.soak.members.conftest import VALUES, Tell
 from tests.support.kubelet import ControlPlane
+from tests.support.member_soak import VALUES, Report
 from tests.support.peers import Peer
 from tests.support.three_hosts import Hosts, accepts, joining, quickly, recover, refused, removals
 
@@ -21,7 +21,7 @@ pytestmark = pytest.mark.soak
 OLD = b"written-after-the-backup"
 
 
-def test_all_data_is_gone(hosts: Hosts, peer: Peer, backup: Path, tell: Tell) -> None:
+def test_all_data_is_gone(hosts: Hosts, peer: Peer, backup: Path, tell: Report) -> None:
     hosts.power_cut()
     hosts.wipe()
     hosts.power_on("cp1")
@@ -49,7 +49,7 @@ def test_the_first_host_had_bootstrapped_an_empty_store(hosts: Hosts, backup: Pa
     hosts.join_all(founded, "cp2", "cp3")
 
 
-def test_members_that_still_run_end_and_serve_no_old_data(hosts: Hosts, backup: Path, tell: Tell) -> None:
+def test_members_that_still_run_end_and_serve_no_old_data(hosts: Hosts, backup: Path, tell: Report) -> None:
     """cp2 and cp3 have a majority, and go on while cp1 is taken back to the backup."""
     with hosts["cp2"].client() as client:
         client.kv.put(OLD, b"1")

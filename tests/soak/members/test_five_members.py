@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from backstay.jobs.recover import parse_survivor
-from tests.soak.members.conftest import Tell
+from tests.support.member_soak import Report
 from tests.support.peers import Peer
 from tests.support.three_hosts import Hosts, accepts, recover, refused
 
@@ -18,7 +18,7 @@ pytestmark = pytest.mark.soak
 HOSTS = 5
 
 
-def test_all_data_is_gone(hosts: Hosts, peer: Peer, backup: Path, tell: Tell) -> None:
+def test_all_data_is_gone(hosts: Hosts, peer: Peer, backup: Path, tell: Report) -> None:
     hosts.power_cut()
     hosts.wipe()
     hosts.power_on("cp1")
@@ -30,7 +30,7 @@ def test_all_data_is_gone(hosts: Hosts, peer: Peer, backup: Path, tell: Tell) ->
     tell("1 everything lost, five hosts", f"API ready after {first:.1f} s, five voters after {first + rest:.1f} s")
 
 
-def test_three_of_five_are_lost(hosts: Hosts, tell: Tell) -> None:
+def test_three_of_five_are_lost(hosts: Hosts, tell: Report) -> None:
     """Of the two that are left one was down earlier, and has less."""
     hosts["cp2"].kubelet.pause()
     hosts["cp2"].kubelet.kill_all()
@@ -52,7 +52,7 @@ def test_three_of_five_are_lost(hosts: Hosts, tell: Tell) -> None:
     tell("4 three of five lost", f"the better of two directories is taken, four joins in {seconds:.1f} s")
 
 
-def test_two_of_five_are_broken(hosts: Hosts, tell: Tell) -> None:
+def test_two_of_five_are_broken(hosts: Hosts, tell: Report) -> None:
     """etcd adds nobody while a voter is down, so one of the two leaves before the other joins."""
     living, broken = hosts["cp1"], [hosts["cp4"], hosts["cp5"]]
     for plane in broken:

@@ -6,7 +6,7 @@ import random
 
 import pytest
 
-from tests.soak.members.conftest import Tell
+from tests.support.member_soak import Report
 from tests.support.three_hosts import Hosts, command, killed
 
 pytestmark = pytest.mark.soak
@@ -15,7 +15,7 @@ KILLS = 20
 STEPS = ("check", "stop", "remove", "add", "write", "exchange", "seal", "etcd", "kube-apiserver", "compare")
 
 
-def test_a_join_killed_at_any_moment_is_finished(hosts: Hosts, tell: Tell) -> None:
+def test_a_join_killed_at_any_moment_is_finished(hosts: Hosts, tell: Report) -> None:
     chance, plane, unfinished = random.Random(7), hosts["cp3"], 0
     for number in range(KILLS):
         moment = f'"kind":"began","at":"[^"]*","step":"{STEPS[number % len(STEPS)]}"'

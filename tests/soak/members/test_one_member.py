@@ -11,8 +11,8 @@ from contextlib import contextmanager
 import pytest
 
 from backstay.jobs.recover import parse_survivor
-from tests.soak.members.conftest import Tell
 from tests.support.kubelet import ControlPlane, Ports
+from tests.support.member_soak import Report
 from tests.support.three_hosts import Hosts, accepts, command, lasting_ports, quickly, recover, refused, removals
 
 pytestmark = pytest.mark.soak
@@ -47,7 +47,7 @@ def replace(plane: ControlPlane) -> None:
 
 
 @pytest.mark.parametrize("trouble", [damage, empty, move, replace])
-def test_one_member_is_replaced_while_others_write(trouble: object, hosts: Hosts, tell: Tell) -> None:
+def test_one_member_is_replaced_while_others_write(trouble: object, hosts: Hosts, tell: Report) -> None:
     assert callable(trouble)
     plane, living = hosts["cp2"], hosts["cp1"]
     plane.kubelet.pause()
@@ -101,7 +101,7 @@ def watched(plane: ControlPlane) -> Iterator[dict[str, float]]:
             thread.join()
 
 
-def test_an_emptied_disk_bootstraps_no_cluster(hosts: Hosts, tell: Tell) -> None:
+def test_an_emptied_disk_bootstraps_no_cluster(hosts: Hosts, tell: Report) -> None:
     served = 0
     for name in NAMES:
         plane, other = hosts[name], next(hosts[other] for other in NAMES if other != name)

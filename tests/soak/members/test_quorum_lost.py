@@ -11,9 +11,9 @@ import pytest
 
 from backstay.errors import BackstayError
 from backstay.jobs.recover import Survivor, parse_survivor
-from tests.soak.members.conftest import Tell
 from tests.support.acknowledged import writing
 from tests.support.kubelet import ControlPlane
+from tests.support.member_soak import Report
 from tests.support.three_hosts import Hosts, accepts, command, joining, quickly, recover, refused
 
 pytestmark = pytest.mark.soak
@@ -22,7 +22,7 @@ NAMES = ("cp1", "cp2", "cp3")
 CUTS = 10
 
 
-def test_power_cuts_lose_no_acknowledged_write(hosts: Hosts, tell: Tell) -> None:
+def test_power_cuts_lose_no_acknowledged_write(hosts: Hosts, tell: Report) -> None:
     """Six writers at every member; of all three directories only that of a follower is left."""
     missing = written = 0
     for cut in range(CUTS):
@@ -52,7 +52,7 @@ def test_power_cuts_lose_no_acknowledged_write(hosts: Hosts, tell: Tell) -> None
     assert missing == 0
 
 
-def test_the_longest_log_is_not_the_best(hosts: Hosts, tell: Tell) -> None:
+def test_the_longest_log_is_not_the_best(hosts: Hosts, tell: Report) -> None:
     """A leader that was cut off has forty entries that nobody acknowledged; the others elected anew and went on."""
     leader = hosts.leader()
     others = [name for name in NAMES if name != leader]

@@ -7,14 +7,14 @@ from pathlib import Path
 
 import pytest
 
-from tests.soak.members.conftest import Tell
 from tests.support.kubelet import ControlPlane
+from tests.support.member_soak import Report
 from tests.support.three_hosts import Hosts, recover, refused
 
 pytestmark = pytest.mark.soak
 
 
-def test_unsafe_recoveries_are_refused_and_change_nothing(hosts: Hosts, backup: Path, tell: Tell) -> None:
+def test_unsafe_recoveries_are_refused_and_change_nothing(hosts: Hosts, backup: Path, tell: Report) -> None:
     first, second = hosts["cp1"], hosts["cp2"]
     for plane in hosts:
         recover(plane, "--stand-by")

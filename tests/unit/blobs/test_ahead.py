@@ -10,7 +10,7 @@ import pytest
 from backstay.blobs.wrappers.ahead import ahead
 
 
-class Counting:
+class ConcurrencyCounter:
     """Calls that wait for each other, so that as many run at once as there may."""
 
     def __init__(self, together: int) -> None:
@@ -32,7 +32,7 @@ class Counting:
 
 
 def test_results_keep_their_order_at_the_specified_concurrency() -> None:
-    counting = Counting(4)
+    counting = ConcurrencyCounter(4)
     assert [each() for each in ahead((partial(counting.call, n) for n in range(40)), 4)] == list(range(40))
     assert counting.most == 4
 
@@ -40,13 +40,13 @@ def test_results_keep_their_order_at_the_specified_concurrency() -> None:
 def test_an_error_is_raised_at_its_turn_and_those_before_it_count() -> None:
     seen = []
     with pytest.raises(ValueError, match="5"):
-        for each in ahead((partial(Counting(1).call, n, 5) for n in range(9)), 3):
+        for each in ahead((partial(ConcurrencyCounter(1).call, n, 5) for n in range(9)), 3):
             seen.append(each())
     assert seen == [0, 1, 2, 3, 4]
 
 
 def test_stopping_early_bounds_the_prefetch_and_leaves_no_thread() -> None:
-    counting = Counting(1)
+    counting = ConcurrencyCounter(1)
     reading = ahead((partial(counting.call, n) for n in range(1000)), 4)
     assert next(iter(reading))() == 0
     reading.close()  # type: ignore[attr-defined]
@@ -55,7 +55,7 @@ def test_stopping_early_bounds_the_prefetch_and_leaves_no_thread() -> None:
 
 
 def test_with_one_at_once_nothing_is_read_before_its_turn() -> None:
-    counting = Counting(1)
+    counting = ConcurrencyCounter(1)
     for number, each in enumerate(ahead((partial(counting.call, n) for n in range(5)), 1)):
         assert counting.begun == number
         assert each() == number

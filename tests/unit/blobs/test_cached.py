@@ -16,7 +16,7 @@ from backstay.repository.repository import open_repository
 from backstay.sources import Selection
 from backstay.sources.repository import open_point
 from backstay.testing import check_blob_store
-from tests.support.backing_up import CANARY, Place, small_history
+from tests.support.backing_up import CANARY, SampleRepository, small_history
 from tests.support.memory_store import MemoryStore
 from tests.support.metered_store import MeteredStore
 
@@ -98,13 +98,13 @@ def test_a_cache_that_cannot_be_used_is_in_nobodys_way(tmp_path: Path) -> None:
 
 
 def test_a_backup_is_read_from_the_cache_alone_which_holds_no_plaintext(tmp_path: Path) -> None:
-    place = Place()
-    place.back_up(small_history())
-    metered = MeteredStore(place.store, SystemClock())
+    repo = SampleRepository()
+    repo.back_up(small_history())
+    metered = MeteredStore(repo.store, SystemClock())
     found = []
     for _ in range(2):
         store = CachingStore(metered, tmp_path, ("runs/", "manifests/"))
-        with open_point(open_repository(store, (place.operator,))) as source:
+        with open_point(open_repository(store, (repo.operator,))) as source:
             before = metered.usage()["get"].received_bytes
             found.append([item.value for item in source.items(Selection.parse(""))])
             fetched = metered.usage()["get"].received_bytes - before

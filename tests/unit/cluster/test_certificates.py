@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 from cryptography import x509
 
-from backstay.cluster.certificates import AUTHORITY, KINDS, Action, Algorithm, PkiWish, make_plan, write_certificates
+from backstay.cluster.certificates import AUTHORITY, KINDS, Action, Algorithm, PkiOptions, make_plan, write_certificates
 from backstay.cluster.certificates.layout import API_SERVER, PEER, SERVER
 from backstay.cluster.certificates.plan import checked_hosts
 from backstay.durable import LocalDisk, is_temporary
@@ -29,7 +29,7 @@ def entropy(count: int) -> bytes:
 
 
 def make(directory: Path, *hosts: str, now: datetime = NOW, **wishes: object) -> dict[str, Action]:
-    plan = make_plan(PkiWish(directory, hosts, **wishes), now)  # type: ignore[arg-type]
+    plan = make_plan(PkiOptions(directory, hosts, **wishes), now)  # type: ignore[arg-type]
     write_certificates(plan, LocalDisk(), entropy)
     return {each.name: each.action for each in plan.certificates}
 
@@ -91,7 +91,7 @@ def test_an_interrupted_run_is_finished_by_the_next(tmp_path: Path) -> None:
         place.mkdir()
         disk = FailingDisk(steps, errno.EIO)
         try:
-            write_certificates(make_plan(PkiWish(place), NOW), disk, entropy)
+            write_certificates(make_plan(PkiOptions(place), NOW), disk, entropy)
             break
         except BackstayError:
             keys = {path: path.read_bytes() for path in place.rglob("*.key")}
@@ -104,7 +104,7 @@ def test_an_interrupted_run_is_finished_by_the_next(tmp_path: Path) -> None:
 
 def test_a_certificate_that_is_kept_and_does_not_fit_is_named(tmp_path: Path) -> None:
     make(tmp_path, days=10)
-    plan = make_plan(PkiWish(tmp_path, ("10.9.9.9",)), NOW + timedelta(days=11))
+    plan = make_plan(PkiOptions(tmp_path, ("10.9.9.9",)), NOW + timedelta(days=11))
     assert sum("expired on 2026-12-04" in notice for notice in plan.notices) == 4
     assert sum("is not valid for 10.9.9.9" in notice for notice in plan.notices) == 2
 
@@ -155,7 +155,7 @@ def test_hosts_are_names_or_addresses() -> None:
             checked_hosts((bad + " x",) if bad == "a\n" else (bad,))
     for days in (0, 36_501):
         with pytest.raises(BackstayError):
-            make_plan(PkiWish(Path("nowhere"), days=days), NOW)
+            make_plan(PkiOptions(Path("nowhere"), days=days), NOW)
 
 
 def test_an_expired_certificate_is_renewed_with_its_key_and_names(tmp_path: Path) -> None:

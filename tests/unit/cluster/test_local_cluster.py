@@ -16,7 +16,7 @@ import pytest
 from backstay import errors
 from backstay.cli.cluster.members import status_text
 from backstay.cluster.etcd_program import EtcdProgram, cached_etcds, log_tail, version_numbers
-from backstay.cluster.local import ClusterStatus, LocalCluster, UpWish, load_cluster, plan_up
+from backstay.cluster.local import ClusterStatus, LocalCluster, UpOptions, load_cluster, plan_up
 from backstay.cluster.local.description import FILE_NAME, encode_cluster
 from backstay.cluster.local.processes import find_member, has_ended, identify, send
 from backstay.errors import BackstayError, ErrorKind
@@ -26,7 +26,7 @@ PROGRAM = EtcdProgram(Path("/opt/etcd"), "3.7.3")
 
 
 def planned(directory: Path, **wishes: object) -> LocalCluster:
-    wish = UpWish(directory, PROGRAM, **wishes)  # type: ignore[arg-type]
+    wish = UpOptions(directory, PROGRAM, **wishes)  # type: ignore[arg-type]
     return plan_up(wish, random.Random(1), SilentProgress()).cluster
 
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from backstay.cluster.sealing_units import DROP_IN, seal_unit
+from backstay.cluster.sealing_units import DROP_IN, guard_unit
 from backstay.durable import LocalDisk
 from backstay.etcd.discovery import HostFiles, discover, flags, units
 
@@ -52,7 +52,7 @@ def test_a_seal_counts_and_is_made_twice_as_once(service: str, expected: str, tm
         (tmp_path / place).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / place).write_text(text)
     for _ in range(2):
-        seal_unit(files, UNIT, "cp1", URLS, LocalDisk())
+        guard_unit(files, UNIT, "cp1", URLS, LocalDisk())
         found = discover(tmp_path).chosen
         assert found is not None
         assert found.flags["initial-cluster"] == "cp1=https://10.0.0.1:2380"
@@ -76,7 +76,7 @@ def test_an_ineffective_bootstrap_guard_leaves_no_files(tmp_path: Path) -> None:
     unit.parent.mkdir(parents=True)
     unit.write_text("[Service]\nEnvironment='OPTIONS=--initial-cluster-state=new'\nExecStart=/usr/bin/etcd $OPTIONS\n")
     with pytest.raises(ValueError, match="by hand"):
-        seal_unit(HostFiles(tmp_path), UNIT, "cp1", URLS, LocalDisk())
+        guard_unit(HostFiles(tmp_path), UNIT, "cp1", URLS, LocalDisk())
     assert not list((tmp_path / f"{PLACE}.d").iterdir())
 
 
@@ -88,7 +88,7 @@ def test_settings_that_are_sealed_can_still_be_read_by_the_user_of_etcd(tmp_path
     settings.write_text(SETTINGS)
     settings.chmod(0o640)
     os.chown(settings, 0, 997)
-    seal_unit(HostFiles(tmp_path), UNIT, "cp1", URLS, LocalDisk())
+    guard_unit(HostFiles(tmp_path), UNIT, "cp1", URLS, LocalDisk())
     found = settings.stat()
     assert "existing" in settings.read_text()
     assert (found.st_gid, found.st_mode & 0o777) == (997, 0o640)

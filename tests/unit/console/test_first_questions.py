@@ -21,51 +21,51 @@ from backstay.console.verdict import verdict
 from backstay.jobs.automation.copy import CopyState, Verified
 from backstay.jobs.automation.status import CopyStatus, judge
 from backstay.kube.objects.moments import Moments
-from backstay.policy.copies import CopyPlace
-from tests.support.backing_up import Cluster, Place
+from backstay.policy.copies import CopyStorage
+from tests.support.backing_up import Cluster, SampleRepository
 from tests.support.console_pages import text_of
-from tests.support.console_server import Visitor, served, site_of
+from tests.support.console_server import ConsoleClient, served, site_of
 from tests.support.console_sites import NOW, backups, site_with
 
 LEASE = 0x694D81417ACD4754
 
 
 @pytest.fixture(scope="module")
-def console(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Visitor]:
+def console(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ConsoleClient]:
     """Two backups, six hours apart. A key was deleted between them."""
     directory = tmp_path_factory.mktemp("questions")
     (directory / "near").mkdir()
-    place, cluster = Place(LocalStore(directory / "near"), plaintext=True, spill=directory), Cluster()
+    repo, cluster = SampleRepository(LocalStore(directory / "near"), plaintext=True, spill=directory), Cluster()
     cluster.put(b"/limits ", b"1")
     cluster.put(b"/limits", b"1")
     cluster.put(b"/gone/worker", b"10.0.0.7", lease=LEASE)
-    place.back_up(cluster)
+    repo.back_up(cluster)
     cluster.put(b"/limits", b"2")
     cluster.delete(b"/gone/worker")
-    place.now += timedelta(hours=6)
-    place.back_up(cluster)
+    repo.now += timedelta(hours=6)
+    repo.back_up(cluster)
     site = site_of(directory / "near", directory / "state")
     with served(site, {"BACKSTAY_STATE_DIR": str(directory / "state")}) as found:
         yield found
 
 
-def name_of(console: Visitor) -> str:
+def name_of(console: ConsoleClient) -> str:
     return next(iter(console.console._site.books))
 
 
-def test_a_deleted_key_is_found_by_its_name(console: Visitor) -> None:
+def test_a_deleted_key_is_found_by_its_name(console: ConsoleClient) -> None:
     said = text_of(console.get(f"/{name_of(console)}/keys?q=worker").body)
     assert "0 keys, and 1 deleted one with worker in the name" in said
     assert "keys" in said.partition("The same on the command line")[2]
     assert "--deleted" in said.partition("The same on the command line")[2]
 
 
-def test_a_search_without_result_leads_to_older_backups(console: Visitor) -> None:
+def test_a_search_without_result_leads_to_older_backups(console: ConsoleClient) -> None:
     page = console.get(f"/{name_of(console)}/keys?q=nothing-like-this").body
     assert "Or search in the backup of" in text_of(page)
 
 
-def test_a_key_says_between_which_backups_it_was_written_and_why_it_may_be_gone(console: Visitor) -> None:
+def test_a_key_says_between_which_backups_it_was_written_and_why_it_may_be_gone(console: ConsoleClient) -> None:
     said = text_of(console.get(f"/{name_of(console)}/key?k=/gone/worker").body)
     assert "It belonged to the lease 694d81417acd4754" in said
     assert "because the lease had expired" in said
@@ -73,12 +73,12 @@ def test_a_key_says_between_which_backups_it_was_written_and_why_it_may_be_gone(
     assert "between" in deleted
 
 
-def test_two_keys_that_differ_in_a_space_look_different(console: Visitor) -> None:
+def test_two_keys_that_differ_in_a_space_look_different(console: ConsoleClient) -> None:
     assert r">/limits\x20</a>" in console.get(f"/{name_of(console)}/keys").body
     assert exact("a  b c ") == r"a\x20 b c\x20"
 
 
-def test_an_address_without_a_time_names_the_backup_that_it_shows(console: Visitor) -> None:
+def test_an_address_without_a_time_names_the_backup_that_it_shows(console: ConsoleClient) -> None:
     """A link in a ticket must not show another backup tomorrow."""
     newest = console.console._site.books[name_of(console)].backups[-1].at
     page = console.get(f"/{name_of(console)}/keys?prefix=/limits").body
@@ -86,7 +86,7 @@ def test_an_address_without_a_time_names_the_backup_that_it_shows(console: Visit
     assert " UTC</time>" in page
 
 
-def test_a_wrong_name_of_a_cluster_does_not_look_like_a_missing_backup(console: Visitor) -> None:
+def test_a_wrong_name_of_a_cluster_does_not_look_like_a_missing_backup(console: ConsoleClient) -> None:
     (book,) = console.console._site.books.values()
     access = Access.from_arguments((), {"BACKSTAY_STATE_DIR": str(Path(book.source).parent / "state")})
     with pytest.raises(errors.BackstayError, match="no backup of a cluster called `typo`"):
@@ -96,7 +96,7 @@ def test_a_wrong_name_of_a_cluster_does_not_look_like_a_missing_backup(console: 
 def test_a_backup_that_failed_its_last_verification_is_not_called_verified(tmp_path: Path) -> None:
     """It may have passed an earlier one."""
     found = backups(9)
-    place = CopyPlace("", "", object_store=False, plain=False)
+    place = CopyStorage("", "", object_store=False, plain=False)
     state = CopyState(found[-1].id, found[-1].time, None, None, Verified(found[2].id, "none", NOW, ""))
     status = judge("shop", None, [CopyStatus("near", "repository", "near", place, state)], NOW)
     site = site_with(tmp_path, {"shop": found}, status)

@@ -19,8 +19,8 @@ from backstay.console.site import Book
 from backstay.console.verdict import verdict
 from backstay.jobs.automation.copy import CopyState, Verified
 from backstay.jobs.automation.status import CopyStatus, judge
-from backstay.policy.copies import CopyPlace
-from tests.support.backing_up import Cluster, Place
+from backstay.policy.copies import CopyStorage
+from tests.support.backing_up import Cluster, SampleRepository
 from tests.support.console_server import served, site_of
 from tests.support.console_sites import NOW, backups
 
@@ -75,13 +75,13 @@ def test_backups_that_retention_has_thinned_out_are_no_holes() -> None:
 
 def test_a_new_backup_is_noticed_at_once(tmp_path: Path) -> None:
     (tmp_path / "near").mkdir()
-    place, cluster = Place(LocalStore(tmp_path / "near"), plaintext=True, spill=tmp_path), Cluster()
-    place.repository()
+    repo, cluster = SampleRepository(LocalStore(tmp_path / "near"), plaintext=True, spill=tmp_path), Cluster()
+    repo.repository()
     with served(site_of(tmp_path / "near", tmp_path / "state")) as console:
         (book,) = console.console._site.books.values()
         assert "There is no backup" in console.get(f"/{book.name}").body
         cluster.put(b"/a", b"1")
-        place.back_up(cluster)
+        repo.back_up(cluster)
         book.read_at -= 2  # as if the page had been opened two seconds ago
         assert "Latest backups" in console.get(f"/{book.name}").body
 
@@ -98,7 +98,7 @@ def test_a_new_backup_is_noticed_at_once(tmp_path: Path) -> None:
 )
 def test_a_damaged_backup_is_neither_hidden_nor_taken_for_another(level: str, damaged: str, sentence: str) -> None:
     found = backups(9, level=level)
-    place = CopyPlace("", "", object_store=False, plain=False)
+    place = CopyStorage("", "", object_store=False, plain=False)
     state = CopyState(found[-1].id, found[-1].time, None, None, Verified(damaged, "none", NOW, ""))
     status = judge("shop", None, [CopyStatus("near", "repository", "near", place, state)], NOW)
     said = verdict(found, status, NOW)

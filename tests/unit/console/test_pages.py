@@ -16,17 +16,17 @@ import pytest
 
 from backstay.blobs.local import LocalStore
 from backstay.cli.main import build_root
-from tests.support.backing_up import Cluster, Place
+from tests.support.backing_up import Cluster, SampleRepository
 from tests.support.command_parser import backstay_lines, parse
 from tests.support.console_pages import text_of, values_of_secrets
-from tests.support.console_server import Visitor, served, site_of
+from tests.support.console_server import ConsoleClient, served, site_of
 from tests.support.past_cluster import past_cluster
 
 BACKUPS = 7
 
 
 @pytest.fixture(scope="module")
-def console(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Visitor]:
+def console(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ConsoleClient]:
     directory = tmp_path_factory.mktemp("console")
     (directory / "near").mkdir()
     past_cluster(directory / "near", backups=BACKUPS)
@@ -41,14 +41,14 @@ def links_in(body: str) -> set[str]:
     return {html.unescape(each) for each in re.findall(r'<a [^>]*href="([^"#]+)"', body) if "as=" not in each}
 
 
-def test_the_first_page_is_that_of_the_only_cluster(console: Visitor) -> None:
+def test_the_first_page_is_that_of_the_only_cluster(console: ConsoleClient) -> None:
     assert console.get("/").headers["Location"] == "/prod"
     said = text_of(console.get("/prod").body)
     assert f"{BACKUPS} backups since" in said
     assert "keys were deleted" in said
 
 
-def test_a_deleted_namespace_is_two_clicks_away(console: Visitor) -> None:
+def test_a_deleted_namespace_is_two_clicks_away(console: ConsoleClient) -> None:
     home = console.get("/prod").body
     target = html.unescape(re.findall(r'href="([^"]+)">What was deleted\?', home)[0])
     page = console.get(target).body
@@ -58,7 +58,7 @@ def test_a_deleted_namespace_is_two_clicks_away(console: Visitor) -> None:
     assert "All objects in production" in text_of(console.get(before).body)
 
 
-def test_every_link_of_the_pages_works_and_every_command_parses(console: Visitor) -> None:
+def test_every_link_of_the_pages_works_and_every_command_parses(console: ConsoleClient) -> None:
     seen: set[str] = {"/prod"}
     waiting = ["/prod", "/prod/changes", "/prod/keys", "/prod/objects?kind=deployments.apps&ns=staging"]
     kinds: dict[str, int] = {}
@@ -83,13 +83,13 @@ def test_every_link_of_the_pages_works_and_every_command_parses(console: Visitor
             parse(build_root(), words)
 
 
-def test_a_relative_time_leads_to_the_backup_that_it_means(console: Visitor) -> None:
+def test_a_relative_time_leads_to_the_backup_that_it_means(console: ConsoleClient) -> None:
     answer = console.get("/prod/objects?at=8h&ns=staging")
     assert answer.status == 303
     assert re.fullmatch(r"/prod/objects\?at=\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ&ns=staging", answer.headers["Location"])
 
 
-def test_an_object_shows_who_wrote_it_and_all_its_versions(console: Visitor) -> None:
+def test_an_object_shows_who_wrote_it_and_all_its_versions(console: ConsoleClient) -> None:
     said = text_of(console.get("/prod/object/deployments.apps/production/catalog").body)
     assert "This object is gone. It was deleted" in said
     assert "kube-data" in said
@@ -97,13 +97,13 @@ def test_an_object_shows_who_wrote_it_and_all_its_versions(console: Visitor) -> 
     assert "backstay kube restore" in said
 
 
-def test_a_difference_begins_with_who_changed_which_field(console: Visitor) -> None:
+def test_a_difference_begins_with_who_changed_which_field(console: ConsoleClient) -> None:
     page = console.get("/prod/object/deployments.apps/production/catalog").body
     target = html.unescape(re.findall(r'href="([^"]+)">What changed', page.partition("changed by roller")[2])[0])
     assert re.search(r"roller changed it: image …/catalog:\s*2\.0 2\.1", text_of(console.get(target).body))
 
 
-def test_a_backup_leads_to_the_changes_since_the_backup_before(console: Visitor) -> None:
+def test_a_backup_leads_to_the_changes_since_the_backup_before(console: ConsoleClient) -> None:
     backups = re.findall(r'href="(/prod/backup\?[^"]+)"', console.get("/prod").body.partition("<tbody>")[2])
     pages = [console.get(html.unescape(each)).body for each in backups]
     links = [re.findall(r'href="([^"]+)">What changed since the backup before', each) for each in pages]
@@ -112,7 +112,7 @@ def test_a_backup_leads_to_the_changes_since_the_backup_before(console: Visitor)
     assert sum("Namespace production was deleted" in each for each in headings) == 1
 
 
-def test_the_difference_of_an_object_has_its_command(console: Visitor) -> None:
+def test_the_difference_of_an_object_has_its_command(console: ConsoleClient) -> None:
     page = console.get("/prod/object/deployments.apps/production/catalog").body
     target = next(html.unescape(each) for each in re.findall(r'href="([^"]+)">What changed', page))
     page = console.get(target).body
@@ -125,14 +125,14 @@ def test_the_difference_of_an_object_has_its_command(console: Visitor) -> None:
     assert changed
 
 
-def test_a_page_and_its_command_give_the_same(console: Visitor) -> None:
+def test_a_page_and_its_command_give_the_same(console: ConsoleClient) -> None:
     found = json.loads(console.get("/prod/objects?kind=deployments.apps&ns=staging&as=json").body)
     page = console.get("/prod/objects?kind=deployments.apps&ns=staging").body
     names = [each["metadata"]["name"] for each in found["items"]]
     assert names == re.findall(r'<a class="name" href="[^"]*/object/[^"]*">([^<]+)</a>', page)
 
 
-def test_the_value_of_a_secret_is_on_no_page(console: Visitor) -> None:
+def test_the_value_of_a_secret_is_on_no_page(console: ConsoleClient) -> None:
     with_value = console.get("/prod/object/secrets/staging/opaque?as=yaml").body
     targets = [
         "/prod/object/secrets/staging/opaque",
@@ -150,7 +150,7 @@ def test_the_value_of_a_secret_is_on_no_page(console: Visitor) -> None:
         assert not [page for page in pages if value in page or base64.b64encode(value.encode()).decode() in page]
 
 
-def test_no_word_of_an_address_becomes_an_option(console: Visitor) -> None:
+def test_no_word_of_an_address_becomes_an_option(console: ConsoleClient) -> None:
     """`--show-secrets` in place of a name would print the values of Secrets."""
     for target in (
         "/prod/objects?kind=--show-secrets&ns=staging&as=yaml",
@@ -163,7 +163,7 @@ def test_no_word_of_an_address_becomes_an_option(console: Visitor) -> None:
         assert "Usage:" not in body
 
 
-def test_a_missing_page_offers_a_next_step(console: Visitor) -> None:
+def test_a_missing_page_offers_a_next_step(console: ConsoleClient) -> None:
     for target, said in (
         ("/nobody", "There is no such page"),
         ("/prod/objects?kind=nonsense", "no resource type"),
@@ -177,7 +177,7 @@ def test_a_missing_page_offers_a_next_step(console: Visitor) -> None:
         assert said in text_of(answer.body), target
 
 
-def test_the_page_of_an_error_has_the_frame_of_the_others(console: Visitor) -> None:
+def test_the_page_of_an_error_has_the_frame_of_the_others(console: ConsoleClient) -> None:
     for target in (
         "/prod/object/pods/staging/nobody",
         "/prod/objects?at=2001-01-01",
@@ -224,17 +224,17 @@ def test_versions_are_readable_although_etcd_was_compacted(tmp_path: Path) -> No
         ).encode()
 
     (tmp_path / "near").mkdir()
-    place, cluster = Place(LocalStore(tmp_path / "near"), plaintext=True, spill=tmp_path), Cluster()
+    repo, cluster = SampleRepository(LocalStore(tmp_path / "near"), plaintext=True, spill=tmp_path), Cluster()
     for value in range(6):
         cluster.put(b"/registry/configmaps/shop/limits", limits(value))
         cluster.put(b"/registry/configmaps/shop/other", b"{}")
         if value % 2:
             cluster.compact(cluster.revision - 1)
-            place.back_up(cluster)
-            place.now += timedelta(hours=6)
+            repo.back_up(cluster)
+            repo.now += timedelta(hours=6)
     cluster.delete(b"/registry/configmaps/shop/limits")
     cluster.compact(cluster.revision)
-    place.back_up(cluster)
+    repo.back_up(cluster)
     with served(
         site_of(tmp_path / "near", tmp_path / "state"), {"BACKSTAY_STATE_DIR": str(tmp_path / "state")}
     ) as console:

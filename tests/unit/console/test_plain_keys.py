@@ -12,11 +12,11 @@ import pytest
 
 from tests.support.backing_up import Cluster
 from tests.support.console_pages import follow, text_of
-from tests.support.console_server import Visitor, served, site_of
+from tests.support.console_server import ConsoleClient, served, site_of
 
 
 @pytest.fixture(scope="module")
-def console(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Visitor]:
+def console(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ConsoleClient]:
     directory = tmp_path_factory.mktemp("plain")
     cluster = Cluster()
     cluster.put(b"session", b"one")
@@ -32,7 +32,7 @@ def console(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Visitor]:
         yield found
 
 
-def test_a_deleted_folder_is_found_with_the_command_that_restores_it(console: Visitor) -> None:
+def test_a_deleted_folder_is_found_with_the_command_that_restores_it(console: ConsoleClient) -> None:
     said = follow(console, "/settings.db/changes")
     assert "7 keys were deleted" in said
     assert "/search/0, /search/1" in said
@@ -41,11 +41,11 @@ def test_a_deleted_folder_is_found_with_the_command_that_restores_it(console: Vi
     assert "+ /payments/flags/new on" in said
 
 
-def test_a_folder_counts_the_deleted_keys_that_the_list_shows(console: Visitor) -> None:
+def test_a_folder_counts_the_deleted_keys_that_the_list_shows(console: ConsoleClient) -> None:
     assert re.search(r"all 10 /search/ 7\b", follow(console, "/settings.db/keys?prefix=/search/&deleted=1"))
 
 
-def test_one_key_is_restored_by_its_name(console: Visitor) -> None:
+def test_one_key_is_restored_by_its_name(console: ConsoleClient) -> None:
     assert "/search/3 --revision 6" in follow(console, "/settings.db/key?k=/search/3")
     older = follow(console, "/settings.db/key?k=/payments/limits")
     assert "/payments/limits --overwrite=/payments/limits --revision 10" in older
@@ -60,7 +60,7 @@ def test_one_key_is_restored_by_its_name(console: Visitor) -> None:
         ("nowhere", "0 keys"),
     ],
 )
-def test_the_search_finds_folders_names_and_values(console: Visitor, wanted: str, said: str) -> None:
+def test_the_search_finds_folders_names_and_values(console: ConsoleClient, wanted: str, said: str) -> None:
     page = follow(console, f"/settings.db/keys?q={wanted}")
     assert said in page
     command = shlex.split(page.partition("The same on the command line backstay ")[2].partition(" Read-only")[0])
@@ -68,7 +68,7 @@ def test_the_search_finds_folders_names_and_values(console: Visitor, wanted: str
     assert len(found) == int(said.partition(" ")[0])
 
 
-def test_a_folder_is_downloaded_with_its_values(console: Visitor) -> None:
+def test_a_folder_is_downloaded_with_its_values(console: ConsoleClient) -> None:
     found = json.loads(console.get("/settings.db/keys?prefix=/payments/&as=json").body)
     assert [(each["key"], each["text"]) for each in found] == [
         ("/payments/flags/new", "on"),
@@ -76,7 +76,7 @@ def test_a_folder_is_downloaded_with_its_values(console: Visitor) -> None:
     ]
 
 
-def test_the_json_of_a_key_has_all_its_versions(console: Visitor) -> None:
+def test_the_json_of_a_key_has_all_its_versions(console: ConsoleClient) -> None:
     found = json.loads(console.get("/settings.db/key?k=/search/3&as=json").body)
     assert found == [{"revision": 6, "version": 1, "text": "shoe, boot 3"}, {"revision": 15, "version": 0}]
 
@@ -84,18 +84,18 @@ def test_the_json_of_a_key_has_all_its_versions(console: Visitor) -> None:
 @pytest.mark.parametrize(
     ("place", "revision"), [("0", 1), ("1", 19), ("0.5", 10), ("prev", 11), ("next", 13), ("nan", 1)]
 )
-def test_a_flag_that_was_dragged_leads_to_a_revision(console: Visitor, place: str, revision: int) -> None:
+def test_a_flag_that_was_dragged_leads_to_a_revision(console: ConsoleClient, place: str, revision: int) -> None:
     target = console.get(f"/settings.db/keys?rev=12&prefix=/a&move=rev&place={place}").headers["Location"]
     assert target == f"/settings.db/keys?rev={revision}&prefix=/a"
 
 
-def test_a_wrong_position_is_refused(console: Visitor) -> None:
+def test_a_wrong_position_is_refused(console: ConsoleClient) -> None:
     answer = console.get("/settings.db/keys?move=rev&place=x")
     assert answer.status == 400
     assert "is not a position" in text_of(answer.body)
 
 
-def test_the_size_page_counts_keys_by_folder(console: Visitor) -> None:
+def test_the_size_page_counts_keys_by_folder(console: ConsoleClient) -> None:
     said = follow(console, "/settings.db/size")
     assert "By folder" in said
     assert "/search/ 0 0 B 14" in said

@@ -13,7 +13,7 @@ import pytest
 from backstay.console.tables import cell_order
 from tests.support.backing_up import Cluster
 from tests.support.console_pages import follow, text_of
-from tests.support.console_server import Visitor, served, site_of
+from tests.support.console_server import ConsoleClient, served, site_of
 
 MANY = 205
 
@@ -27,7 +27,7 @@ def put(cluster: Cluster, place: str, kind: str, metadata: dict[str, Any] | None
 
 
 @pytest.fixture(scope="module")
-def console(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Visitor]:
+def console(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ConsoleClient]:
     directory, cluster = tmp_path_factory.mktemp("search"), Cluster()
     for namespace in ("shop", "other"):
         put(cluster, f"deployments/{namespace}/web", "Deployment", spec={"selector": {"matchLabels": {"app": "web"}}})
@@ -49,13 +49,13 @@ def console(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Visitor]:
         yield found
 
 
-def names(console: Visitor, target: str) -> list[str]:
+def names(console: ConsoleClient, target: str) -> list[str]:
     answer = console.get(target)
     assert answer.status == 200
     return re.findall(r'<a class="name" href="/k.db/object/[^/]*/([^"?]+)', answer.body)
 
 
-def link(console: Visitor, target: str, text: str) -> str:
+def link(console: ConsoleClient, target: str, text: str) -> str:
     """The address of the link with this text; empty if the page has none."""
     found = re.search(rf'href="([^"]+)">{re.escape(text)}<', console.get(target).body)
     return html.unescape(found[1]) if found else ""
@@ -80,17 +80,17 @@ def link(console: Visitor, target: str, text: str) -> str:
         ("data.password=c2VjcmV0", ""),
     ],
 )
-def test_the_search_takes_kinds_names_labels_fields_and_texts(console: Visitor, wanted: str, found: str) -> None:
+def test_the_search_takes_kinds_names_labels_fields_and_texts(console: ConsoleClient, wanted: str, found: str) -> None:
     assert names(console, f"/k.db/objects?q={wanted}") == found.split()
 
 
-def test_a_search_stays_in_its_namespace_and_offers_only_kinds_with_matches(console: Visitor) -> None:
+def test_a_search_stays_in_its_namespace_and_offers_only_kinds_with_matches(console: ConsoleClient) -> None:
     page = console.get("/k.db/objects?ns=shop&q=web").body
     assert 'name="ns" value="shop"' in page.partition("</header>")[0]
     assert "Kind all 3 Workloads pods 2 deployments 1 “web”" in text_of(page)
 
 
-def test_keys_beside_the_objects_are_found(console: Visitor) -> None:
+def test_keys_beside_the_objects_are_found(console: ConsoleClient) -> None:
     assert "40 keys below /calico/" in follow(console, "/k.db/objects?q=/calico/")
     assert link(console, "/k.db/objects?q=block7", "Keys that are not objects have this text in their name")
     assert "1 key with Block7 in the name" in follow(console, "/k.db/keys?q=block7")
@@ -98,14 +98,14 @@ def test_keys_beside_the_objects_are_found(console: Visitor) -> None:
 
 
 @pytest.mark.parametrize("query", ["ns=many", "q=robot", "kind=sa&sort=-Name"])
-def test_a_long_list_is_read_to_its_end_and_back(console: Visitor, query: str) -> None:
+def test_a_long_list_is_read_to_its_end_and_back(console: ConsoleClient, query: str) -> None:
     first = f"/k.db/objects?{query}"
     second, last = link(console, first, "Next"), link(console, first, "Last")
     assert len({each for target in (first, second, last) for each in names(console, target)}) == MANY
     assert (link(console, last, "Previous"), link(console, last, "Next")) == (second, "")
 
 
-def test_a_click_on_a_column_sorts_by_it(console: Visitor) -> None:
+def test_a_click_on_a_column_sorts_by_it(console: ConsoleClient) -> None:
     by_restarts = link(console, "/k.db/objects?kind=pods", "Restarts")
     assert names(console, by_restarts) == ["shop/web-2", "shop/web-1", "shop/cart"]
     assert names(console, link(console, by_restarts, "Restarts ↓"))[0] == "shop/cart"
@@ -120,7 +120,7 @@ def test_cells_are_sorted_by_value_and_not_by_text(cells: list[str]) -> None:
     assert sorted(reversed(cells), key=cell_order) == cells
 
 
-def test_an_object_leads_to_its_pods_and_its_owner(console: Visitor) -> None:
+def test_an_object_leads_to_its_pods_and_its_owner(console: ConsoleClient) -> None:
     deployment = "/k.db/object/deployments.apps/shop/web"
     assert names(console, link(console, deployment, "Its Pods")) == ["shop/web-1", "shop/web-2"]
     assert link(console, "/k.db/object/pods/shop/web-1", "web") == deployment

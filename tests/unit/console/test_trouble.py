@@ -22,7 +22,7 @@ from backstay.durable import LocalDisk
 from backstay.jobs.automation.journal import CopyMemory, RunJournal, RunMemory
 from backstay.kube.objects import Settings
 from backstay.policy.schedule import Run
-from tests.support.backing_up import Cluster, Place
+from tests.support.backing_up import Cluster, SampleRepository
 from tests.support.console_pages import follow
 from tests.support.console_server import served
 
@@ -32,11 +32,11 @@ def directory(tmp_path: Path) -> Iterator[Path]:
     """Two repositories with three backups of the last minutes, and their configuration. Nobody asks its endpoint."""
     for name in ("near", "far"):
         (tmp_path / name).mkdir()
-        place, cluster = Place(LocalStore(tmp_path / name), plaintext=True, spill=tmp_path), Cluster()
+        repo, cluster = SampleRepository(LocalStore(tmp_path / name), plaintext=True, spill=tmp_path), Cluster()
         for minutes in (9, 6, 3):
-            place.now = datetime.now(UTC) - timedelta(minutes=minutes)
+            repo.now = datetime.now(UTC) - timedelta(minutes=minutes)
             cluster.put(b"/minutes", b"%d" % minutes)
-            place.back_up(cluster)
+            repo.back_up(cluster)
     with socket.create_server(("127.0.0.1", 0)) as own:
         (tmp_path / "backstay.toml").write_text(
             "".join(f'[repositories.{name}]\nlocation = "{tmp_path / name}"\n' for name in ("near", "far"))

@@ -8,10 +8,10 @@ from typing import Any
 
 from backstay.cli.commands import TABLE
 from backstay.deploy.kubernetes import command_of, cronjob_objects
-from backstay.deploy.pod import ClusterWish
+from backstay.deploy.pod import PodOptions
 from tests.unit.deploy.sample_deployment import PKI, deployment
 
-WISH = ClusterWish("registry.example/backstay:1", secret="keys")
+WISH = PodOptions("registry.example/backstay:1", secret="keys")
 
 
 def parts(**changes: Any) -> tuple[dict[str, Any], dict[str, Any], dict[str, Any]]:
@@ -131,7 +131,7 @@ def test_secrets_come_from_a_secret_and_are_in_no_object() -> None:
 
 
 def test_another_namespace_is_made_and_may_use_the_host() -> None:
-    objects = cronjob_objects(deployment(), ClusterWish("image", namespace="backups"))
+    objects = cronjob_objects(deployment(), PodOptions("image", namespace="backups"))
     assert objects[0]["kind"] == "Namespace"
     assert objects[0]["metadata"]["labels"] == {"pod-security.kubernetes.io/enforce": "privileged"}
     assert {each["metadata"]["namespace"] for each in objects[1:]} == {"backups"}
@@ -145,7 +145,7 @@ def test_names_are_names_of_kubernetes_and_never_shared() -> None:
 
 
 def test_the_maintainer_has_the_identity_and_no_access_to_etcd() -> None:
-    objects = cronjob_objects(deployment(companions=("kubeadm",)), ClusterWish("image", identity_secret="operator"))
+    objects = cronjob_objects(deployment(companions=("kubeadm",)), PodOptions("image", identity_secret="operator"))
     pod = objects[-1]["spec"]["jobTemplate"]["spec"]["template"]["spec"]
     paths = {each["mountPath"] for each in pod["containers"][0]["volumeMounts"]}
     assert "/run/secrets/backstay-identity" in paths
@@ -154,7 +154,7 @@ def test_the_maintainer_has_the_identity_and_no_access_to_etcd() -> None:
 
 
 def test_openshift_allows_what_the_pods_use_and_nothing_else() -> None:
-    _, rights, *_ = cronjob_objects(deployment(), ClusterWish("image", openshift=True))
+    _, rights, *_ = cronjob_objects(deployment(), PodOptions("image", openshift=True))
     _, pod, container = parts()
     assert rights["users"] == ["system:serviceaccount:kube-system:backstay-payments-fra"]
     assert rights["allowedCapabilities"] == container["securityContext"]["capabilities"]["add"]

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from backstay.cluster.certificates import PkiWish, make_plan, write_certificates
-from backstay.cluster.certificates.files import CertificateFile, CertificatePlace, read
+from backstay.cluster.certificates import PkiOptions, make_plan, write_certificates
+from backstay.cluster.certificates.files import CertificateFile, CertificatePaths, read
 from backstay.cluster.certificates.layout import SERVER
 from backstay.cluster.host import Process
 from backstay.doctor.certificate_renewal import AUTHORITY, sign_again, sign_authority_again
@@ -203,13 +203,13 @@ def test_an_old_certificate_gets_the_missing_names_and_its_authority_new_years(t
     """The key of the CA is beside the certificates, as cfssl and etcdadm leave it."""
     past = datetime.now(UTC) - timedelta(days=4000)
     write_certificates(
-        make_plan(PkiWish(tmp_path, ("cp1",)), past), LocalDisk(), lambda count: bytes(range(1, count + 1))
+        make_plan(PkiOptions(tmp_path, ("cp1",)), past), LocalDisk(), lambda count: bytes(range(1, count + 1))
     )
     ca, server, key = tmp_path / "etcd/ca.crt", SERVER.certificate_in(tmp_path), SERVER.key_in(tmp_path)
 
     def look() -> tuple[CertificateFile, CertificateFile]:
-        place = CertificatePlace("server certificate", server, key, ca, frozenset({"10.0.0.9"}))
-        return read(place), read(CertificatePlace(AUTHORITY, ca))
+        place = CertificatePaths("server certificate", server, key, ca, frozenset({"10.0.0.9"}))
+        return read(place), read(CertificatePaths(AUTHORITY, ca))
 
     old, authority = look()
     run_here(sign_authority_again(authority))

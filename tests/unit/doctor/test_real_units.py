@@ -11,14 +11,14 @@ from unittest.mock import Mock
 import pytest
 import trustme
 
-from backstay.cluster.certificates.files import CertificatePlace, read
+from backstay.cluster.certificates.files import CertificatePaths, read
 from backstay.cluster.host import LocalHost
 from backstay.doctor import last_words, start
 from backstay.doctor.api_server import look_at_api_server
 from backstay.doctor.checks.manifests import RECOVERY_OPEN
 from backstay.doctor.checks.settings import FLAG_INVALID
 from backstay.doctor.diagnosis import diagnose
-from backstay.doctor.facts import Facts, OtherMember, StoredFacts, WayBack
+from backstay.doctor.facts import Facts, OtherMember, RestoreSource, StoredFacts
 from backstay.doctor.start_facts import LastWords, StartFacts
 from backstay.etcd.discovery import InstallationKind, discover
 from tests.support.doctor_units import host, said
@@ -92,7 +92,7 @@ def test_a_certificate_of_an_intermediate_authority_is_trusted(tmp_path: Path) -
     chain = "".join(each.bytes().decode() for each in root.create_child_ca().issue_cert("a").cert_chain_pems)
     for authority, is_trusted in ((root, True), (trustme.CA(), False)):
         trusted = write(tmp_path, "ca.crt", authority.cert_pem.bytes().decode())
-        place = CertificatePlace("", write(tmp_path, "s.crt", chain), authority=trusted)
+        place = CertificatePaths("", write(tmp_path, "s.crt", chain), authority=trusted)
         assert read(place).is_issued_by_authority is is_trusted
 
 
@@ -176,7 +176,9 @@ def test_a_host_is_given_up_under_the_name_that_the_other_member_has_for_it(tmp_
 
 
 def test_a_host_that_stands_by_prefers_its_own_data_to_a_backup(tmp_path: Path) -> None:
-    of = replace(logged(tmp_path), unfinished_recovery="--join URL", own_way_back=WayBack(Path("/d"), 9), others=SILENT)
+    of = replace(
+        logged(tmp_path), unfinished_recovery="--join URL", own_way_back=RestoreSource(Path("/d"), 9), others=SILENT
+    )
     assert "--from /d --gone b --gone c" in said(of).next_command
 
 

@@ -12,7 +12,7 @@ import pytest
 from backstay import errors
 from backstay.cli.main import run
 from backstay.doctor import store_files, ways_back
-from backstay.doctor.facts import Rest, WayBack
+from backstay.doctor.facts import Rest, RestoreSource
 from backstay.findings import Severity
 from backstay.snapshot.inspect import inspect
 from backstay.telemetry import SilentProgress
@@ -97,14 +97,14 @@ def test_a_log_that_begins_with_its_first_entry_makes_up_for_a_damaged_database(
     data = golden.unpack("3.5.35/killed", tmp_path / "data")
     (data / "member/snap/db").write_bytes(b"\xff" * 65536)
     found = ways_back.of_member(data, None, SilentProgress())
-    assert found == WayBack(data, golden.expectation("3.5.35/killed")["revision"], Rest.LOG)
+    assert found == RestoreSource(data, golden.expectation("3.5.35/killed")["revision"], Rest.LOG)
 
 
 def test_a_complete_log_beside_raft_snapshots_makes_up_for_a_damaged_database(tmp_path: Path) -> None:
     data = golden.unpack("3.5.1/killed", tmp_path / "data")
     (data / "member/snap/db").write_bytes(b"\xff" * 65536)
     found = ways_back.of_member(data, None, SilentProgress())
-    assert found == WayBack(data, golden.expectation("3.5.1/killed")["revision"], Rest.LOG_WITH_SNAPSHOTS)
+    assert found == RestoreSource(data, golden.expectation("3.5.1/killed")["revision"], Rest.LOG_WITH_SNAPSHOTS)
 
 
 def test_the_log_of_a_restored_directory_does_not_make_up_for_its_database(tmp_path: Path) -> None:

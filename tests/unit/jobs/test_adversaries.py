@@ -14,47 +14,47 @@ from backstay.errors import BackstayError, ExitStatus
 from backstay.jobs.automation.copy import Care, CopyState, compared
 from backstay.jobs.automation.status import CopyStatus, judge
 from backstay.jobs.retention.judging import disputed_points
-from backstay.policy.copies import CopyPlace
+from backstay.policy.copies import CopyStorage
 from backstay.policy.retention.policy import Policy, Rule
 from backstay.repository.lineage.catalogue import facts_of, read_catalogue
 from backstay.repository.repository import open_repository
-from tests.support.backing_up import CANARY, Place, small_history
+from tests.support.backing_up import CANARY, SampleRepository, small_history
 from tests.support.forging import Forger
 from tests.support.memory_store import MemoryStore
-from tests.support.retaining import Maintained
+from tests.support.retaining import MaintainedRepository
 
 MONTH = Policy((Rule.parse("15m:30d"),), timedelta(days=30))
 
 
-def backed_up(place: Place, count: int = 3) -> Place:
+def backed_up(repo: SampleRepository, count: int = 3) -> SampleRepository:
     cluster = small_history()
     for number in range(count):
-        place.back_up(cluster)
+        repo.back_up(cluster)
         cluster.put(b"number", b"%d" % number)
-    return place
+    return repo
 
 
 def test_the_thief_of_a_storage_reads_neither_keys_nor_values() -> None:
-    place = backed_up(Place())
-    stored = {blob.name: b"".join(place.store.get(blob.name)) for blob in place.store.list()}
-    planted = (CANARY, b"/registry/secrets", place.operator.secret.encode(), place.writer.as_text().encode())
+    repo = backed_up(SampleRepository())
+    stored = {blob.name: b"".join(repo.store.get(blob.name)) for blob in repo.store.list()}
+    planted = (CANARY, b"/registry/secrets", repo.operator.secret.encode(), repo.writer.as_text().encode())
     assert not [name for name, data in stored.items() for each in planted if each in data or each.decode() in name]
 
 
 def test_a_signing_key_opens_nothing(tmp_path: Path) -> None:
-    place = Maintained(spill=tmp_path)
-    backed_up(place)
-    repository = open_repository(place.store, ())
+    repo = MaintainedRepository(spill=tmp_path)
+    backed_up(repo)
+    repository = open_repository(repo.store, ())
     for point in read_catalogue(repository).points:
         with pytest.raises(BackstayError) as raised:
             facts_of(repository, point)
         assert raised.value.kind is errors.KEY_UNAVAILABLE
     with pytest.raises(BackstayError) as raised:
-        Forger(place, place.writer).repository.key_of(EpochId(20261125, bytes(8)), "it")
+        Forger(repo, repo.writer).repository.key_of(EpochId(20261125, bytes(8)), "it")
     assert raised.value.kind is errors.KEY_UNAVAILABLE
 
 
-class Forgetful(MemoryStore):
+class LossyStore(MemoryStore):
     """Says that every object is stored, and keeps no run."""
 
     def put(self, name: str, content: Content, *, create_only: bool = True) -> int:
@@ -65,24 +65,24 @@ class Forgetful(MemoryStore):
 
 
 def test_a_storage_that_drops_writes_is_detected_before_the_commit() -> None:
-    place = Place(Forgetful())
+    repo = SampleRepository(LossyStore())
     with pytest.raises(BackstayError) as raised:
-        place.back_up(small_history())
+        repo.back_up(small_history())
     assert raised.value.kind is errors.OBJECT_MISSING
-    assert place.catalogue().points == ()
+    assert repo.catalogue().points == ()
 
 
 def test_backups_marked_by_a_thief_are_reported_by_status_metrics_and_runs(tmp_path: Path) -> None:
-    place = Maintained(spill=tmp_path)
-    backed_up(place)
-    repository = place.opened()
-    assert not disputed_points(repository, read_catalogue(repository), [], MONTH, place.now, cluster="prod")
-    Forger(place, place.writer).sweep(place.catalogue().points)
-    disputed = disputed_points(repository, read_catalogue(repository), [], MONTH, place.now, cluster="prod")
+    repo = MaintainedRepository(spill=tmp_path)
+    backed_up(repo)
+    repository = repo.opened()
+    assert not disputed_points(repository, read_catalogue(repository), [], MONTH, repo.now, cluster="prod")
+    Forger(repo, repo.writer).sweep(repo.catalogue().points)
+    disputed = disputed_points(repository, read_catalogue(repository), [], MONTH, repo.now, cluster="prod")
     assert len(disputed) == 3
-    nowhere = CopyPlace("", "", object_store=False, plain=False)
-    look = CopyState("", place.now, None, None, points=0, disputed=len(disputed))
-    standing = judge("prod", None, [CopyStatus("near", "repository", "/srv", nowhere, look)], place.now)
+    nowhere = CopyStorage("", "", object_store=False, plain=False)
+    look = CopyState("", repo.now, None, None, points=0, disputed=len(disputed))
+    standing = judge("prod", None, [CopyStatus("near", "repository", "/srv", nowhere, look)], repo.now)
     assert [each.code for each in standing.findings] == ["points-disputed"]
     assert standing.exit_status is ExitStatus.WARNINGS
     assert [each.code for each in compared(Care(points=0), 3).findings] == ["points-vanished"]

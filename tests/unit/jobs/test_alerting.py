@@ -17,7 +17,7 @@ import pytest
 from backstay import errors
 from backstay.durable import LocalDisk
 from backstay.errors import BackstayError
-from backstay.jobs.automation.alerting import REMIND_AFTER, Alarm, Told, Trouble, due_message
+from backstay.jobs.automation.alerting import REMIND_AFTER, Alarm, LastAlert, Trouble, due_message
 from backstay.jobs.automation.calling import Message, chat_body, send
 from backstay.jobs.automation.receivers import Receiver, meant_receiver, read_receiver
 
@@ -83,19 +83,19 @@ def test_a_refused_receiver_gets_a_suggestion(text: str, hint: str) -> None:
 @pytest.mark.parametrize(
     ("trouble", "told", "state"),
     [
-        (Trouble(), Told(), None),
-        (FAILS, Told(), "failing"),
-        (FAILS, Told(FAILS.codes, NOW - timedelta(hours=1)), None),
-        (FAILS, Told(FAILS.codes, NOW - REMIND_AFTER), "failing"),
-        (FAILS, Told(("near storage-full",), NOW), "failing"),
-        (None, Told(FAILS.codes, NOW - timedelta(hours=1)), None),
-        (None, Told(FAILS.codes, NOW - REMIND_AFTER), "failing"),
-        (None, Told(), None),
-        (Trouble(), Told(FAILS.codes, NOW), "ok"),
+        (Trouble(), LastAlert(), None),
+        (FAILS, LastAlert(), "failing"),
+        (FAILS, LastAlert(FAILS.codes, NOW - timedelta(hours=1)), None),
+        (FAILS, LastAlert(FAILS.codes, NOW - REMIND_AFTER), "failing"),
+        (FAILS, LastAlert(("near storage-full",), NOW), "failing"),
+        (None, LastAlert(FAILS.codes, NOW - timedelta(hours=1)), None),
+        (None, LastAlert(FAILS.codes, NOW - REMIND_AFTER), "failing"),
+        (None, LastAlert(), None),
+        (Trouble(), LastAlert(FAILS.codes, NOW), "ok"),
     ],
 )
 def test_a_message_is_due_when_something_changes_and_once_a_day(
-    trouble: Trouble | None, told: Told, state: str | None
+    trouble: Trouble | None, told: LastAlert, state: str | None
 ) -> None:
     message = due_message("shop", trouble, told, NOW)
     assert (message.state if message is not None else None) == state

@@ -14,7 +14,7 @@ from backstay.etcd.connection import ConnectionOptions
 from backstay.jobs.archive import working
 from backstay.jobs.archive.following import Pace
 from tests.support.archiving import CLUSTER, state_of
-from tests.support.backing_up import Place
+from tests.support.backing_up import SampleRepository
 
 SECONDS = 30.0
 
@@ -22,8 +22,8 @@ SECONDS = 30.0
 def test_the_archive_is_not_opened_again_while_its_daily_backup_is_made(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    place = Place(spill=tmp_path)
-    repository, state = place.repository(), state_of(place, tmp_path / "state")
+    repo = SampleRepository(spill=tmp_path)
+    repository, state = repo.repository(), state_of(repo, tmp_path / "state")
     begun, ended, followed = threading.Event(), threading.Event(), list[bool]()
 
     class Follower:
@@ -51,6 +51,6 @@ def test_the_archive_is_not_opened_again_while_its_daily_backup_is_made(
         Pace(ask=0.01),
     )  # fmt: skip
     working.keep_archive(
-        job, ended.is_set, clock=SystemClock(), entropy=place.entropy, report=lambda _: None, backed_up=lambda _: None
+        job, ended.is_set, clock=SystemClock(), entropy=repo.entropy, report=lambda _: None, backed_up=lambda _: None
     )
     assert followed == [True]

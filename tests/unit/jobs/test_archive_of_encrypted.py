@@ -23,14 +23,14 @@ from tests.support.encrypting import CHANGED, MARKER, change_key, hearing_hangup
 
 
 def test_any_moment_of_an_encrypted_store_comes_back_as_it_was_stored_also_after_a_key_change(tmp_path: Path) -> None:
-    place, keys = local_place(tmp_path), tmp_path / "keys"
+    repo, keys = local_place(tmp_path), tmp_path / "keys"
     keys.write_text(new_key_file(bytes(range(32))))
-    repository = place.repository()
+    repository = repo.repository()
     flags = {"encryption-config": str(keys), "log-level": "info"}
     with hearing_hangups(), Etcd(flags=flags) as etcd, etcd.client() as client:
         version = client.maintenance.status().version
         client.kv.put(b"before", MARKER)
-        with followed(repository, state_of(place, tmp_path / "state"), etcd.endpoint, tmp_path) as following:
+        with followed(repository, state_of(repo, tmp_path / "state"), etcd.endpoint, tmp_path) as following:
             following.until(lambda status: status.known is not None)
             for is_changed in (False, True):
                 if is_changed:
@@ -47,13 +47,13 @@ def test_any_moment_of_an_encrypted_store_comes_back_as_it_was_stored_also_after
 
 
 def test_a_moment_after_a_key_change_names_the_new_key(tmp_path: Path) -> None:
-    place, keys = local_place(tmp_path), tmp_path / "keys"
+    repo, keys = local_place(tmp_path), tmp_path / "keys"
     keys.write_text(new_key_file(bytes(range(32))))
-    repository = place.repository()
+    repository = repo.repository()
     flags = {"encryption-config": str(keys), "log-level": "info"}
     with hearing_hangups(), Etcd(flags=flags) as etcd, etcd.client() as client:
         client.kv.put(b"a", MARKER)
-        with followed(repository, state_of(place, tmp_path / "state"), etcd.endpoint, tmp_path) as following:
+        with followed(repository, state_of(repo, tmp_path / "state"), etcd.endpoint, tmp_path) as following:
             following.until(lambda status: status.known is not None)
             client.kv.delete_range(b"a")  # a deletion is the same before and after the change
             following.reach(client)
@@ -84,15 +84,15 @@ def test_a_moment_names_a_new_key_of_an_encryption_configuration_but_none_of_a_c
         kind = {"apiVersion": "apiserver.config.k8s.io/v1", "kind": "EncryptionConfiguration"}
         keys.write_text(json.dumps(kind | {"resources": resources}))
 
-    place, keys = local_place(tmp_path), tmp_path / "keys"
+    repo, keys = local_place(tmp_path), tmp_path / "keys"
     configure("one")
-    repository = place.repository()
+    repository = repo.repository()
     flags = {"encryption-config": str(keys), "log-level": "info"}
     with (
         hearing_hangups(),
         Etcd(flags=flags) as etcd,
         etcd.client() as client,
-        followed(repository, state_of(place, tmp_path / "state"), etcd.endpoint, tmp_path) as following,
+        followed(repository, state_of(repo, tmp_path / "state"), etcd.endpoint, tmp_path) as following,
     ):
         following.until(lambda status: status.known is not None)
         client.kv.put(b"/registry/secrets/shop/a", b"k8s:enc:aesgcm:v1:of-a-client:...")

@@ -25,7 +25,7 @@ from backstay.jobs.automation.maintainer import maintain
 from backstay.jobs.automation.promised import promised
 from backstay.jobs.automation.workers import ThreadedWorkers, of_all_clusters
 from backstay.jobs.backup.reading import read_cluster
-from backstay.policy.copies import CopyPlace
+from backstay.policy.copies import CopyStorage
 from backstay.policy.schedule import Run
 from backstay.policy.tiers import BUILT_IN
 from backstay.snapshot.opened import open_file
@@ -33,27 +33,27 @@ from backstay.telemetry import SilentProgress
 from backstay.testing.clock import SteppingClock
 from tests.support.fake_member import FakeMember
 from tests.support.saving import content_of
-from tests.support.workers import InTurn
+from tests.support.workers import SequentialWorkers
 
 NOW = datetime(2026, 11, 27, 18, 30, tzinfo=UTC)
 MINUTE = timedelta(minutes=1)
 PROMISE = promised("prod", "fra", BUILT_IN["critical"])
-PLACE = CopyPlace("disk", "fra", object_store=False, plain=False)
+PLACE = CopyStorage("disk", "fra", object_store=False, plain=False)
 
 
 @dataclass
-class Shelf:
+class FakeCopy:
     """A copy that does what a test wants."""
 
     name: str
-    place: CopyPlace = PLACE
+    place: CopyStorage = PLACE
     opening: Callable[[], None] = lambda: None
     storing: Callable[[], None] = lambda: None
     caring: Callable[[], Care] = Care
     stored: list[datetime] = field(default_factory=list)
 
     @contextmanager
-    def open(self) -> Iterator[Shelf]:
+    def open(self) -> Iterator[FakeCopy]:
         self.opening()
         yield self
 
@@ -84,8 +84,8 @@ def source() -> Iterator[None]:
     yield
 
 
-def once(*copies: Shelf, memory: RunMemory | None = None, clock: SteppingClock | None = None) -> AgentReport:
-    agent = Agent(PROMISE, copies, source, clock=clock or SteppingClock(), workers=InTurn())
+def once(*copies: FakeCopy, memory: RunMemory | None = None, clock: SteppingClock | None = None) -> AgentReport:
+    agent = Agent(PROMISE, copies, source, clock=clock or SteppingClock(), workers=SequentialWorkers())
     return agent.run(memory or RunMemory())
 
 
@@ -103,7 +103,7 @@ def test_the_exit_status_is_the_worst_and_one_dead_copy_is_a_warning(
     problems: dict[str, errors.ErrorKind], status: ExitStatus
 ) -> None:
     copies = [
-        Shelf(name, storing=fails(problems[name]) if name in problems else lambda: None) for name in ("near", "far")
+        FakeCopy(name, storing=fails(problems[name]) if name in problems else lambda: None) for name in ("near", "far")
     ]
     report = once(*copies)
     assert report.exit_status is status
@@ -114,11 +114,11 @@ def test_a_host_relies_on_backups_of_other_hosts_for_at_most_a_day() -> None:
     """Otherwise the stolen key of one host could keep all other hosts from backing up."""
     own: list[datetime] = []
     clock, memory = SteppingClock(NOW), RunMemory()
-    shelf = Shelf("near", storing=lambda: own.append(clock.now()))
+    fake_copy = FakeCopy("near", storing=lambda: own.append(clock.now()))
     for _ in range(3 * 24 * 12):
         clock.sleep(300)
-        shelf.stored.append(clock.now() - timedelta(seconds=20))  # another host is always a little faster
-        memory = decode(encode(once(shelf, memory=memory, clock=clock).memory))
+        fake_copy.stored.append(clock.now() - timedelta(seconds=20))  # another host is always a little faster
+        memory = decode(encode(once(fake_copy, memory=memory, clock=clock).memory))
     assert 2 <= len(own) <= 4
     assert all(after - before <= timedelta(hours=25) for before, after in itertools.pairwise((NOW, *own)))
 
@@ -126,10 +126,10 @@ def test_a_host_relies_on_backups_of_other_hosts_for_at_most_a_day() -> None:
 def test_a_new_host_makes_a_backup_at_once_even_if_other_hosts_have() -> None:
     own: list[datetime] = []
     clock, memory = SteppingClock(NOW), RunMemory()
-    shelf = Shelf("near", storing=lambda: own.append(clock.now()))
+    fake_copy = FakeCopy("near", storing=lambda: own.append(clock.now()))
     while clock.now() < NOW + 2 * PROMISE.interval:
-        shelf.stored.append(clock.now() - timedelta(seconds=20))
-        memory = decode(encode(once(shelf, memory=memory, clock=clock).memory))
+        fake_copy.stored.append(clock.now() - timedelta(seconds=20))
+        memory = decode(encode(once(fake_copy, memory=memory, clock=clock).memory))
         assert memory.of("near").is_elsewhere == (not own)
         clock.sleep(60)
     assert len(own) == 1
@@ -139,7 +139,7 @@ def test_a_defect_in_one_copy_costs_only_that_one() -> None:
     def defect() -> None:
         raise ZeroDivisionError("a defect")
 
-    near, far = Shelf("near", storing=defect), Shelf("far")
+    near, far = FakeCopy("near", storing=defect), FakeCopy("far")
     report = once(near, far)
     assert (report.exit_status, len(far.stored)) == (ExitStatus.WARNINGS, 1)
     assert report.outcomes[0].failure is not None
@@ -176,7 +176,9 @@ def test_a_defect_while_the_cluster_is_read_is_remembered_as_a_failure() -> None
         raise ZeroDivisionError("a defect")
         yield
 
-    report = Agent(PROMISE, [Shelf("near")], broken, clock=SteppingClock(), workers=InTurn()).run(RunMemory())
+    report = Agent(PROMISE, [FakeCopy("near")], broken, clock=SteppingClock(), workers=SequentialWorkers()).run(
+        RunMemory()
+    )
     assert report.exit_status is ExitStatus.ERROR
     assert report.memory.source_problem == report.memory.of("near").problem == "unexpected"
 
@@ -189,8 +191,8 @@ def test_an_unreachable_copy_does_not_cause_a_snapshot() -> None:
         reads.append(1)
         yield
 
-    copies = [Shelf(name, opening=fails(errors.STORAGE_UNREACHABLE)) for name in ("near", "far")]
-    report = Agent(PROMISE, copies, counted, clock=SteppingClock(), workers=InTurn()).run(RunMemory())
+    copies = [FakeCopy(name, opening=fails(errors.STORAGE_UNREACHABLE)) for name in ("near", "far")]
+    report = Agent(PROMISE, copies, counted, clock=SteppingClock(), workers=SequentialWorkers()).run(RunMemory())
     assert (report.exit_status, reads) == (ExitStatus.STORAGE, [])
 
 
@@ -202,8 +204,8 @@ def test_several_hosts_that_run_for_one_cluster_share_the_work() -> None:
         reads.append(clock.now())
         yield
 
-    shelves = [Shelf("near"), Shelf("far")]
-    hosts = [Agent(PROMISE, shelves, counted, clock=clock, workers=InTurn()) for _ in range(3)]
+    fake_copies = [FakeCopy("near"), FakeCopy("far")]
+    hosts = [Agent(PROMISE, fake_copies, counted, clock=clock, workers=SequentialWorkers()) for _ in range(3)]
     memories = [RunMemory()] * 3
     for _ in range(120):
         for number, host in enumerate(hosts):
@@ -221,20 +223,20 @@ def test_verification_that_fails_does_not_undo_the_point() -> None:
     def fail() -> Care:
         raise errors.STORAGE_UNREACHABLE.error("it fails")
 
-    report = once(Shelf("near", caring=fail))
+    report = once(FakeCopy("near", caring=fail))
     assert report.exit_status is ExitStatus.WARNINGS
     assert report.memory.of("near").last_good is not None
     assert report.memory.of("near").cared is None
 
 
 def test_a_point_counts_although_the_care_for_older_ones_takes_longer_than_anybody_waits() -> None:
-    class Impatient(InTurn):
+    class Impatient(SequentialWorkers):
         def work(self, jobs: Mapping[str, Callable[[], Any]], seconds: float) -> Mapping[str, Any]:
             done = super().work(jobs, seconds)
             late = errors.COPY_LATE.error("nobody waited for its end")
             return {name: late if isinstance(each, CopyOutcome) else each for name, each in done.items()}
 
-    report = Agent(PROMISE, [Shelf("near")], source, clock=SteppingClock(), workers=Impatient()).run(RunMemory())
+    report = Agent(PROMISE, [FakeCopy("near")], source, clock=SteppingClock(), workers=Impatient()).run(RunMemory())
     (outcome,) = report.outcomes
     assert outcome.stored is not None and outcome.failure is None
     assert outcome.care_failure is not None and outcome.care_failure.kind is errors.COPY_LATE
@@ -259,7 +261,7 @@ def test_a_copy_that_hangs_is_left_behind() -> None:
 def test_a_slow_copy_does_not_make_the_others_look_slow() -> None:
     """The duration of a copy decides how early it starts, so a shared duration makes all backups more frequent."""
     clock = SteppingClock()
-    report = once(Shelf("near"), Shelf("far", storing=lambda: clock.sleep(400)), clock=clock)
+    report = once(FakeCopy("near"), FakeCopy("far", storing=lambda: clock.sleep(400)), clock=clock)
     plans = plans_of(PROMISE, report.memory.copies, clock.now())
     assert plans["near"].start - report.started == PROMISE.interval
     assert plans["far"].start - report.started < PROMISE.interval
@@ -288,7 +290,7 @@ def test_the_journal_round_trips_and_a_damaged_one_counts_as_empty(tmp_path: Pat
     journal = RunJournal(tmp_path, "prod", LocalDisk())
     assert journal.load() == RunMemory()
     care = Care(1, 0, (), {"intact": NOW}, NOW, 1.5)
-    report = once(Shelf("near", caring=lambda: care))
+    report = once(FakeCopy("near", caring=lambda: care))
     for _ in range(3):
         journal.save(report.memory)
     assert journal.load() == report.memory
@@ -302,7 +304,7 @@ def test_a_copy_that_moved_to_another_place_has_no_backups_yet(tmp_path: Path) -
     def journal(location: str) -> RunJournal:
         return RunJournal(tmp_path, "prod", LocalDisk(), {"near": location} if location else None)
 
-    journal("").save(once(Shelf("near")).memory)  # as an earlier release writes it
+    journal("").save(once(FakeCopy("near")).memory)  # as an earlier release writes it
     before = journal("/mnt/a").load()
     assert before.of("near").runs
     journal("/mnt/a").save(before)
@@ -356,7 +358,7 @@ def test_long_maintenance_delays_no_backup_and_both_runs_keep_each_others_state(
     with journal.alone(is_maintainer=True):
         at_first = journal.load()
         with journal.alone():
-            report = once(Shelf("near", caring=lambda: Care(1, levels={"intact": NOW}, points=7)))
+            report = once(FakeCopy("near", caring=lambda: Care(1, levels={"intact": NOW}, points=7)))
             journal.save(report.memory, journal.load())
         near = replace(at_first.of("near"), levels={"rebuilt": NOW}, rebuilt_seconds=3.0)
         journal.save(replace(at_first.with_copy("near", near), maintained=NOW), at_first)

@@ -16,13 +16,13 @@ from backstay.jobs.automation.journal import CopyMemory, RunMemory
 from backstay.jobs.automation.metrics import COPY_UP, LAST_SUCCESS, Sample, exposition, samples
 from backstay.jobs.automation.promised import promised
 from backstay.jobs.automation.publishing import push, write_textfile
-from backstay.policy.copies import CopyPlace
+from backstay.policy.copies import CopyStorage
 from backstay.policy.schedule import Run
 from backstay.policy.tiers import BUILT_IN
 
 NOW = datetime(2026, 11, 27, 18, 30, tzinfo=UTC)
 PROMISE = promised("prod", "fra", BUILT_IN["critical"])
-PLACES = {"near": CopyPlace("disk", "fra", object_store=False, plain=True)}
+PLACES = {"near": CopyStorage("disk", "fra", object_store=False, plain=True)}
 
 
 class Gateway(HTTPServer):

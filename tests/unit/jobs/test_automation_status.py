@@ -12,7 +12,7 @@ from backstay.errors import ExitStatus
 from backstay.jobs.automation.copy import CopyState, Verified
 from backstay.jobs.automation.promised import promised
 from backstay.jobs.automation.status import ClusterStatus, CopyStatus, judge
-from backstay.policy.copies import CopyPlace
+from backstay.policy.copies import CopyStorage
 from backstay.policy.tiers import BUILT_IN
 
 NOW = datetime(2026, 11, 27, 18, 30, tzinfo=UTC)
@@ -22,9 +22,9 @@ VERIFIED = Verified("a-1", "intact", NOW - 60 * MINUTE, "backstay 1")
 REBUILT = Verified("a-1", "rebuilt", NOW - 60 * MINUTE, "backstay 1", 40.0)
 GOOD = CopyState("a-9", NOW - 3 * MINUTE, VERIFIED, REBUILT)
 PLACES = {
-    "near": CopyPlace("storage", "fra", object_store=False, plain=False),
-    "far": CopyPlace("s3", "ams", object_store=True, plain=False),
-    "files": CopyPlace("host", "fra", object_store=False, plain=True),
+    "near": CopyStorage("storage", "fra", object_store=False, plain=False),
+    "far": CopyStorage("s3", "ams", object_store=True, plain=False),
+    "files": CopyStorage("host", "fra", object_store=False, plain=True),
 }
 
 

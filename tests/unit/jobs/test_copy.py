@@ -21,45 +21,45 @@ from backstay.repository.repository import open_repository
 from backstay.repository.retention.holds import put_hold, read_holds
 from backstay.repository.retention.pins import explaining_sweeps
 from backstay.telemetry import SilentProgress
-from tests.support.backing_up import Place, small_history
+from tests.support.backing_up import SampleRepository, small_history
 from tests.support.memory_store import MemoryStore
-from tests.support.retaining import Maintained
+from tests.support.retaining import MaintainedRepository
 
 
 @pytest.fixture
-def place() -> Place:
-    place, cluster = Place(), small_history()
+def repo() -> SampleRepository:
+    repo, cluster = SampleRepository(), small_history()
     for number in range(4):
         cluster.put(b"a", b"%d" % number)
-        place.back_up(cluster)
-    repository, points = place.repository(), place.catalogue().points
-    put_tag(repository, points[:1], "first", place.writer, now=place.now, entropy=place.entropy)
-    put_hold(repository, points[:1], "why", None, place.writer, now=place.now, entropy=place.entropy)
+        repo.back_up(cluster)
+    repository, points = repo.repository(), repo.catalogue().points
+    put_tag(repository, points[:1], "first", repo.writer, now=repo.now, entropy=repo.entropy)
+    put_hold(repository, points[:1], "why", None, repo.writer, now=repo.now, entropy=repo.entropy)
     facts = (PointFact(points[0].lineage, 1, "rebuilt", "rebuilt"),)
-    put_fact(repository, Fact(place.now, "test", facts), place.writer, place.entropy)
-    return place
+    put_fact(repository, Fact(repo.now, "test", facts), repo.writer, repo.entropy)
+    return repo
 
 
 def contents(store: MemoryStore) -> dict[str, bytes]:
     return {blob.name: b"".join(store.get(blob.name)) for blob in store.list()}
 
 
-def copied(place: Place, target: MemoryStore) -> int:
-    return copy_repository(place.repository(readable=False), target, progress=SilentProgress()).copied_objects
+def copied(repo: SampleRepository, target: MemoryStore) -> int:
+    return copy_repository(repo.repository(readable=False), target, progress=SilentProgress()).copied_objects
 
 
-def test_a_copy_is_identical_and_is_updated_incrementally(place: Place) -> None:
+def test_a_copy_is_identical_and_is_updated_incrementally(repo: SampleRepository) -> None:
     target = MemoryStore()
-    assert copied(place, target) == len(contents(place.store))  # type: ignore[arg-type]
-    assert contents(target) == contents(place.store)  # type: ignore[arg-type]
-    assert copied(place, target) == 0
+    assert copied(repo, target) == len(contents(repo.store))  # type: ignore[arg-type]
+    assert contents(target) == contents(repo.store)  # type: ignore[arg-type]
+    assert copied(repo, target) == 0
     cluster = small_history()
     cluster.put(b"new", b"1")
-    place.memory = None
+    repo.memory = None
     before = len(contents(target))
-    place.back_up(cluster)
-    assert copied(place, target) == len(contents(target)) - before > 0
-    opened = open_repository(target, (place.recovery,))
+    repo.back_up(cluster)
+    assert copied(repo, target) == len(contents(target)) - before > 0
+    opened = open_repository(target, (repo.recovery,))
     points = read_catalogue(opened).require_sound().points
     for point in points:
         assert [each.element for each in PointReader(opened, point).everything()]
@@ -67,7 +67,7 @@ def test_a_copy_is_identical_and_is_updated_incrementally(place: Place) -> None:
     assert [hold.reason for hold in read_holds(opened)] == ["why"]
 
 
-class Ending(MemoryStore):
+class FailingStore(MemoryStore):
     """A store that fails at the nth put, before it or after it."""
 
     def __init__(self, step: int, *, after: bool) -> None:
@@ -85,22 +85,24 @@ class Ending(MemoryStore):
 
 
 @pytest.mark.parametrize("after", [False, True], ids=["before", "after"])
-def test_a_copy_that_is_interrupted_anywhere_lists_whole_points_and_goes_on(place: Place, after: bool) -> None:
-    wanted = contents(place.store)  # type: ignore[arg-type]
+def test_a_copy_that_is_interrupted_anywhere_lists_whole_points_and_goes_on(
+    repo: SampleRepository, after: bool
+) -> None:
+    wanted = contents(repo.store)  # type: ignore[arg-type]
     for step in range(1, len(wanted) + 1):
-        target = Ending(step, after=after)
+        target = FailingStore(step, after=after)
         with pytest.raises(BackstayError) as raised:
-            copied(place, target)
+            copied(repo, target)
         assert raised.value.kind is errors.STORAGE_UNREACHABLE
         if "backstay.json" in contents(target):
-            opened = open_repository(target, (place.operator,))
+            opened = open_repository(target, (repo.operator,))
             for point in read_catalogue(opened).require_sound().points:
                 assert sum(1 for _ in PointReader(opened, point).everything())
-        copied(place, target)
+        copied(repo, target)
         assert contents(target) == wanted
 
 
-def test_an_object_that_does_not_match_its_hash_is_not_copied(place: Place) -> None:
+def test_an_object_that_does_not_match_its_hash_is_not_copied(repo: SampleRepository) -> None:
     class Flipping(MemoryStore):
         flipped = ""
 
@@ -109,7 +111,7 @@ def test_an_object_that_does_not_match_its_hash_is_not_copied(place: Place) -> N
                 yield bytes([chunk[0] ^ 1]) + chunk[1:] if name == self.flipped else chunk
 
     source = Flipping()
-    for name, data in contents(place.store).items():  # type: ignore[arg-type]
+    for name, data in contents(repo.store).items():  # type: ignore[arg-type]
         source.put(name, data)
     for blob in [each for each in source.list() if each.name.startswith(("runs/", "keys/"))]:
         target = MemoryStore()
@@ -122,34 +124,34 @@ def test_an_object_that_does_not_match_its_hash_is_not_copied(place: Place) -> N
         assert blob.name not in contents(target)
 
 
-def test_a_destination_that_is_not_a_copy_is_refused_and_unchanged(place: Place) -> None:
-    other, strangers = Place(seed=2), MemoryStore()
+def test_a_destination_that_is_not_a_copy_is_refused_and_unchanged(repo: SampleRepository) -> None:
+    other, strangers = SampleRepository(seed=2), MemoryStore()
     strangers.put("notes.txt", b"mine")
     for target, kind in ((other.store, errors.COPY_DIVERGED), (strangers, errors.REPOSITORY_EXISTS)):
         before = contents(target)  # type: ignore[arg-type]
         with pytest.raises(BackstayError) as raised:
-            copied(place, target)  # type: ignore[arg-type]
+            copied(repo, target)  # type: ignore[arg-type]
         assert raised.value.kind is kind
         assert contents(target) == before  # type: ignore[arg-type]
 
 
-def test_a_copy_that_somebody_wrote_to_has_diverged(place: Place) -> None:
+def test_a_copy_that_somebody_wrote_to_has_diverged(repo: SampleRepository) -> None:
     target = MemoryStore()
-    copied(place, target)
-    for store, value in ((place.store, b"here"), (target, b"there")):
+    copied(repo, target)
+    for store, value in ((repo.store, b"here"), (target, b"there")):
         cluster = small_history()
         cluster.put(b"a", value)
-        place.memory = None
-        place.commit(cluster, store=store)
+        repo.memory = None
+        repo.commit(cluster, store=store)
     with pytest.raises(BackstayError) as raised:
-        copied(place, target)
+        copied(repo, target)
     assert raised.value.kind is errors.COPY_DIVERGED
     assert raised.value.kind.exit_status == 6
     ahead = MemoryStore()
     for name, data in contents(target).items():
         ahead.put(name, data)
-    smaller = Place.__new__(Place)
-    smaller.__dict__ = {**place.__dict__, "store": MemoryStore()}
+    smaller = SampleRepository.__new__(SampleRepository)
+    smaller.__dict__ = {**repo.__dict__, "store": MemoryStore()}
     for name, data in contents(target).items():
         if not name.endswith("0000000000000005"):
             smaller.store.put(name, data)
@@ -158,34 +160,34 @@ def test_a_copy_that_somebody_wrote_to_has_diverged(place: Place) -> None:
     assert raised.value.kind is errors.COPY_DIVERGED
 
 
-def test_the_plan_counts_what_is_missing_and_changes_nothing(place: Place) -> None:
-    target, repository = MemoryStore(), place.repository(readable=False)
+def test_the_plan_counts_what_is_missing_and_changes_nothing(repo: SampleRepository) -> None:
+    target, repository = MemoryStore(), repo.repository(readable=False)
     plan = make_plan(repository, read_catalogue(repository), target)
-    assert (len(plan.missing), plan.present, plan.points, plan.absent) == (len(place.store.list()), 0, 4, ())
-    assert plan.missing_bytes == sum(blob.size for blob in place.store.list())
+    assert (len(plan.missing), plan.present, plan.points, plan.absent) == (len(repo.store.list()), 0, 4, ())
+    assert plan.missing_bytes == sum(blob.size for blob in repo.store.list())
     assert contents(target) == {}
-    first = [each.name for each in plan.missing].index(place.catalogue().points[0].where)
+    first = [each.name for each in plan.missing].index(repo.catalogue().points[0].where)
     runs = [number for number, each in enumerate(plan.missing) if each.name.startswith("runs/")]
     assert max(runs) < first
 
 
-def test_marks_and_pins_stay_where_they_are(place: Place) -> None:
+def test_marks_and_pins_stay_where_they_are(repo: SampleRepository) -> None:
     target = MemoryStore()
-    place.store.put("gc/0123456789abcdef", b"mark")
-    place.store.put("pins/0123456789abcdef", b"pin")
-    copied(place, target)
+    repo.store.put("gc/0123456789abcdef", b"mark")
+    repo.store.put("pins/0123456789abcdef", b"pin")
+    copied(repo, target)
     assert not [blob for blob in target.list() if blob.name.startswith(("gc/", "pins/"))]
 
 
-def test_a_run_that_expired_at_the_source_is_reported_and_no_failure(place: Place) -> None:
-    gone = place.catalogue().points[0].runs[-1].name
-    place.store.delete(gone)
-    report = copy_repository(place.repository(), MemoryStore(), progress=SilentProgress())
+def test_a_run_that_expired_at_the_source_is_reported_and_no_failure(repo: SampleRepository) -> None:
+    gone = repo.catalogue().points[0].runs[-1].name
+    repo.store.delete(gone)
+    report = copy_repository(repo.repository(), MemoryStore(), progress=SilentProgress())
     assert report.plan.absent == (gone,)
 
 
 def test_a_copy_follows_what_maintenance_did_at_the_source(tmp_path: Path) -> None:
-    source, cluster = Maintained(spill=tmp_path), small_history()
+    source, cluster = MaintainedRepository(spill=tmp_path), small_history()
     early, late = MemoryStore(source.clock), MemoryStore(source.clock)
     for _ in range(4):
         for _ in range(8):
@@ -212,20 +214,20 @@ def test_a_copy_follows_what_maintenance_did_at_the_source(tmp_path: Path) -> No
     assert sum(blob.size for blob in early.list("runs/")) <= sum(blob.size for blob in source.store.list("runs/"))
 
 
-def test_backups_from_a_concurrent_copy_are_not_a_different_history(place: Place) -> None:
-    target, repository = MemoryStore(), place.repository(readable=False)
-    copied(place, target)
+def test_backups_from_a_concurrent_copy_are_not_a_different_history(repo: SampleRepository) -> None:
+    target, repository = MemoryStore(), repo.repository(readable=False)
+    copied(repo, target)
     read_before = read_catalogue(repository)
     cluster = small_history()
     cluster.put(b"new", b"1")
-    place.memory = None
-    place.back_up(cluster)
-    copied(place, target)
+    repo.memory = None
+    repo.back_up(cluster)
+    copied(repo, target)
     assert make_plan(repository, read_before, target).missing == ()
 
 
 def test_a_copy_that_a_sweep_overtakes_says_so_and_goes_on_when_it_is_repeated(tmp_path: Path) -> None:
-    kept, cluster = Maintained(spill=tmp_path), small_history()
+    kept, cluster = MaintainedRepository(spill=tmp_path), small_history()
     for _ in range(2):
         kept.back_up(cluster, rule=BaseRule(timedelta(0)))
     kept.expire(kept.catalogue().points[:1])

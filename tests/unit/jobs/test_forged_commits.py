@@ -32,7 +32,7 @@ from backstay.telemetry import SilentProgress
 from tests.support.backing_up import BEGIN, Cluster
 from tests.support.forging import FORGERIES, Forger
 from tests.support.memory_store import MemoryStore
-from tests.support.retaining import Maintained, SetClock, copied
+from tests.support.retaining import MaintainedRepository, SetClock, copied
 
 POINTS = 8
 ALL = Policy((Rule.parse("15m:30d"),), timedelta(days=30))
@@ -42,27 +42,27 @@ MAINTAINER, REVOKED = SigningKey(b"\1" * 32), SigningKey(b"\2" * 32)
 
 
 @pytest.fixture(scope="module")
-def prepared(tmp_path_factory: pytest.TempPathFactory) -> Maintained:
+def prepared(tmp_path_factory: pytest.TempPathFactory) -> MaintainedRepository:
     """Points that rest on one base, two of them through a merged run; three hosts may or might write."""
-    place, cluster = Maintained(spill=tmp_path_factory.mktemp("prepared")), Cluster()
+    repo, cluster = MaintainedRepository(spill=tmp_path_factory.mktemp("prepared")), Cluster()
     for number in range(POINTS + 1):
         cluster.put(b"a", b"%d" % number)
         cluster.put(b"b-%d" % (number % 3), b"%d again" % number)
-        place.back_up(cluster, rule=LONG)
-        place.pass_time(hours=1)
-    place.expire(place.catalogue().points[1:2])
-    assert place.merge().rows == 1
-    place.pass_time(days=8)
-    place.sweep()
-    assert len(place.catalogue().points) == POINTS
-    repository = place.opened()
+        repo.back_up(cluster, rule=LONG)
+        repo.pass_time(hours=1)
+    repo.expire(repo.catalogue().points[1:2])
+    assert repo.merge().rows == 1
+    repo.pass_time(days=8)
+    repo.sweep()
+    assert len(repo.catalogue().points) == POINTS
+    repository = repo.opened()
     others = (TrustedWriter(MAINTAINER.public, "maintainer"), TrustedWriter(REVOKED.public, "revoked", {}))
-    put_trust(repository, place.root, now=place.now, writers=(*repository.trust.writers, *others))
-    return place
+    put_trust(repository, repo.root, now=repo.now, writers=(*repository.trust.writers, *others))
+    return repo
 
 
 @pytest.fixture
-def place(prepared: Maintained) -> Maintained:
+def repo(prepared: MaintainedRepository) -> MaintainedRepository:
     """The same for one test alone."""
     own = copy.copy(prepared)
     own.clock = SetClock()
@@ -71,203 +71,207 @@ def place(prepared: Maintained) -> Maintained:
     return own
 
 
-def swept(place: Maintained, policy: Policy | None = ALL, *, identity: bool = False) -> Swept:
-    repository = place.opened(readable=identity)
-    return sweep(repository, place.writer, clock=place.clock, policy=policy, proven=place.proven)
+def swept(repo: MaintainedRepository, policy: Policy | None = ALL, *, identity: bool = False) -> Swept:
+    repository = repo.opened(readable=identity)
+    return sweep(repository, repo.writer, clock=repo.clock, policy=policy, proven=repo.proven)
 
 
-def revoke(place: Maintained, key: SigningKey, since: dict[str, int]) -> None:
+def revoke(repo: MaintainedRepository, key: SigningKey, since: dict[str, int]) -> None:
     """Take the trust from a key from there on."""
-    repository = place.opened()
+    repository = repo.opened()
     writers = repository.trust.writers
     (own,) = (each for each in writers if each.key == key.public)
     revoked = plan_revocation(read_catalogue(repository), own, since).writer
-    put_trust(repository, place.root, now=place.now, writers=[revoked if each is own else each for each in writers])
+    put_trust(repository, repo.root, now=repo.now, writers=[revoked if each is own else each for each in writers])
 
 
 @pytest.mark.parametrize("who", ["host", "host without a policy", "maintainer", "revoked"])
 @pytest.mark.parametrize("kind", KINDS)
-def test_no_forged_commit_lets_a_maintainer_delete_what_is_needed(place: Maintained, kind: str, who: str) -> None:
-    key = {"maintainer": MAINTAINER, "revoked": REVOKED}.get(who, place.writer)
-    points = place.catalogue().points
-    last = {each.id: each.last for each in place.catalogue().lineages}
-    before, manifests = place.run_names(), {blob.name for blob in place.store.list("manifests/")}
-    FORGERIES[kind](Forger(place, key), points)
+def test_no_forged_commit_lets_a_maintainer_delete_what_is_needed(
+    repo: MaintainedRepository, kind: str, who: str
+) -> None:
+    key = {"maintainer": MAINTAINER, "revoked": REVOKED}.get(who, repo.writer)
+    points = repo.catalogue().points
+    last = {each.id: each.last for each in repo.catalogue().lineages}
+    before, manifests = repo.run_names(), {blob.name for blob in repo.store.list("manifests/")}
+    FORGERIES[kind](Forger(repo, key), points)
     if who == "revoked":
-        assert [each.id for each in place.catalogue().points] == [each.id for each in points]
-        assert place.assert_all_restore() == POINTS
+        assert [each.id for each in repo.catalogue().points] == [each.id for each in points]
+        assert repo.assert_all_restore() == POINTS
     for _ in range(3):
-        place.pass_time(days=10)
+        repo.pass_time(days=10)
         try:
-            swept(place, None if who == "host without a policy" else ALL)
+            swept(repo, None if who == "host without a policy" else ALL)
         except BackstayError as problem:
             assert problem.kind is errors.RETENTION_REFUSED
-        assert before <= place.run_names()
-        assert manifests <= {blob.name for blob in place.store.list("manifests/")}
-    revoke(place, key, {lineage: number + 1 for lineage, number in last.items()})
-    assert [each.id for each in place.catalogue().points] == [each.id for each in points]
-    assert place.assert_all_restore() == POINTS
+        assert before <= repo.run_names()
+        assert manifests <= {blob.name for blob in repo.store.list("manifests/")}
+    revoke(repo, key, {lineage: number + 1 for lineage, number in last.items()})
+    assert [each.id for each in repo.catalogue().points] == [each.id for each in points]
+    assert repo.assert_all_restore() == POINTS
 
 
-def test_a_forged_merge_is_reported_and_backups_stay_readable(place: Maintained) -> None:
-    Forger(place, place.writer).merge(place.catalogue().points)
-    assert place.assert_all_restore() == POINTS
-    place.pass_time(days=2)
-    unread = swept(place).merges
+def test_a_forged_merge_is_reported_and_backups_stay_readable(repo: MaintainedRepository) -> None:
+    Forger(repo, repo.writer).merge(repo.catalogue().points)
+    assert repo.assert_all_restore() == POINTS
+    repo.pass_time(days=2)
+    unread = swept(repo).merges
     assert (len(unread.unread), unread.findings) == (1, ())
-    (found,) = swept(place, identity=True).merges.findings
+    (found,) = swept(repo, identity=True).merges.findings
     assert found.code == "merge-wrong"
-    place.merge()
-    place.pass_time(days=2)
-    swept(place, identity=True)
-    assert place.assert_all_restore() == POINTS
+    repo.merge()
+    repo.pass_time(days=2)
+    swept(repo, identity=True)
+    assert repo.assert_all_restore() == POINTS
 
 
-def test_a_point_can_be_restored_behind_a_forged_gap_and_after_it_was_brought_back(place: Maintained) -> None:
-    points = place.catalogue().points
-    Forger(place, place.writer).gap(points[0].lineage)
-    with pinned(place.opened(), points[0], clock=place.clock, entropy=place.entropy) as pin:
+def test_a_point_can_be_restored_behind_a_forged_gap_and_after_it_was_brought_back(repo: MaintainedRepository) -> None:
+    points = repo.catalogue().points
+    Forger(repo, repo.writer).gap(points[0].lineage)
+    with pinned(repo.opened(), points[0], clock=repo.clock, entropy=repo.entropy) as pin:
         assert pin.is_put
-    Forger(place, place.writer).sweep(points[:1])
-    with pytest.raises(BackstayError), pinned(place.opened(), points[0], clock=place.clock, entropy=place.entropy):
+    Forger(repo, repo.writer).sweep(points[:1])
+    with pytest.raises(BackstayError), pinned(repo.opened(), points[0], clock=repo.clock, entropy=repo.entropy):
         pass
-    place.recall(place.recallable())
-    with pinned(place.opened(), points[0], clock=place.clock, entropy=place.entropy) as pin:
+    repo.recall(repo.recallable())
+    with pinned(repo.opened(), points[0], clock=repo.clock, entropy=repo.entropy) as pin:
         assert pin.is_put
 
 
 @pytest.mark.parametrize("kind", ["sweep", "merge", "gap"])
-def test_a_copy_of_a_forged_chain_is_swept_by_the_same_rules(place: Maintained, kind: str) -> None:
-    FORGERIES[kind](Forger(place, place.writer), place.catalogue().points)
-    target = MemoryStore(place.clock)
-    copy_repository(place.opened(readable=False), target, progress=SilentProgress())
+def test_a_copy_of_a_forged_chain_is_swept_by_the_same_rules(repo: MaintainedRepository, kind: str) -> None:
+    FORGERIES[kind](Forger(repo, repo.writer), repo.catalogue().points)
+    target = MemoryStore(repo.clock)
+    copy_repository(repo.opened(readable=False), target, progress=SilentProgress())
     before = {blob.name for blob in target.list()}
-    assert place.run_names() <= before
-    place.pass_time(days=3)
+    assert repo.run_names() <= before
+    repo.pass_time(days=3)
     if kind == "sweep":
         with pytest.raises(BackstayError) as raised:
-            sweep(place.opened(target, readable=False), None, clock=place.clock)
+            sweep(repo.opened(target, readable=False), None, clock=repo.clock)
         assert raised.value.kind is errors.RETENTION_REFUSED
-    sweep(place.opened(target, readable=False), None, clock=place.clock, policy=ALL)
+    sweep(repo.opened(target, readable=False), None, clock=repo.clock, policy=ALL)
     assert before <= {blob.name for blob in target.list()}
     if kind != "sweep":
-        assert place.assert_all_restore(target) == POINTS
+        assert repo.assert_all_restore(target) == POINTS
 
 
-def test_a_backup_after_a_forged_merge_does_not_rest_on_it(place: Maintained) -> None:
-    Forger(place, place.writer).merge(place.catalogue().points, count=5)
+def test_a_backup_after_a_forged_merge_does_not_rest_on_it(repo: MaintainedRepository) -> None:
+    Forger(repo, repo.writer).merge(repo.catalogue().points, count=5)
     cluster = Cluster()
     for number in range(40):
         cluster.put(b"a", b"%d" % number)
-    place.memory = None
-    place.back_up(cluster, rule=LONG)
+    repo.memory = None
+    repo.back_up(cluster, rule=LONG)
     cluster.put(b"c", b"1")
-    place.back_up(cluster, rule=LONG)
-    assert place.assert_all_restore() == POINTS + 2
+    repo.back_up(cluster, rule=LONG)
+    assert repo.assert_all_restore() == POINTS + 2
 
 
 @pytest.mark.parametrize("almost", [True, False])
 def test_a_false_merge_of_a_false_merge_costs_nothing_and_holds_up_no_other_merge(
-    place: Maintained, *, almost: bool
+    repo: MaintainedRepository, *, almost: bool
 ) -> None:
     """The outer one says what the inner one says, which is not what was backed up."""
-    points = place.catalogue().points
+    points = repo.catalogue().points
     states = [run for run in points[-1].runs if run.kind in {ObjectClass.STATE, ObjectClass.MERGED}]
-    thief = Forger(place, place.writer)
+    thief = Forger(repo, repo.writer)
     inner = thief.merge_row(points[0].lineage, states[1:3], almost=almost)
     if almost:
-        epoch = new_epoch(place.now, place.entropy)
-        repository = place.opened()
+        epoch = new_epoch(repo.now, repo.entropy)
+        repository = repo.opened()
         repository.add_key(epoch)
         slots = put_slots(repository, epoch)
-        writer = RowWriter(epoch, place.now, place.entropy, place.spill)
+        writer = RowWriter(epoch, repo.now, repo.entropy, repo.spill)
         outer = merge_row(repository, points[0].lineage, (states[0], inner), 0, writer)
         change = Merge((Row(outer.name, (states[0].name, inner.name)),))
         thief.commit(points[0].lineage, change, runs=(outer,), slots=slots)
     else:
         thief.merge_row(points[0].lineage, (states[0], inner), almost=False)
     for _ in range(3):
-        place.pass_time(days=2)
-        swept(place, identity=True)
-        place.proven = swept(place, identity=True).merges.rows
-        assert {run.name for run in states} <= place.run_names()
-    place.expire(points[4:7])
-    done = place.merge()
+        repo.pass_time(days=2)
+        swept(repo, identity=True)
+        repo.proven = swept(repo, identity=True).merges.rows
+        assert {run.name for run in states} <= repo.run_names()
+    repo.expire(points[4:7])
+    done = repo.merge()
     assert done.rows == 1
     assert {each.code for each in done.merges.findings} == {"merge-wrong"}
-    assert place.assert_all_restore() == POINTS - 3
+    assert repo.assert_all_restore() == POINTS - 3
 
 
-def test_backups_survive_the_revocation_of_the_writer_that_merged_them(place: Maintained) -> None:
+def test_backups_survive_the_revocation_of_the_writer_that_merged_them(repo: MaintainedRepository) -> None:
     """What a thief has merged rightly was proven, and the originals are gone when his key is revoked."""
-    points = place.catalogue().points
+    points = repo.catalogue().points
     last = points[-1].sequence
-    place.expire(points[2:5])
-    assert place.merge().rows == 1
-    runs = place.run_names()
-    place.pass_time(days=3)
-    sweep(place.opened(), MAINTAINER, clock=place.clock, allow_many=True)
-    assert not runs <= place.run_names()
-    revoke(place, place.writer, {points[0].lineage: last + 1})
-    assert len(place.catalogue().points) >= POINTS - 3
-    assert {each.id for each in (*points[:2], *points[5:])} <= {each.id for each in place.catalogue().points}
+    repo.expire(points[2:5])
+    assert repo.merge().rows == 1
+    runs = repo.run_names()
+    repo.pass_time(days=3)
+    sweep(repo.opened(), MAINTAINER, clock=repo.clock, allow_many=True)
+    assert not runs <= repo.run_names()
+    revoke(repo, repo.writer, {points[0].lineage: last + 1})
+    assert len(repo.catalogue().points) >= POINTS - 3
+    assert {each.id for each in (*points[:2], *points[5:])} <= {each.id for each in repo.catalogue().points}
     for each in (*points[:2], *points[5:]):
-        there = next(point for point in place.catalogue().points if point.id == each.id)
-        reader = PointReader(place.opened(), there)
+        there = next(point for point in repo.catalogue().points if point.id == each.id)
+        reader = PointReader(repo.opened(), there)
         assert {record.key: record.value for record in reader.state()}
 
 
-def test_a_false_point_whose_runs_do_not_follow_holds_up_no_merge(place: Maintained) -> None:
-    points = place.catalogue().points
-    named = next(each for each in place.catalogue().lineages[0].manifests if each.id == points[-1].id)
-    thief = Forger(place, place.writer)
+def test_a_false_point_whose_runs_do_not_follow_holds_up_no_merge(repo: MaintainedRepository) -> None:
+    points = repo.catalogue().points
+    named = next(each for each in repo.catalogue().lineages[0].manifests if each.id == points[-1].id)
+    thief = Forger(repo, repo.writer)
     thief.commit(named.lineage, None, runs=thief.disordered(named.runs), slots=named.slots, sealed=named.sealed)
-    place.expire(points[4:7])
-    done = place.merge()
+    repo.expire(points[4:7])
+    done = repo.merge()
     assert {each.code for each in done.merges.findings} <= {"row-broken"}
-    place.expire(place.catalogue().points[-1:])
-    assert place.assert_all_restore() == POINTS - 3
+    repo.expire(repo.catalogue().points[-1:])
+    assert repo.assert_all_restore() == POINTS - 3
 
 
-def test_an_honest_merge_of_another_host_is_proven_before_anything_goes(place: Maintained) -> None:
-    place.expire(place.catalogue().points[2:5])
-    assert place.merge().rows
-    before = place.run_names()
-    place.proven = frozenset()
-    place.pass_time(days=2)
-    assert len(swept(place, Policy((Rule.parse("15m:9d"),))).merges.unread) == 1
-    assert before <= place.run_names()
-    done = sweep(place.opened(), place.writer, clock=place.clock, allow_many=True)
+def test_an_honest_merge_of_another_host_is_proven_before_anything_goes(repo: MaintainedRepository) -> None:
+    repo.expire(repo.catalogue().points[2:5])
+    assert repo.merge().rows
+    before = repo.run_names()
+    repo.proven = frozenset()
+    repo.pass_time(days=2)
+    assert len(swept(repo, Policy((Rule.parse("15m:9d"),))).merges.unread) == 1
+    assert before <= repo.run_names()
+    done = sweep(repo.opened(), repo.writer, clock=repo.clock, allow_many=True)
     assert done.removed
     assert not done.merges.doubtful
-    assert place.assert_all_restore() == POINTS - 3
+    assert repo.assert_all_restore() == POINTS - 3
 
 
-def test_a_release_of_a_hold_counts_after_the_grace(place: Maintained) -> None:
-    points = place.catalogue().points
-    hold = put_hold(place.opened(), points[:1], "evidence", None, place.writer, now=place.now, entropy=place.entropy)
-    place.expire(points[:1])
-    place.pass_time(days=3)
-    Forger(place, place.writer).release([hold.id])
-    assert swept(place, None).points == ()
-    place.pass_time(hours=25)
-    assert swept(place, None).points == (points[0].id,)
+def test_a_release_of_a_hold_counts_after_the_grace(repo: MaintainedRepository) -> None:
+    points = repo.catalogue().points
+    hold = put_hold(repo.opened(), points[:1], "evidence", None, repo.writer, now=repo.now, entropy=repo.entropy)
+    repo.expire(points[:1])
+    repo.pass_time(days=3)
+    Forger(repo, repo.writer).release([hold.id])
+    assert swept(repo, None).points == ()
+    repo.pass_time(hours=25)
+    assert swept(repo, None).points == (points[0].id,)
 
 
-def test_backups_falsely_declared_deleted_are_reported_and_recovered_without_the_root_key(place: Maintained) -> None:
-    points = place.catalogue().points
-    repository = place.opened()
+def test_backups_falsely_declared_deleted_are_reported_and_recovered_without_the_root_key(
+    repo: MaintainedRepository,
+) -> None:
+    points = repo.catalogue().points
+    repository = repo.opened()
     assert notice(repository, read_catalogue(repository)) == ""
-    Forger(place, place.writer).sweep(points[:1], with_floor=False)
+    Forger(repo, repo.writer).sweep(points[:1], with_floor=False)
     assert "1 of 8 backups" in notice(repository, read_catalogue(repository))
-    Forger(place, place.writer).sweep(points)
-    assert place.catalogue().points == ()
+    Forger(repo, repo.writer).sweep(points)
+    assert repo.catalogue().points == ()
     assert "8 of 8 backups" in notice(repository, read_catalogue(repository))
-    place.recall(place.recallable())
-    assert [each.id for each in place.catalogue().points] == [each.id for each in points]
-    assert not any(each.is_state_only for each in place.catalogue().points)
+    repo.recall(repo.recallable())
+    assert [each.id for each in repo.catalogue().points] == [each.id for each in points]
+    assert not any(each.is_state_only for each in repo.catalogue().points)
     assert notice(repository, read_catalogue(repository)) == ""
-    assert place.assert_all_restore() == POINTS
+    assert repo.assert_all_restore() == POINTS
 
 
 def test_a_lineage_that_claims_to_go_on_from_another_displaces_none_of_its_points() -> None:

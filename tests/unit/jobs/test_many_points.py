@@ -19,12 +19,12 @@ from backstay.repository.repository import Repository
 from backstay.repository.retention.holds import read_holds
 from backstay.snapshot.verify import Level
 from backstay.telemetry import SilentProgress
-from tests.support.many_points import Crowd, growth
+from tests.support.many_points import LargeRepository, growth
 
 POLICY = Policy((Rule.parse("1h:30d"),), timedelta(days=3), 1)
 
 
-def check(crowd: Crowd, repository: Repository) -> None:
+def check(crowd: LargeRepository, repository: Repository) -> None:
     catalogue = read_catalogue(repository)
     verify(
         repository, catalogue, catalogue.points, Level.LISTED,
@@ -32,17 +32,17 @@ def check(crowd: Crowd, repository: Repository) -> None:
     )  # fmt: skip
 
 
-def plan(crowd: Crowd, repository: Repository) -> None:
+def plan(crowd: LargeRepository, repository: Repository) -> None:
     make_plan(
         repository, read_catalogue(repository), read_facts(repository), read_holds(repository), POLICY,
         now=crowd.now, readable=lambda point: readable_facts(repository, point),
     )  # fmt: skip
 
 
-def sweep(crowd: Crowd, repository: Repository) -> None:
+def sweep(crowd: LargeRepository, repository: Repository) -> None:
     plan_sweep(repository, now=crowd.now, policy=POLICY)
 
 
 @pytest.mark.parametrize("act", [check, plan, sweep])
-def test_four_times_the_points_are_four_times_the_work(act: Callable[[Crowd, Repository], object]) -> None:
+def test_four_times_the_points_are_four_times_the_work(act: Callable[[LargeRepository, Repository], object]) -> None:
     assert growth(act) < 4.4

@@ -31,7 +31,7 @@ from tests.unit.doctor.healthy import INSTALLATION, health
 NOBODY_LISTENS = "http://127.0.0.1:1"
 
 
-class Ending(SteppingClock):
+class ProcessExitClock(SteppingClock):
     """Time in which the process behind `listener` ends."""
 
     def __init__(self, listener: socket.socket) -> None:
@@ -59,7 +59,7 @@ def test_a_member_that_waits_for_others_runs() -> None:
 
 def test_a_member_that_listens_for_a_moment_and_fails_does_not_run() -> None:
     with socket.create_server(("127.0.0.1", 0)) as listener:
-        assert who_runs([waiting_member(listener)], INSTALLATION, Ending(listener)) == ()
+        assert who_runs([waiting_member(listener)], INSTALLATION, ProcessExitClock(listener)) == ()
 
 
 @pytest.fixture

@@ -9,10 +9,10 @@ from typing import Any
 import pytest
 
 from backstay.cluster.control_plane import ETCD, Component, Supervisor
-from backstay.cluster.sealing import sealed
+from backstay.cluster.sealing import guarded_manifest
 from backstay.cluster.sealing_units import DROP_IN
 from backstay.durable import LocalDisk
-from backstay.jobs.recover.host.seal import seal, seal_or_unseal, unseal
+from backstay.jobs.recover.host.seal import install_guard, remove_guard, update_guard
 
 KUBEADM = """\
 apiVersion: v1
@@ -48,7 +48,7 @@ def work(tmp_path: Path) -> Any:
 def test_a_manifest_is_sealed_line_by_line_and_comes_back(work: Any) -> None:
     waiting = work.plan.aside / "etcd.yaml"
     for _ in range(2):  # as after an interruption
-        assert seal(work, URLS) == {"notes": []}
+        assert install_guard(work, URLS) == {"notes": []}
     before, after = KUBEADM.splitlines(), waiting.read_text().splitlines()
     assert [line for line in after if line not in before] == [
         "    - --initial-cluster-state=existing",
@@ -57,25 +57,25 @@ def test_a_manifest_is_sealed_line_by_line_and_comes_back(work: Any) -> None:
     assert [line for line in before if line not in after] == [
         "    - --initial-cluster=cp1=https://10.0.0.1:2380,cp2=https://10.0.0.2:2380"
     ]
-    unseal(work)
+    remove_guard(work)
     assert waiting.read_text() == KUBEADM
 
 
 def test_a_host_that_rolls_back_to_an_empty_disk_bootstraps_no_cluster(work: Any, tmp_path: Path) -> None:
     """kubeadm's original manifest would bootstrap an empty cluster on the empty disk."""
     waiting = work.plan.aside / "etcd.yaml"
-    seal_or_unseal(work, URLS)
+    update_guard(work, URLS)
     assert "--initial-cluster-state=existing" in waiting.read_text()
     (tmp_path / "member/wal").mkdir(parents=True)
     (tmp_path / "member/wal/0000000000000000-0000000000000000.wal").touch()
-    seal_or_unseal(work, URLS)
+    update_guard(work, URLS)
     assert waiting.read_text() == KUBEADM
 
 
 def test_a_file_that_cannot_be_edited_by_line_is_left_unchanged() -> None:
     manifest = "kind: Pod\nspec:\n  containers:\n  - {name: etcd, command: [etcd, --name=cp1, --initial-cluster=a=b]}\n"
     with pytest.raises(ValueError, match="by hand"):
-        sealed(manifest, "cp1", URLS)
+        guarded_manifest(manifest, "cp1", URLS)
 
 
 @pytest.mark.parametrize("has_drop_in", [False, True])
@@ -96,8 +96,8 @@ def test_a_unit_gets_its_original_settings_back(has_drop_in: bool, tmp_path: Pat
         journal=SimpleNamespace(path=tmp_path / "journal.jsonl"),
     )
     for _ in range(2):  # as after an interruption
-        assert seal(work, URLS) == {"notes": []}
+        assert install_guard(work, URLS) == {"notes": []}
     assert "cp1=https://10.0.0.1:2380" in drop_in.read_text()
-    unseal(work)
+    remove_guard(work)
     assert {path: path.read_text() for path in unit.parent.rglob("*") if path.is_file()} == before
     assert len(reloads) == 3

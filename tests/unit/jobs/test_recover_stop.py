@@ -36,14 +36,14 @@ class Containers:
         self.stopped.append(container.name)
 
 
-class Stubborn(LocalHost):
+class HostWithUnstoppableProcess(LocalHost):
     """A host on which a program runs that nobody ends."""
 
     def processes(self) -> tuple[Process, ...]:
         return (Process(4711, "etcd", ("etcd", f"--data-dir={self.path('/var/lib/etcd')}"), 0),)
 
 
-class Crashing(LocalHost):
+class CrashLoopHost(LocalHost):
     """A host whose etcd crashes again and again. It is gone when its manifest is, and starts once more."""
 
     def __init__(self, root: Path, clock: RunningClock) -> None:
@@ -66,7 +66,7 @@ def recovery(host: LocalHost, clock: RunningClock) -> Recovery:
 
 
 def test_a_process_that_stays_is_named_and_nothing_is_exchanged(node: ControlPlane, tmp_path: Path) -> None:
-    host, clock = Stubborn(node.root), RunningClock()
+    host, clock = HostWithUnstoppableProcess(node.root), RunningClock()
     plan = plan_on(host, RecoverOptions(tmp_path / "etcd.db"))
     with pytest.raises(BackstayError) as refused:
         recovery(host, clock).begin(plan)
@@ -104,7 +104,7 @@ def test_an_etcd_that_crashes_again_and_again_is_gone_only_when_it_stays_away(
 ) -> None:
     """Else it starts on a directory that is exchanged at this moment."""
     clock = RunningClock()
-    host = Crashing(node.root, clock)
+    host = CrashLoopHost(node.root, clock)
     plan = plan_on(host, RecoverOptions(tmp_path / "etcd.db"))
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("backstay.jobs.recover.founding.verify.wait_until_serving", _stop_here)

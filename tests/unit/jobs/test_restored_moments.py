@@ -15,16 +15,16 @@ from backstay.repository.archive.moments import open_chosen
 from backstay.repository.points.choosing import choose
 from backstay.snapshot.opened import open_file
 from backstay.telemetry import SilentProgress
-from tests.support.archiving import Writing
-from tests.support.backing_up import Cluster, Place, small_history
+from tests.support.archiving import BatchWriter
+from tests.support.backing_up import Cluster, SampleRepository, small_history
 from tests.support.sampling import few
 
 
-def restored(place: Place, revision: int, target: Path) -> Path:
-    repository = place.repository()
-    point = open_chosen(repository, choose(repository, place.catalogue().points, str(revision)))
+def restored(repo: SampleRepository, revision: int, target: Path) -> Path:
+    repository = repo.repository()
+    point = open_chosen(repository, choose(repository, repo.catalogue().points, str(revision)))
     plan = plan_restore(point, target, revision=revision)
-    restore(point, plan, disk=LocalDisk(), clock=SystemClock(), entropy=place.entropy, progress=SilentProgress())
+    restore(point, plan, disk=LocalDisk(), clock=SystemClock(), entropy=repo.entropy, progress=SilentProgress())
     return target
 
 
@@ -35,8 +35,8 @@ def test_every_moment_is_its_source_after_a_compaction(
 ) -> None:
     if not is_native:
         monkeypatch.setattr(native, "absent", "left out by this test")
-    chance, place, cluster = random.Random(seed), Place(), small_history()
-    writing = Writing(place, place.back_up(cluster))
+    chance, repo, cluster = random.Random(seed), SampleRepository(), small_history()
+    writing = BatchWriter(repo, repo.back_up(cluster))
     sources: dict[int, Cluster] = {}
     for step in range(16):
         key = b"key-%d" % chance.randrange(3)
@@ -48,9 +48,9 @@ def test_every_moment_is_its_source_after_a_compaction(
             writing.cut(cluster)
         if step == 11:
             backed_up = sources.pop(cluster.revision)
-            writing = Writing(place, place.back_up(cluster))
+            writing = BatchWriter(repo, repo.back_up(cluster))
     for revision, source in sources.items():
-        with open_file(restored(place, revision, tmp_path / f"{revision}.db")) as store:
+        with open_file(restored(repo, revision, tmp_path / f"{revision}.db")) as store:
             assert store.revision == revision
             assert source.compact_revision <= store.compact_revision
             if backed_up.compact_revision <= revision < backed_up.revision:

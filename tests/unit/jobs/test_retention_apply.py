@@ -23,7 +23,7 @@ from backstay.policy.retention.policy import Policy, Rule
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.retention.holds import put_hold, read_holds
 from tests.support.backing_up import Cluster
-from tests.support.retaining import Maintained
+from tests.support.retaining import MaintainedRepository
 
 LENGTHS = {"m": 60, "h": 3600, "d": 86400, "w": 604800, "mo": 31 * 86400, "y": 366 * 86400}
 
@@ -68,7 +68,7 @@ def named(time: datetime, count: int, unit: str, zone: tzinfo) -> object:
     }[unit]
 
 
-class Dated(Maintained):
+class DatedRepository(MaintainedRepository):
     """Points of the times that are given."""
 
     def __init__(self, times: Sequence[datetime], directory: Path) -> None:
@@ -126,19 +126,19 @@ def test_an_applied_plan_keeps_the_same_backups_as_the_reference(
         tuple(Rule(Period.parse(every), Period.parse(within)) for every, within in rules),
         timedelta(hours=hours), least, span, timedelta(0), ZoneInfo(zone),
     )  # fmt: skip
-    place = Dated(times, tmp_path_factory.mktemp("dated"))
-    before = [each.id for each in place.catalogue().points]
+    repo = DatedRepository(times, tmp_path_factory.mktemp("dated"))
+    before = [each.id for each in repo.catalogue().points]
     said = [(int(every.rstrip("mhdwoy")), every.lstrip("0123456789"), _length(within)) for every, within in rules]
     kept = reference(times, now, said, timedelta(hours=hours), least, span, ZoneInfo(zone))
-    applied = apply(place.repository(), place.plan(policy, now), place.writer, now=now)
-    left = {each.id for each in place.catalogue().points}
+    applied = apply(repo.repository(), repo.plan(policy, now), repo.writer, now=now)
+    left = {each.id for each in repo.catalogue().points}
     assert left == {before[place] for place in kept}
     assert set(applied.points) == set(before) - left
-    assert {each.id for each in place.catalogue().expired} == set(before) - left
-    assert not place.plan(policy, now).decision.drop
-    place.now = max(times[-1], now) + timedelta(hours=25)
-    assert set(place.sweep().points) == set(before) - left
-    assert {each.id for each in place.catalogue().points} == left
+    assert {each.id for each in repo.catalogue().expired} == set(before) - left
+    assert not repo.plan(policy, now).decision.drop
+    repo.now = max(times[-1], now) + timedelta(hours=25)
+    assert set(repo.sweep().points) == set(before) - left
+    assert {each.id for each in repo.catalogue().points} == left
 
 
 def _length(text: str) -> timedelta:
@@ -151,68 +151,68 @@ LATER = EVERY_HOUR[-1] + timedelta(days=3)
 
 
 def test_a_plan_that_a_guard_refuses_marks_nothing(tmp_path: Path) -> None:
-    place = Dated(EVERY_HOUR, tmp_path)
-    plan = place.plan(DAILY, LATER, allowed=())
+    repo = DatedRepository(EVERY_HOUR, tmp_path)
+    plan = repo.plan(DAILY, LATER, allowed=())
     assert plan.refused
     with pytest.raises(BackstayError) as raised:
-        apply(place.repository(), plan, place.writer, now=LATER)
+        apply(repo.repository(), plan, repo.writer, now=LATER)
     assert raised.value.kind is errors.RETENTION_REFUSED
-    assert len(place.catalogue().points) == len(EVERY_HOUR)
+    assert len(repo.catalogue().points) == len(EVERY_HOUR)
 
 
 def test_a_plan_from_before_other_maintenance_is_not_applied(tmp_path: Path) -> None:
-    place = Dated(EVERY_HOUR, tmp_path)
-    plan = place.plan(DAILY, LATER)
-    place.expire(place.catalogue().points[:1])
+    repo = DatedRepository(EVERY_HOUR, tmp_path)
+    plan = repo.plan(DAILY, LATER)
+    repo.expire(repo.catalogue().points[:1])
     with pytest.raises(BackstayError) as raised:
-        apply(place.repository(), plan, place.writer, now=LATER)
+        apply(repo.repository(), plan, repo.writer, now=LATER)
     assert raised.value.kind is errors.RETENTION_CHANGED
-    assert len(place.catalogue().expired) == 1
+    assert len(repo.catalogue().expired) == 1
 
 
 def test_a_promise_that_became_shorter_is_noticed_by_the_last_mark(tmp_path: Path) -> None:
-    place = Dated(EVERY_HOUR, tmp_path)
-    apply(place.repository(), place.plan(DAILY, LATER), place.writer, now=LATER)
+    repo = DatedRepository(EVERY_HOUR, tmp_path)
+    apply(repo.repository(), repo.plan(DAILY, LATER), repo.writer, now=LATER)
     shorter = Policy((Rule.parse("1d:1d"),), timedelta(0), 1, timedelta(0), timedelta(0))
-    assert Guard.WINDOW_REDUCED in place.plan(shorter, LATER).guards
+    assert Guard.WINDOW_REDUCED in repo.plan(shorter, LATER).guards
 
 
 def test_a_gradual_plan_takes_a_fifth_and_the_oldest(tmp_path: Path) -> None:
-    place = Dated(EVERY_HOUR, tmp_path)
-    repository, others = place.repository(), [each for each in Guard if each is not Guard.MANY_POINTS]
+    repo = DatedRepository(EVERY_HOUR, tmp_path)
+    repository, others = repo.repository(), [each for each in Guard if each is not Guard.MANY_POINTS]
     plan = make_plan(
         repository, read_catalogue(repository), [], [], DAILY,
         now=LATER, readable=lambda _: None, allowed=others, gradual=True,
     )  # fmt: skip
-    whole = place.plan(DAILY, LATER)
+    whole = repo.plan(DAILY, LATER)
     assert not plan.refused
     assert plan.decision.drop == whole.decision.drop[: len(plan.decision.drop)]
     assert len(plan.decision.drop) == 2
 
 
 def test_a_hold_that_comes_after_the_mark_keeps_a_point_from_the_sweep(tmp_path: Path) -> None:
-    place = Dated(EVERY_HOUR, tmp_path)
-    first = place.catalogue().points[0]
-    place.expire([first])
-    put_hold(place.repository(), [first], "evidence", None, place.writer, now=place.now, entropy=place.entropy)
-    place.pass_time(days=3)
-    assert not place.sweep().points
-    assert [each.id for each in place.catalogue().expired] == [first.id]
-    undelete(place.repository(), place.catalogue(), [first], "evidence", place.writer, now=place.now)
-    assert place.catalogue().points[0].id == first.id
+    repo = DatedRepository(EVERY_HOUR, tmp_path)
+    first = repo.catalogue().points[0]
+    repo.expire([first])
+    put_hold(repo.repository(), [first], "evidence", None, repo.writer, now=repo.now, entropy=repo.entropy)
+    repo.pass_time(days=3)
+    assert not repo.sweep().points
+    assert [each.id for each in repo.catalogue().expired] == [first.id]
+    undelete(repo.repository(), repo.catalogue(), [first], "evidence", repo.writer, now=repo.now)
+    assert repo.catalogue().points[0].id == first.id
 
 
 def test_a_stolen_agents_key_cannot_let_the_maintainer_delete_what_the_policy_keeps(tmp_path: Path) -> None:
-    place = Dated(EVERY_HOUR, tmp_path)
-    wanted = {each.id for each in place.plan(DAILY, LATER).decision.keep}
-    place.expire(place.catalogue().points)
-    place.pass_time(days=3)
+    repo = DatedRepository(EVERY_HOUR, tmp_path)
+    wanted = {each.id for each in repo.plan(DAILY, LATER).decision.keep}
+    repo.expire(repo.catalogue().points)
+    repo.pass_time(days=3)
     with pytest.raises(BackstayError) as raised:
-        sweep(place.repository(), place.writer, clock=place.clock)
+        sweep(repo.repository(), repo.writer, clock=repo.clock)
     assert raised.value.kind is errors.RETENTION_REFUSED
-    swept = sweep(place.repository(), place.writer, clock=place.clock, policy=DAILY, cluster="prod")
+    swept = sweep(repo.repository(), repo.writer, clock=repo.clock, policy=DAILY, cluster="prod")
     assert swept.points
-    assert {each.id for each in place.catalogue().expired} == wanted
-    assert sweep(place.repository(), place.writer, clock=place.clock, policy=DAILY, cluster="other").points == ()
-    undelete(place.repository(), place.catalogue(), place.catalogue().expired, "stolen", place.writer, now=place.now)
-    assert {each.id for each in place.catalogue().points} == wanted
+    assert {each.id for each in repo.catalogue().expired} == wanted
+    assert sweep(repo.repository(), repo.writer, clock=repo.clock, policy=DAILY, cluster="other").points == ()
+    undelete(repo.repository(), repo.catalogue(), repo.catalogue().expired, "stolen", repo.writer, now=repo.now)
+    assert {each.id for each in repo.catalogue().points} == wanted

@@ -16,7 +16,7 @@ from backstay.policy.retention.policy import Policy, Rule
 from backstay.repository.points.continuing import BaseRule
 from tests.support.backing_up import small_history
 from tests.support.memory_store import MemoryStore
-from tests.support.retaining import Maintained
+from tests.support.retaining import MaintainedRepository
 
 POLICY = Policy((Rule.parse("1d:30d"),), timedelta(days=3), 1)
 LATER = datetime.now(UTC) + timedelta(days=2)
@@ -54,40 +54,40 @@ def test_a_date_that_cannot_be_read_locks_for_ever(tmp_path: Path) -> None:
 
 
 def test_a_sweep_skips_and_counts_locked_objects_and_deletes_them_later(tmp_path: Path) -> None:
-    place, cluster = Maintained(spill=tmp_path), small_history()
-    first = place.back_up(cluster)
-    lock_point(place.repository(), first.manifest, POLICY)
+    repo, cluster = MaintainedRepository(spill=tmp_path), small_history()
+    first = repo.back_up(cluster)
+    lock_point(repo.repository(), first.manifest, POLICY)
     cluster.put(b"a", b"2")
-    place.memory = None
-    place.back_up(cluster)
-    place.expire(place.catalogue().points[:1])
-    place.pass_time(days=4)
-    swept = place.sweep()
+    repo.memory = None
+    repo.back_up(cluster)
+    repo.expire(repo.catalogue().points[:1])
+    repo.pass_time(days=4)
+    swept = repo.sweep()
     kinds = {name.split("/")[2] for name in swept.locked if name.startswith("runs/")}
     assert kinds == {"base", "history", "entries"}
     assert swept.points == (first.manifest.id,)
-    place.pass_time(days=2)  # that of the history ends with the window in which every point is kept
-    assert {name.split("/")[2] for name in place.sweep().locked if name.startswith("runs/")} == {"base", "entries"}
-    place.pass_time(days=30)
-    assert not place.sweep().locked
-    assert place.assert_all_restore() == 1
-    assert len(place.run_names()) == 3
+    repo.pass_time(days=2)  # that of the history ends with the window in which every point is kept
+    assert {name.split("/")[2] for name in repo.sweep().locked if name.startswith("runs/")} == {"base", "entries"}
+    repo.pass_time(days=30)
+    assert not repo.sweep().locked
+    assert repo.assert_all_restore() == 1
+    assert len(repo.run_names()) == 3
 
 
 def test_a_base_that_later_points_rest_upon_is_locked_longer(tmp_path: Path) -> None:
-    place, cluster = Maintained(spill=tmp_path), small_history()
-    first = place.back_up(cluster)
+    repo, cluster = MaintainedRepository(spill=tmp_path), small_history()
+    first = repo.back_up(cluster)
     base = first.manifest.runs[0].name
-    lock_point(place.repository(), first.manifest, POLICY)
-    before = place.store.locked_until(base)
-    place.pass_time(days=25)
+    lock_point(repo.repository(), first.manifest, POLICY)
+    before = repo.store.locked_until(base)
+    repo.pass_time(days=25)
     cluster.put(b"a", b"2")
-    second = place.back_up(cluster, rule=BaseRule(timedelta(days=90)))
-    place.pass_time(minutes=5)
-    done = extend_locks(place.repository(), place.catalogue().points, POLICY, now=place.now)
+    second = repo.back_up(cluster, rule=BaseRule(timedelta(days=90)))
+    repo.pass_time(minutes=5)
+    done = extend_locks(repo.repository(), repo.catalogue().points, POLICY, now=repo.now)
     assert done.count
-    after = place.store.locked_until(base)
+    after = repo.store.locked_until(base)
     assert before is not None and after is not None
     assert base in {run.name for run in second.manifest.runs}
     assert after > before
-    assert extend_locks(place.repository(), place.catalogue().points, POLICY, now=place.now).count == 0
+    assert extend_locks(repo.repository(), repo.catalogue().points, POLICY, now=repo.now).count == 0

@@ -24,7 +24,7 @@ from backstay.repository.repository import open_repository
 from backstay.repository.retention.holds import put_hold, read_holds
 from backstay.snapshot.verify import Level
 from backstay.telemetry import SilentProgress
-from tests.support.backing_up import BEGIN, Cluster, Place, small_history
+from tests.support.backing_up import BEGIN, Cluster, SampleRepository, small_history
 from tests.support.memory_store import MemoryStore
 
 HOUR, DAY = timedelta(hours=1), timedelta(days=1)
@@ -32,7 +32,7 @@ DAILY = Policy((Rule.parse("1d:2d"),), all_within=6 * HOUR, minimum_points=1)
 LATER = BEGIN + 30 * DAY
 
 
-class Days(Place):
+class Days(SampleRepository):
     """A point every six hours, for four days."""
 
     def __init__(self) -> None:
@@ -74,10 +74,10 @@ def days() -> Days:
     return Days()
 
 
-def copied(place: Place) -> MemoryStore:
+def copied(repo: SampleRepository) -> MemoryStore:
     copy = MemoryStore()
-    for blob in place.store.list():
-        copy.put(blob.name, b"".join(place.store.get(blob.name)))
+    for blob in repo.store.list():
+        copy.put(blob.name, b"".join(repo.store.get(blob.name)))
     return copy
 
 

@@ -17,9 +17,9 @@ from backstay.durable import LocalDisk
 from backstay.jobs.automation.plain_copy import PlainCopy
 from backstay.jobs.rotate.cleanup import clean
 from backstay.jobs.rotate.names import make_name, record_name
-from backstay.jobs.rotate.places import Place, examine
+from backstay.jobs.rotate.places import Destination, examine
 from backstay.jobs.rotate.seal import Sealing
-from backstay.policy.copies import CopyPlace
+from backstay.policy.copies import CopyStorage
 from backstay.policy.plain_retention import Retention
 from tests.support import golden
 from tests.support.memory_store import MemoryStore
@@ -51,7 +51,7 @@ def test_a_plain_snapshot_without_a_record_counts_only_if_it_verifies(tmp_path: 
     good, bad = make_name(NOW - timedelta(days=1)), make_name(NOW)
     (tmp_path / good).write_bytes(golden.snapshot("3.6.16"))
     (tmp_path / bad).write_bytes(golden.snapshot("3.6.16")[:-4096])
-    found = examine(Place(LocalStore(tmp_path), tmp_path)).backups
+    found = examine(Destination(LocalStore(tmp_path), tmp_path)).backups
     assert {held.file.name: held.file.good for held in found} == {good: True, bad: False}
     assert all(held.flaw == "" for held in found if held.file.good)
     assert all(held.flaw for held in found if not held.file.good)
@@ -60,7 +60,7 @@ def test_a_plain_snapshot_without_a_record_counts_only_if_it_verifies(tmp_path: 
 def test_a_plain_snapshot_without_a_record_does_not_count_where_it_cannot_be_opened() -> None:
     store = MemoryStore()
     store.put(make_name(NOW), golden.snapshot("3.6.16"))
-    assert [held.file.good for held in examine(Place(store)).backups] == [False]
+    assert [held.file.good for held in examine(Destination(store)).backups] == [False]
 
 
 def test_a_record_that_does_not_fit_its_backup_makes_it_bad() -> None:
@@ -69,7 +69,7 @@ def test_a_record_that_does_not_fit_its_backup_makes_it_bad() -> None:
     _add(store, 2, file="etcd-backup-20260101-000000.db")
     _add(store, 3, verified="listed")
     _add(store, 4, sha256="short")
-    assert [held.file.good for held in examine(Place(store)).backups] == [False] * 4
+    assert [held.file.good for held in examine(Destination(store)).backups] == [False] * 4
 
 
 def test_an_old_backup_goes_with_its_record_and_foreign_files_stay() -> None:
@@ -78,7 +78,7 @@ def test_an_old_backup_goes_with_its_record_and_foreign_files_stay() -> None:
     foreign = ["etcd-backup-20200101-000000.db.bak", "etcd-backup-latest.db", "notes.txt"]
     for name in foreign:
         store.put(name, b"somebody's")
-    assert clean(Place(store), NOW, RETENTION).removed == (old,)
+    assert clean(Destination(store), NOW, RETENTION).removed == (old,)
     assert [blob.name for blob in store.list()] == sorted([new, record_name(new), *foreign])
 
 
@@ -86,7 +86,7 @@ def test_a_dry_run_removes_nothing() -> None:
     store = MemoryStore()
     _add(store, 0)
     old = _add(store, 40)
-    cleanup = clean(Place(store), NOW, RETENTION, dry_run=True)
+    cleanup = clean(Destination(store), NOW, RETENTION, dry_run=True)
     assert cleanup.decision.remove == (old,) and cleanup.removed == ()
     assert len(store.list()) == 4
 
@@ -95,7 +95,7 @@ def test_backups_whose_bytes_are_not_those_of_the_record_let_nothing_go() -> Non
     store = MemoryStore()
     _add(store, 0, sha256="0" * 64)
     _add(store, 40)
-    cleanup = clean(Place(store), NOW, RETENTION)
+    cleanup = clean(Destination(store), NOW, RETENTION)
     assert cleanup.removed == ()
     assert list(cleanup.flaws.values()) == ["its SHA-256 differs from that in its .json"]
 
@@ -105,14 +105,14 @@ def test_an_old_record_without_its_backup_is_swept_and_a_young_one_is_not() -> N
     old, young = (record_name(make_name(NOW - timedelta(days=days))) for days in (40, 1))
     for name in (old, young):
         store.put(name, json.dumps({"backstay": {"file": name.removesuffix(".json")}}).encode())
-    clean(Place(store), NOW, RETENTION)
+    clean(Destination(store), NOW, RETENTION)
     assert [blob.name for blob in store.list()] == [young]
 
 
 def test_backups_of_another_script_stay_until_somebody_says_that_they_are_meant(tmp_path: Path) -> None:
     """`snapshot save` and many a script give their files the very names of `rotate`."""
     store = LocalStore(tmp_path)
-    place = Place(store, tmp_path)
+    place = Destination(store, tmp_path)
     theirs = [make_name(NOW - timedelta(days=days)) for days in (40, 50)]
     for name in theirs:
         store.put(name, golden.snapshot("3.6.16"))
@@ -146,12 +146,12 @@ def test_a_fresh_backup_of_another_cluster_is_ignored() -> None:
     _add(store, 0, cluster="c2", cluster_name="test")
 
     @contextmanager
-    def opened() -> Iterator[Place]:
-        yield Place(store)
+    def opened() -> Iterator[Destination]:
+        yield Destination(store)
 
     def newest(cluster: str) -> tuple[datetime | None, str]:
         keep = timedelta(days=30)
-        place = CopyPlace("disk", "", False, True)
+        place = CopyStorage("disk", "", False, True)
         with PlainCopy("files", place, keep, Sealing(), keep, opened, LocalDisk(), cluster).open() as there:
             return there.newest(NOW), there.state(NOW).point
 
@@ -165,13 +165,13 @@ def test_a_backup_that_arrives_or_goes_meanwhile_is_not_called_bad() -> None:
     store.put(make_name(NOW, compressed=True), b"its record comes in a moment")
 
     @contextmanager
-    def opened() -> Iterator[Place]:
-        yield Place(store)
+    def opened() -> Iterator[Destination]:
+        yield Destination(store)
 
     keep = timedelta(days=30)
     copy = PlainCopy(
         "files",
-        CopyPlace("disk", "", False, True),
+        CopyStorage("disk", "", False, True),
         keep,
         Sealing(compress=True),
         timedelta(days=1),

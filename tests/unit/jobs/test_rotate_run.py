@@ -16,7 +16,7 @@ from backstay.blobs.contract import Blob, Chunks, Content
 from backstay.blobs.local import LocalStore
 from backstay.durable import LocalDisk
 from backstay.jobs.rotate.names import record_name
-from backstay.jobs.rotate.places import Place, examine
+from backstay.jobs.rotate.places import Destination, examine
 from backstay.jobs.rotate.run import RotateOptions, Rotation, rotate
 from backstay.jobs.rotate.seal import Sealing
 from backstay.policy.plain_retention import Retention
@@ -49,7 +49,7 @@ LIVING, DEAD = (ClusterId(0xC1), OWN_ID), (ClusterId(0xC2), OTHER_ID)
 
 def _run(
     scratch: Path,
-    *places: Place,
+    *places: Destination,
     wish: RotateOptions = WISH,
     days: int = 0,
     cluster: tuple[ClusterId | None, MemberId] = (None, OWN_ID),
@@ -73,7 +73,7 @@ def _run(
 
 @pytest.mark.parametrize("compress", [False, True])
 def test_a_backup_arrives_with_its_record_and_nothing_else_stays(tmp_path: Path, compress: bool) -> None:
-    place = Place(LocalStore(tmp_path), tmp_path)
+    place = Destination(LocalStore(tmp_path), tmp_path)
     rotation = _run(tmp_path, place, wish=RotateOptions(WISH.retention, Sealing(compress)))
     names = sorted(path.name for path in tmp_path.iterdir())
     assert names == [rotation.record.file, f"{rotation.record.file}.json"]
@@ -82,12 +82,12 @@ def test_a_backup_arrives_with_its_record_and_nothing_else_stays(tmp_path: Path,
 
 
 def test_a_second_run_in_the_same_second_gets_its_own_name(tmp_path: Path) -> None:
-    place = Place(MemoryStore())
+    place = Destination(MemoryStore())
     assert _run(tmp_path, place).record.file != _run(tmp_path, place).record.file
 
 
 def test_a_place_that_fails_does_not_stop_the_others(tmp_path: Path) -> None:
-    full, whole = Place(_FullStore()), Place(MemoryStore())
+    full, whole = Destination(_FullStore()), Destination(MemoryStore())
     first, second = _run(tmp_path, full, whole).arrivals
     assert first.failure is not None and first.failure.kind is errors.STORAGE_FULL
     assert second.failure is None and second.cleanup is not None
@@ -95,7 +95,7 @@ def test_a_place_that_fails_does_not_stop_the_others(tmp_path: Path) -> None:
 
 
 def test_a_snapshot_that_is_too_small_goes_nowhere(tmp_path: Path) -> None:
-    place = Place(MemoryStore())
+    place = Destination(MemoryStore())
     with pytest.raises(errors.BackstayError) as raised:
         _run(tmp_path, place, wish=RotateOptions(WISH.retention, Sealing(), min_size=1 << 40))
     assert raised.value.kind is errors.SNAPSHOT_INVALID
@@ -108,7 +108,7 @@ class _DeadStore(MemoryStore):
 
 
 def test_a_failed_destination_does_not_block_the_working_one(tmp_path: Path) -> None:
-    dead, living = Place(_DeadStore()), Place(MemoryStore())
+    dead, living = Destination(_DeadStore()), Destination(MemoryStore())
     rotation = _run(tmp_path, dead, living)
     first, second = rotation.arrivals
     assert first.failure is not None
@@ -119,7 +119,7 @@ def test_a_failed_destination_does_not_block_the_working_one(tmp_path: Path) -> 
 
 def test_without_a_working_destination_nothing_is_saved(tmp_path: Path) -> None:
     with pytest.raises(errors.BackstayError) as refused:
-        _run(tmp_path, Place(_DeadStore()))
+        _run(tmp_path, Destination(_DeadStore()))
     assert refused.value.kind is errors.STORAGE_UNREACHABLE
     assert list(tmp_path.iterdir()) == []
 
@@ -148,12 +148,12 @@ def test_the_last_backups_of_a_dead_cluster_outlive_the_cleanup_of_another_one(
     tmp_path: Path, is_old_release: bool
 ) -> None:
     store = MemoryStore()
-    dead = [_run(tmp_path, Place(store), wish=MONTH, days=day, cluster=DEAD).record.file for day in (0, 1)]
-    first = _run(tmp_path, Place(store), wish=MONTH, days=2, cluster=LIVING).record.file
+    dead = [_run(tmp_path, Destination(store), wish=MONTH, days=day, cluster=DEAD).record.file for day in (0, 1)]
+    first = _run(tmp_path, Destination(store), wish=MONTH, days=2, cluster=LIVING).record.file
     if is_old_release:
         for name in (*dead, first):
             _without_cluster(store, name)
-    last = _run(tmp_path, Place(store), wish=MONTH, days=90, cluster=LIVING)
+    last = _run(tmp_path, Destination(store), wish=MONTH, days=90, cluster=LIVING)
     assert {blob.name for blob in store.list() if not blob.name.endswith(".json")} == {*dead, last.record.file}
     assert last.arrivals[0].cleanup is not None
     assert last.arrivals[0].cleanup.removed == (first,), "its own old one goes, also one of an earlier release"
@@ -170,9 +170,9 @@ class _Unreadable(MemoryStore):
 
 def test_a_backup_that_was_sent_whole_stays_when_the_storage_fails_afterwards(tmp_path: Path) -> None:
     store = _Unreadable()
-    (arrival,) = _run(tmp_path, Place(store)).arrivals
+    (arrival,) = _run(tmp_path, Destination(store)).arrivals
     assert arrival.failure is not None and "sent and exists" in str(arrival.failure)
-    assert [held.file.good for held in examine(Place(store)).backups] == [True]
+    assert [held.file.good for held in examine(Destination(store)).backups] == [True]
 
 
 class _Killed(MemoryStore):
@@ -196,16 +196,16 @@ def test_leftovers_of_a_killed_run_are_deleted_with_old_backups(tmp_path: Path) 
     store = _Killed()
     for day, puts in enumerate((1, 2)):
         store.puts = puts
-        _run(tmp_path, Place(store), wish=MONTH, days=day)
+        _run(tmp_path, Destination(store), wish=MONTH, days=day)
     store.puts = 100
-    last = _run(tmp_path, Place(store), wish=MONTH, days=90).record.file
+    last = _run(tmp_path, Destination(store), wish=MONTH, days=90).record.file
     assert [blob.name for blob in store.list()] == [last, record_name(last)]
 
 
 def test_a_backup_whose_record_does_not_arrive_is_not_left_for_ever(tmp_path: Path) -> None:
     """Rotation deletes only backups that have a `.json` file."""
     store = _WithoutRecords()
-    (arrival,) = _run(tmp_path, Place(store)).arrivals
+    (arrival,) = _run(tmp_path, Destination(store)).arrivals
     assert arrival.failure is not None and arrival.failure.kind is errors.STORAGE_UNREACHABLE
     assert not store.list()
 
@@ -229,7 +229,7 @@ class _FullUntilCleaned(MemoryStore):
 
 def test_a_full_place_is_cleaned_once_and_tried_again(tmp_path: Path) -> None:
     store = _FullUntilCleaned()
-    place = Place(store)
+    place = Destination(store)
     month = RotateOptions(Retention(timedelta(days=30), keep_last=1), Sealing())
     old = [_run(tmp_path, place, wish=month, days=day).record.file for day in (0, 1)]
     store.is_filled = True
@@ -242,7 +242,7 @@ def test_a_full_place_is_cleaned_once_and_tried_again(tmp_path: Path) -> None:
 
 def test_a_full_storage_without_expired_backups_keeps_them_all(tmp_path: Path) -> None:
     store = _FullUntilCleaned()
-    place = Place(store)
+    place = Destination(store)
     only = _run(tmp_path, place).record.file
     store.is_filled = True
     rotation = _run(tmp_path, place, days=40)
@@ -252,7 +252,7 @@ def test_a_full_storage_without_expired_backups_keeps_them_all(tmp_path: Path) -
 
 
 def test_a_clock_that_is_ahead_of_the_storage_lets_nothing_go(tmp_path: Path) -> None:
-    place = Place(MemoryStore())
+    place = Destination(MemoryStore())
     for _ in range(6):
         _run(tmp_path, place)
     for days, ahead, removed in ((0, 40, 0), (40, 0, 4)):

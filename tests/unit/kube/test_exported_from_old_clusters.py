@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from backstay.cli.main import run
-from backstay.kube.exporting import Left, Surroundings, left_out
+from backstay.kube.exporting import ExportContext, Left, left_out
 from backstay.kube.exporting.accepted import as_accepted
 from backstay.kube.release import Release
 from backstay.kube.values import Identity
@@ -71,7 +71,7 @@ def test_a_webhook_says_something_about_dry_runs(effects: str | None, accepted: 
 def test_a_type_that_was_removed_is_named_instead_of_exported(release: str, why: Left | None) -> None:
     policy = {"apiVersion": "policy/v1beta1", "kind": "PodSecurityPolicy", "metadata": {}}
     identity = Identity("policy", "v1beta1", "podsecuritypolicies", "PodSecurityPolicy", "", "restricted")
-    assert left_out(identity, policy, Surroundings(release=Release.parse(release))) is why
+    assert left_out(identity, policy, ExportContext(release=Release.parse(release))) is why
 
 
 def item(kind: str, name: str, api_version: str = "v1", namespace: str = "", **body: Any) -> bytes:

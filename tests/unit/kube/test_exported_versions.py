@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from backstay.kube.exporting import Surroundings, applicable
+from backstay.kube.exporting import ExportContext, applicable
 from backstay.kube.release import Release
 from backstay.kube.schema.versions import is_served
 from backstay.kube.values import Identity
@@ -18,7 +18,7 @@ BACKEND = {"serviceName": "web", "servicePort": 80}
 def exported(api_version: str, kind: str, release: Release = NEWEST, **parts: Any) -> dict[str, Any]:
     identity = Identity(api_version.rpartition("/")[0], "", f"{kind.lower()}s", kind, "shop", "web")
     json = {"apiVersion": api_version, "kind": kind, "metadata": {"name": "web"}, **parts}
-    found = applicable(identity, json, Surroundings(release=release))
+    found = applicable(identity, json, ExportContext(release=release))
     del found["kind"], found["metadata"]
     return found
 

@@ -6,10 +6,10 @@ from typing import Any
 
 import pytest
 
-from backstay.kube.exporting import Left, Surroundings, applicable, left_out, sort_key
+from backstay.kube.exporting import ExportContext, Left, applicable, left_out, sort_key
 from backstay.kube.values import Identity
 
-NOTHING = Surroundings()
+NOTHING = ExportContext()
 APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 
 
@@ -17,12 +17,12 @@ def identity(kind: str, resource: str, group: str = "", namespace: str = "shop",
     return Identity(group, "v1", resource, kind, namespace, name)
 
 
-def made(resource: str, json: dict[str, Any], surroundings: Surroundings = NOTHING, group: str = "") -> dict[str, Any]:
+def made(resource: str, json: dict[str, Any], surroundings: ExportContext = NOTHING, group: str = "") -> dict[str, Any]:
     whole = {"kind": "X", "apiVersion": "v1", "metadata": {"name": "web", "namespace": "shop"}, **json}
     return applicable(identity("X", resource, group), whole, surroundings)
 
 
-def why(resource: str, json: dict[str, Any], surroundings: Surroundings = NOTHING, **name: str) -> Left | None:
+def why(resource: str, json: dict[str, Any], surroundings: ExportContext = NOTHING, **name: str) -> Left | None:
     return left_out(identity("X", resource, **name), {"kind": "X", "metadata": {}, **json}, surroundings)
 
 
@@ -48,7 +48,7 @@ def test_fields_of_the_server_are_taken_out() -> None:
 
 def test_an_owner_is_named_only_when_it_lives_in_the_target_with_that_uid() -> None:
     owner = {"uid": "u1", "kind": "Deployment", "name": "web", "apiVersion": "apps/v1"}
-    living = Surroundings(lives_in_target=lambda *name: name == ("apps", "Deployment", "shop", "web", "u1"))
+    living = ExportContext(lives_in_target=lambda *name: name == ("apps", "Deployment", "shop", "web", "u1"))
     json = {"metadata": {"name": "a", "namespace": "shop", "ownerReferences": [owner]}}
     assert made("configmaps", json, living)["metadata"]["ownerReferences"] == [owner]
     assert "ownerReferences" not in made("configmaps", json)["metadata"]
@@ -68,7 +68,7 @@ def test_a_service_gets_new_addresses_but_headless_stays_headless() -> None:
         "ipFamilyPolicy": "SingleStack",
         "ports": [{"port": 80}],
     }
-    assert made("services", {"spec": spec}, Surroundings(keeps_addresses=True))["spec"] == spec
+    assert made("services", {"spec": spec}, ExportContext(keeps_addresses=True))["spec"] == spec
     assert made("services", {"spec": {"clusterIP": "None"}})["spec"] == {"clusterIP": "None"}
 
 
@@ -101,7 +101,7 @@ def test_a_claim_keeps_its_volume_only_where_that_is() -> None:
         "spec": {"volumeName": "pv-1"},
     }
     assert made("persistentvolumeclaims", json)["spec"] == {}
-    kept = made("persistentvolumeclaims", json, Surroundings(has_volume=lambda name, *_: name == "pv-1"))
+    kept = made("persistentvolumeclaims", json, ExportContext(has_volume=lambda name, *_: name == "pv-1"))
     assert kept["spec"] == {"volumeName": "pv-1"}
     assert kept["metadata"]["annotations"] == {"own": "1"}
 
@@ -181,7 +181,7 @@ def test_an_aggregated_role_has_no_rules_of_its_own() -> None:
 def test_status_is_data_where_a_custom_resource_has_no_status_of_its_own() -> None:
     json = {"status": {"a": 1}}
     assert "status" not in made("widgets", json, group="example.com")
-    kept = Surroundings(status_is_data=frozenset({"widgets.example.com"}))
+    kept = ExportContext(status_is_data=frozenset({"widgets.example.com"}))
     assert made("widgets", json, kept, group="example.com")["status"] == {"a": 1}
 
 
@@ -218,15 +218,15 @@ def test_objects_that_controllers_recreate_are_omitted(
 def test_a_child_is_left_to_its_owner_and_an_orphan_is_not() -> None:
     owner = {"uid": "u", "kind": "ReplicaSet", "name": "web", "apiVersion": "apps/v1", "controller": True}
     json = {"metadata": {"ownerReferences": [owner]}}
-    there = Surroundings(exists=lambda *name: name == ("apps", "ReplicaSet", "shop", "web"))
+    there = ExportContext(exists=lambda *name: name == ("apps", "ReplicaSet", "shop", "web"))
     assert why("pods", json, there) is Left.OWNED
     assert why("pods", json) is None
     claim = {"metadata": {"ownerReferences": [{**owner, "kind": "StatefulSet"}]}}
-    assert why("persistentvolumeclaims", claim, Surroundings(exists=lambda *_: True)) is None
+    assert why("persistentvolumeclaims", claim, ExportContext(exists=lambda *_: True)) is None
 
 
 def test_an_operators_secret_is_exported_because_it_would_be_regenerated() -> None:
-    everything = Surroundings(exists=lambda *_: True)
+    everything = ExportContext(exists=lambda *_: True)
     owner = {"uid": "u", "kind": "Database", "name": "db", "apiVersion": "example.com/v1", "controller": True}
     json = {"metadata": {"ownerReferences": [owner]}}
     assert why("secrets", json, everything) is None

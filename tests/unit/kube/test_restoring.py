@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from backstay.kube.exporting import Surroundings
+from backstay.kube.exporting import ExportContext
 from backstay.kube.exporting.references import needs, uses
 from backstay.kube.restoring.bodies import managers, missing_parts, replacement
 from backstay.kube.restoring.judging import judge
@@ -70,7 +70,7 @@ def found(resource: str, stored: Json, living: Json | None, *, uid: str = "new")
             "kind": "X",
             "metadata": {"name": "web", "uid": uid, "resourceVersion": "9"},
         } | living
-    verdict = judge(named(resource), before, after, Surroundings())
+    verdict = judge(named(resource), before, after, ExportContext())
     return verdict.action, [each.path for each in verdict.fields]
 
 

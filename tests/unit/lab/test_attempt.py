@@ -11,17 +11,17 @@ from backstay.errors import BackstayError
 from backstay.lab.cluster import supervisor
 from backstay.lab.cluster.settings import make_settings
 from backstay.lab.notes.attempt import Attempt, read_attempt, read_beat, write_attempt
-from backstay.lab.notes.place import LabPlace, LabsPlace
+from backstay.lab.notes.place import LabDirectory, LabsDirectory
 
 
 @pytest.fixture
-def place(tmp_path) -> LabPlace:  # type: ignore[no-untyped-def]
-    made = LabsPlace(tmp_path).of("exam")
+def place(tmp_path) -> LabDirectory:  # type: ignore[no-untyped-def]
+    made = LabsDirectory(tmp_path).of("exam")
     made.make()
     return made
 
 
-def test_a_lab_does_not_end_because_its_machine_slept(place: LabPlace, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_lab_does_not_end_because_its_machine_slept(place: LabDirectory, monkeypatch: pytest.MonkeyPatch) -> None:
     ends: list[str] = []
     moments = [0.0, 1.0, 2.0, 9000.0, 9001.0]
 
@@ -40,7 +40,7 @@ def test_a_lab_does_not_end_because_its_machine_slept(place: LabPlace, monkeypat
     assert (beat.slept, beat.until) == (8998.0, 9098.0)
 
 
-def test_an_attempt_from_another_release_can_be_restarted(place: LabPlace) -> None:
+def test_an_attempt_from_another_release_can_be_restarted(place: LabDirectory) -> None:
     write_attempt(place, Attempt("exam", began=100.0))
     file = place.behind / "attempt.json"
     file.write_text(file.read_text().replace('"version": 1', '"version": 99'))

@@ -16,7 +16,7 @@ from backstay.errors import BackstayError
 from backstay.lab.cluster.settings import make_settings
 from backstay.lab.isolation import marks
 from backstay.lab.lab import load
-from backstay.lab.notes.place import LabPlace, LabsPlace
+from backstay.lab.notes.place import LabDirectory, LabsDirectory
 from backstay.lab.refusals import refuse_machine
 from backstay.lab.shell import real_etcd, shell_environment, write_shell
 
@@ -32,9 +32,9 @@ OWN = {
 
 
 @pytest.fixture(scope="module")
-def place(tmp_path_factory: pytest.TempPathFactory) -> LabPlace:
+def place(tmp_path_factory: pytest.TempPathFactory) -> LabDirectory:
     """The files of a lab; nothing of it runs. Its etcdctl prints what it is started with."""
-    made = LabsPlace(tmp_path_factory.mktemp("labs")).of("exam")
+    made = LabsDirectory(tmp_path_factory.mktemp("labs")).of("exam")
     made.make()
     lab = load("exam")
     settings = make_settings(made, None, port_names=lab.ports, scheme="https")
@@ -45,7 +45,7 @@ def place(tmp_path_factory: pytest.TempPathFactory) -> LabPlace:
     return made
 
 
-def typed(place: LabPlace, *words: str) -> subprocess.CompletedProcess[str]:
+def typed(place: LabDirectory, *words: str) -> subprocess.CompletedProcess[str]:
     """What a learner reads who types these words."""
     lab = load("exam")
     settings = make_settings_of(place)
@@ -54,13 +54,13 @@ def typed(place: LabPlace, *words: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run([program, *words[1:]], env=environment, capture_output=True, text=True, cwd=place.host)
 
 
-def make_settings_of(place: LabPlace):  # type: ignore[no-untyped-def]
+def make_settings_of(place: LabDirectory):  # type: ignore[no-untyped-def]
     from backstay.lab.cluster.settings import read_settings
 
     return read_settings(place)
 
 
-def test_the_shell_knows_none_of_the_learners_clusters(place: LabPlace) -> None:
+def test_the_shell_knows_none_of_the_learners_clusters(place: LabDirectory) -> None:
     environment = shell_environment(load("exam"), place, make_settings_of(place), OWN)
     said = " ".join(f"{name}={text}" for name, text in environment.items())
     assert "production" not in said and "secret" not in said
@@ -68,14 +68,14 @@ def test_the_shell_knows_none_of_the_learners_clusters(place: LabPlace) -> None:
     assert environment["KUBECONFIG"].startswith(str(place.behind))
 
 
-def test_etcdctl_gets_the_endpoint_of_the_lab(place: LabPlace) -> None:
+def test_etcdctl_gets_the_endpoint_of_the_lab(place: LabDirectory) -> None:
     endpoint = make_settings_of(place).endpoint
     assert typed(place, "etcdctl", "get", "/").stdout == f"get / --endpoints={endpoint}\n"
     assert typed(place, "etcdctl", f"--endpoints={endpoint}", "get", "/").stdout == f"--endpoints={endpoint} get /\n"
 
 
 @pytest.mark.parametrize("program", ["etcdctl", "backstay"])
-def test_no_other_address_is_asked(program: str, place: LabPlace) -> None:
+def test_no_other_address_is_asked(program: str, place: LabDirectory) -> None:
     with socket.create_server(("127.0.0.1", 0)) as somebody:  # a real etcd of this machine, as it were
         somebody.settimeout(0.05)
         address = f"127.0.0.1:{somebody.getsockname()[1]}"
@@ -86,7 +86,7 @@ def test_no_other_address_is_asked(program: str, place: LabPlace) -> None:
             somebody.accept()
 
 
-def test_a_process_of_the_lab_cannot_connect_elsewhere(place: LabPlace) -> None:
+def test_a_process_of_the_lab_cannot_connect_elsewhere(place: LabDirectory) -> None:
     with socket.create_server(("127.0.0.1", 0)) as somebody:
         port = somebody.getsockname()[1]
         code = (
@@ -97,12 +97,12 @@ def test_a_process_of_the_lab_cannot_connect_elsewhere(place: LabPlace) -> None:
         assert "does not belong to this lab" in done.stderr
 
 
-def test_a_path_of_a_real_server_is_answered_with_the_labs_path(place: LabPlace) -> None:
+def test_a_path_of_a_real_server_is_answered_with_the_labs_path(place: LabDirectory) -> None:
     done = typed(place, "etcdutl", "snapshot", "restore", "x.db", "--data-dir=/var/lib/etcd-restore")
     assert "write var/lib/etcd-restore, without the first slash" in done.stderr
 
 
-def test_a_lab_that_is_begun_in_another_finds_the_real_etcd(place: LabPlace, tmp_path: Path) -> None:
+def test_a_lab_that_is_begun_in_another_finds_the_real_etcd(place: LabDirectory, tmp_path: Path) -> None:
     """In the shell of a lab, its stand-ins come first on the PATH."""
     environment = shell_environment(load("exam"), place, make_settings_of(place), OWN)
     real = tmp_path / "etcd"

@@ -15,29 +15,29 @@ from backstay.repository.archive.moments import open_chosen
 from backstay.repository.points.choosing import choose
 from backstay.repository.points.continuing import BaseRule
 from backstay.repository.records import StoredRecord
-from tests.support.archiving import Writing
-from tests.support.backing_up import BEGIN, Cluster, Place, small_history
+from tests.support.archiving import BatchWriter
+from tests.support.backing_up import BEGIN, Cluster, SampleRepository, small_history
 
 SECOND = int(BEGIN.timestamp())
 
 
-def read(place: Place, at: str) -> list[StoredRecord]:
+def read(repo: SampleRepository, at: str) -> list[StoredRecord]:
     """The records of a moment, in the order of revisions."""
-    repository = place.repository()
-    chosen = choose(repository, place.catalogue().points, at)
+    repository = repo.repository()
+    chosen = choose(repository, repo.catalogue().points, at)
     assert chosen.revision is not None
     records = open_chosen(repository, chosen).everything()
     return sorted((each for each in records if each.main <= chosen.revision), key=lambda each: each[1:3])
 
 
 @pytest.fixture
-def place() -> Place:
-    return Place()
+def repo() -> SampleRepository:
+    return SampleRepository()
 
 
-def test_any_revision_behind_the_last_backup_comes_back(place: Place) -> None:
+def test_any_revision_behind_the_last_backup_comes_back(repo: SampleRepository) -> None:
     cluster = small_history()
-    writing = Writing(place, place.back_up(cluster))
+    writing = BatchWriter(repo, repo.back_up(cluster))
     moments = {}
     for number in range(9):
         cluster.put(b"a", b"%d" % number)
@@ -47,25 +47,25 @@ def test_any_revision_behind_the_last_backup_comes_back(place: Place) -> None:
         if number % 3 == 2:
             writing.cut(cluster)
     for revision, wanted in moments.items():
-        assert [each.element for each in read(place, str(revision))] == wanted
+        assert [each.element for each in read(repo, str(revision))] == wanted
 
 
-def test_a_second_is_the_newest_revision_that_etcd_had_then(place: Place) -> None:
+def test_a_second_is_the_newest_revision_that_etcd_had_then(repo: SampleRepository) -> None:
     cluster = small_history()
-    writing = Writing(place, place.back_up(cluster))
+    writing = BatchWriter(repo, repo.back_up(cluster))
     cluster.put(b"a", b"1")
     first = cluster.revision
     cluster.put(b"a", b"2")
     writing.cut(cluster, seconds=[(SECOND + 60, first - 1), (SECOND + 61, first), (SECOND + 62, first + 1)])
     for seconds, revision in ((61, first), (62, first + 1)):
-        chosen = choose(place.repository(), place.catalogue().points, f"{BEGIN + timedelta(seconds=seconds):%FT%T}")
+        chosen = choose(repo.repository(), repo.catalogue().points, f"{BEGIN + timedelta(seconds=seconds):%FT%T}")
         assert chosen.revision == revision
-    ago = choose(place.repository(), place.catalogue().points, "10s", now=BEGIN + timedelta(seconds=72))
+    ago = choose(repo.repository(), repo.catalogue().points, "10s", now=BEGIN + timedelta(seconds=72))
     assert ago.revision == first
-    chosen = choose(place.repository(), place.catalogue().points, f"{BEGIN + timedelta(seconds=60):%FT%T}")
+    chosen = choose(repo.repository(), repo.catalogue().points, f"{BEGIN + timedelta(seconds=60):%FT%T}")
     assert chosen.revision is None, "nothing had changed since the backup"
     with pytest.raises(BackstayError) as raised:
-        choose(place.repository(), place.catalogue().points, f"{BEGIN + timedelta(seconds=63):%FT%T}")
+        choose(repo.repository(), repo.catalogue().points, f"{BEGIN + timedelta(seconds=63):%FT%T}")
     assert raised.value.kind is errors.POINT_NOT_FOUND
     assert "00:01:02" in str(raised.value)
 
@@ -81,40 +81,40 @@ def test_a_second_is_the_newest_revision_that_etcd_had_then(place: Place) -> Non
     ids=["too early", "never", "in another zone", "in the future"],
 )
 def test_a_time_that_the_archive_does_not_cover_comes_with_a_next_step(
-    place: Place, wanted: int, now: int, advice: str
+    repo: SampleRepository, wanted: int, now: int, advice: str
 ) -> None:
     cluster = small_history()
-    writing = Writing(place, place.back_up(cluster))
+    writing = BatchWriter(repo, repo.back_up(cluster))
     cluster.put(b"a", b"1")
     writing.cut(cluster, seconds=[(SECOND + 60, cluster.revision)])
     with pytest.raises(BackstayError) as raised:
         choose(
-            place.repository(), place.catalogue().points, f"{BEGIN + timedelta(seconds=wanted):%FT%T}",
+            repo.repository(), repo.catalogue().points, f"{BEGIN + timedelta(seconds=wanted):%FT%T}",
             now=BEGIN + timedelta(seconds=now),
         )  # fmt: skip
     assert advice in raised.value.next_step
 
 
-def test_the_moment_before_a_deletion_since_the_last_backup_is_found(place: Place) -> None:
+def test_the_moment_before_a_deletion_since_the_last_backup_is_found(repo: SampleRepository) -> None:
     cluster = small_history()
-    writing = Writing(place, place.back_up(cluster))
+    writing = BatchWriter(repo, repo.back_up(cluster))
     cluster.put(b"other", b"1")
     cluster.delete(b"a")
     deleted = cluster.revision
     cluster.put(b"other", b"2")
     writing.cut(cluster)
-    assert choose(place.repository(), place.catalogue().points, "before-delete:a").revision == deleted - 1
+    assert choose(repo.repository(), repo.catalogue().points, "before-delete:a").revision == deleted - 1
 
 
-def test_an_earlier_deletion_is_found_although_the_archive_has_other_changes(place: Place) -> None:
+def test_an_earlier_deletion_is_found_although_the_archive_has_other_changes(repo: SampleRepository) -> None:
     cluster = Cluster()
     for key in (b"gone", b"again", b"changed"):
         cluster.put(key, b"1")
-    place.back_up(cluster)
+    repo.back_up(cluster)
     cluster.put(b"changed", b"2")
     cluster.delete(b"gone")
     first = cluster.revision
-    writing = Writing(place, place.back_up(cluster))
+    writing = BatchWriter(repo, repo.back_up(cluster))
     for number in range(3):
         cluster.put(b"changed", b"%d" % number)
     cluster.delete(b"changed")
@@ -122,7 +122,7 @@ def test_an_earlier_deletion_is_found_although_the_archive_has_other_changes(pla
     cluster.delete(b"again")
     cluster.put(b"again", b"2")
     writing.cut(cluster)
-    repository, points = place.repository(), place.catalogue().points
+    repository, points = repo.repository(), repo.catalogue().points
     assert choose(repository, points, "before-delete:gone").revision == first - 1
     assert choose(repository, points, "before-delete:changed").revision == second - 1
     for wanted in ("before-delete:again", str(cluster.revision + 1)):
@@ -132,18 +132,18 @@ def test_an_earlier_deletion_is_found_although_the_archive_has_other_changes(pla
     assert f"revision {cluster.revision}" in raised.value.why, "the end of the archive is the nearest"
 
 
-def test_a_revision_that_the_archive_has_of_two_histories_is_refused_until_one_is_named(place: Place) -> None:
+def test_a_revision_that_the_archive_has_of_two_histories_is_refused_until_one_is_named(repo: SampleRepository) -> None:
     cluster = small_history()
-    place.back_up(cluster)
+    repo.back_up(cluster)
     other = cluster.copy()
     points = []
     for each in (cluster, other):
         each.put(b"a", b"one" if each is cluster else b"another")
-        points.append(place.back_up(each))
+        points.append(repo.back_up(each))
     for each, point in zip((cluster, other), points, strict=True):
         each.put(b"b", b"1")
-        Writing(place, point).cut(each)
-    repository, known = place.repository(), place.catalogue().points
+        BatchWriter(repo, point).cut(each)
+    repository, known = repo.repository(), repo.catalogue().points
     with pytest.raises(BackstayError) as raised:
         choose(repository, known, str(cluster.revision))
     assert raised.value.kind is errors.POINT_NOT_FOUND
@@ -152,42 +152,44 @@ def test_a_revision_that_the_archive_has_of_two_histories_is_refused_until_one_i
         assert chosen[:2] == (point.manifest, cluster.revision)
 
 
-def test_a_revision_of_the_archive_that_a_newer_history_has_too_is_refused_until_one_is_named(place: Place) -> None:
+def test_a_revision_of_the_archive_that_a_newer_history_has_too_is_refused_until_one_is_named(
+    repo: SampleRepository,
+) -> None:
     cluster = small_history()
-    place.back_up(cluster)
+    repo.back_up(cluster)
     restored = cluster.copy()
     cluster.put(b"a", b"old")
     restored.put(b"a", b"new")
-    first, _ = place.back_up(cluster), place.back_up(restored)
-    writing = Writing(place, first)
+    first, _ = repo.back_up(cluster), repo.back_up(restored)
+    writing = BatchWriter(repo, first)
     for number in range(9):
         restored.put(b"a", b"new %d" % number)
-    second = place.back_up(restored)
+    second = repo.back_up(restored)
     for number in range(3):
         cluster.put(b"a", b"old %d" % number)
     writing.cut(cluster)
     assert first.manifest.lineage != second.manifest.lineage
-    repository, points = place.repository(), place.catalogue().points
+    repository, points = repo.repository(), repo.catalogue().points
     with pytest.raises(BackstayError) as raised:
         choose(repository, points, str(cluster.revision))
     assert raised.value.kind is errors.POINT_NOT_FOUND
     for point, value in ((first, b"old 2"), (second, b"new 2")):
-        assert value in read(place, f"{point.manifest.id}@{cluster.revision}")[-1].value
+        assert value in read(repo, f"{point.manifest.id}@{cluster.revision}")[-1].value
 
 
-def test_nothing_behind_a_missing_batch_is_restored_and_the_error_names_it(place: Place) -> None:
+def test_nothing_behind_a_missing_batch_is_restored_and_the_error_names_it(repo: SampleRepository) -> None:
     cluster = small_history()
-    writing = Writing(place, place.back_up(cluster))
+    writing = BatchWriter(repo, repo.back_up(cluster))
     revisions = []
     for number in range(3):
         cluster.put(b"a", b"%d" % number)
         revisions.append(cluster.revision)
         writing.cut(cluster)
-    place.store.delete(writing.names[1])
-    assert read(place, str(revisions[0]))
+    repo.store.delete(writing.names[1])
+    assert read(repo, str(revisions[0]))
     for revision in revisions[1:]:
         with pytest.raises(BackstayError) as raised:
-            read(place, str(revision))
+            read(repo, str(revision))
         assert raised.value.kind is errors.POINT_NOT_FOUND
         assert names.run_sha256(writing.names[1]) in str(raised.value)
         assert "backstay backup" in raised.value.next_step
@@ -197,24 +199,24 @@ def test_nothing_behind_a_missing_batch_is_restored_and_the_error_names_it(place
 @pytest.mark.parametrize(("one", "two"), [(0, 1), (1, 2), (2, 3), (0, 3)])
 @pytest.mark.parametrize("is_copied", [True, False], ids=["copied", "swapped"])
 def test_a_batch_in_the_place_of_another_is_named_and_no_moment_is_wrong(
-    place: Place, one: int, two: int, is_copied: bool, changed: Collection[int]
+    repo: SampleRepository, one: int, two: int, is_copied: bool, changed: Collection[int]
 ) -> None:
     """Such a batch names itself as its predecessor, so the search must not loop."""
     cluster = small_history()
-    writing, moments = Writing(place, place.back_up(cluster)), {}
+    writing, moments = BatchWriter(repo, repo.back_up(cluster)), {}
     for number in range(4):
         if number in changed:
             cluster.put(b"a", b"%d" % number)
             moments[cluster.revision] = list(cluster.elements())
         writing.cut(cluster)
-    contents = [b"".join(place.store.get(name)) for name in writing.names]
-    for place_of, content in ((one, two), (two, one if not is_copied else two)):
-        place.store.delete(writing.names[place_of])
-        place.store.put(writing.names[place_of], [contents[content]])
+    contents = [b"".join(repo.store.get(name)) for name in writing.names]
+    for index_of_runs, content in ((one, two), (two, one if not is_copied else two)):
+        repo.store.delete(writing.names[index_of_runs])
+        repo.store.put(writing.names[index_of_runs], [contents[content]])
     refused = []
     for revision, wanted in moments.items():
         try:
-            assert [each.element for each in read(place, str(revision))] == wanted
+            assert [each.element for each in read(repo, str(revision))] == wanted
         except BackstayError as problem:
             refused.append(str(problem))
     assert refused
@@ -222,23 +224,23 @@ def test_a_batch_in_the_place_of_another_is_named_and_no_moment_is_wrong(
         assert writing.names[one] in message or writing.names[two] in message
 
 
-def test_a_batch_of_a_stranger_is_not_read(place: Place) -> None:
+def test_a_batch_of_a_stranger_is_not_read(repo: SampleRepository) -> None:
     cluster = small_history()
-    writing = Writing(place, place.back_up(cluster))
+    writing = BatchWriter(repo, repo.back_up(cluster))
     cluster.put(b"a", b"forged")
     writing.cut(cluster, key=SigningKey(bytes(32)))
     with pytest.raises(BackstayError) as raised:
-        read(place, str(cluster.revision))
+        read(repo, str(cluster.revision))
     assert raised.value.kind is errors.POINT_NOT_FOUND
     assert writing.names[0] in str(raised.value)
 
 
 @pytest.mark.parametrize("rule", [BaseRule(), BaseRule(max_age=timedelta(0))], ids=["delta", "base"])
 def test_the_next_backup_takes_over_every_record_also_those_that_were_compacted_away(
-    place: Place, rule: BaseRule
+    repo: SampleRepository, rule: BaseRule
 ) -> None:
     cluster = small_history()
-    writing, moments = Writing(place, place.back_up(cluster)), {}
+    writing, moments = BatchWriter(repo, repo.back_up(cluster)), {}
     deleted = 0
     for number in range(20):
         cluster.put(b"a", b"%d" % number)
@@ -250,25 +252,25 @@ def test_the_next_backup_takes_over_every_record_also_those_that_were_compacted_
             moments[cluster.revision] = list(cluster.elements())
             writing.cut(cluster)
     cluster.compact(cluster.revision - 3)
-    point = place.back_up(cluster, rule=rule)
+    point = repo.back_up(cluster, rule=rule)
     assert point.is_complete
     for name in writing.names:
-        place.store.delete(name)
-    assert place.elements(point.manifest) == list(cluster.elements()), "the backup itself is as without an archive"
+        repo.store.delete(name)
+    assert repo.elements(point.manifest) == list(cluster.elements()), "the backup itself is as without an archive"
     cluster.put(b"later", b"1")
-    place.back_up(cluster)
+    repo.back_up(cluster)
     for revision, wanted in moments.items():
         if revision < cluster.compact_revision:
-            assert [each.element for each in read(place, str(revision))] == wanted
-    assert choose(place.repository(), place.catalogue().points, "before-delete:short-3").revision == deleted - 1
+            assert [each.element for each in read(repo, str(revision))] == wanted
+    assert choose(repo.repository(), repo.catalogue().points, "before-delete:short-3").revision == deleted - 1
 
 
-def test_a_backup_does_not_take_over_records_that_differ_from_its_own(place: Place) -> None:
+def test_a_backup_does_not_take_over_records_that_differ_from_its_own(repo: SampleRepository) -> None:
     cluster = small_history()
-    writing, other = Writing(place, place.back_up(cluster)), cluster.copy()
+    writing, other = BatchWriter(repo, repo.back_up(cluster)), cluster.copy()
     cluster.put(b"a", b"1")
     other.put(b"a", b"2")
     writing.cut(other)
-    point = place.back_up(cluster)
+    point = repo.back_up(cluster)
     assert not point.is_complete
-    assert place.elements(point.manifest) == list(cluster.elements())
+    assert repo.elements(point.manifest) == list(cluster.elements())

@@ -14,8 +14,8 @@ from backstay.formats.deletion_timestamp import is_terminating
 from backstay.formats.mvcc import KeyValue
 from backstay.repository.archive.timeline import State
 from backstay.repository.points.choosing import choose, choose_point
-from tests.support.archiving import Writing
-from tests.support.backing_up import Cluster, Place
+from tests.support.archiving import BatchWriter
+from tests.support.backing_up import Cluster, SampleRepository
 from tests.support.sampling import few
 
 NAMESPACE, POD = "/registry/namespaces/shop", "/registry/pods/shop/web"
@@ -40,29 +40,29 @@ def as_cbor(is_marked: bool) -> bytes:
     return b"\xd9\xd9\xf7\xa1\x48metadata\xa1\x51deletionTimestamp" + (b"\x43now" if is_marked else b"\xf6")
 
 
-def found(place: Place, key: str = NAMESPACE) -> State:
-    return choose(place.repository(), place.catalogue().points, f"before-delete:{key}")
+def found(repo: SampleRepository, key: str = NAMESPACE) -> State:
+    return choose(repo.repository(), repo.catalogue().points, f"before-delete:{key}")
 
 
-def revision_of(place: Place, state: State) -> int:
-    return state.revision or place.reader(state.point).facts.revision
+def revision_of(repo: SampleRepository, state: State) -> int:
+    return state.revision or repo.reader(state.point).facts.revision
 
 
-def backed_up(*changes: tuple[str, bytes | None]) -> Place:
+def backed_up(*changes: tuple[str, bytes | None]) -> SampleRepository:
     """A repository whose one backup has the changes from revision 2 on."""
-    place, cluster = Place(), Cluster()
+    repo, cluster = SampleRepository(), Cluster()
     for key, value in changes:
         cluster.write([(key.encode(), value)])
-    place.back_up(cluster)
-    return place
+    repo.back_up(cluster)
+    return repo
 
 
 @pytest.mark.parametrize("seed", few(range(200), 12))
 def test_the_result_is_the_last_stored_state_before_the_mark(seed: int) -> None:
-    chance, place, cluster, key = random.Random(seed), Place(), Cluster(), NAMESPACE.encode()
+    chance, repo, cluster, key = random.Random(seed), SampleRepository(), Cluster(), NAMESPACE.encode()
     encode: Callable[[bool], bytes] = (as_json, as_protobuf, as_cbor)[seed % 3]
     cluster.put(key, encode(False))
-    writing, stored, marked = Writing(place, place.back_up(cluster)), {cluster.revision}, 0
+    writing, stored, marked = BatchWriter(repo, repo.back_up(cluster)), {cluster.revision}, 0
     is_archived, archived_from = seed % 2 == 0, cluster.revision
     for step in [False] * chance.randrange(3) + [True] * chance.randint(1, 3) + [None] * (seed % 4 < 3):
         for change in [b"other"] * chance.randrange(3) + [key]:
@@ -75,38 +75,38 @@ def test_the_result_is_the_last_stored_state_before_the_mark(seed: int) -> None:
             if chance.random() < 0.3:
                 cluster.compact(cluster.revision)
             if chance.random() < 0.3 or (not is_archived and change == key and step is not False):
-                writing, is_archived = Writing(place, place.back_up(cluster)), seed % 2 == 0
+                writing, is_archived = BatchWriter(repo, repo.back_up(cluster)), seed % 2 == 0
                 stored |= {*range(max(2, cluster.compact_revision), cluster.revision + 1)}
                 archived_from = cluster.revision
-    state = found(place)
-    assert revision_of(place, state) == max(revision for revision in stored if revision < marked)
+    state = found(repo)
+    assert revision_of(repo, state) == max(revision for revision in stored if revision < marked)
     assert not state.doubt
 
 
 def test_a_command_that_needs_a_whole_backup_gets_one_from_before_the_mark() -> None:
-    place, cluster = Place(), Cluster()
+    repo, cluster = SampleRepository(), Cluster()
     for value in (as_json(False), as_json(True), None):
         cluster.write([(NAMESPACE.encode(), value)])
-        place.back_up(cluster)
-    assert choose_point(place.repository(), place.catalogue().points, f"before-delete:{NAMESPACE}").sequence == 1
+        repo.back_up(cluster)
+    assert choose_point(repo.repository(), repo.catalogue().points, f"before-delete:{NAMESPACE}").sequence == 1
 
 
 def test_an_older_object_of_the_same_name_does_not_stand_in() -> None:
-    place, cluster, key = Place(), Cluster(), NAMESPACE.encode()
+    repo, cluster, key = SampleRepository(), Cluster(), NAMESPACE.encode()
     cluster.put(key, as_json(False))
-    place.back_up(cluster)
+    repo.back_up(cluster)
     for value in (None, as_json(False), as_json(True)):
         cluster.write([(key, value)])
     cluster.compact(cluster.revision)
-    place.back_up(cluster)
+    repo.back_up(cluster)
     with pytest.raises(errors.PointNotFound, match="Terminating in all"):
-        found(place)
+        found(repo)
 
 
 def test_an_encrypted_namespace_is_refused_with_a_state_that_is_certain() -> None:
-    place = backed_up((NAMESPACE, ENCRYPTED), (POD, b"1"), (NAMESPACE, ENCRYPTED), (POD, None), (NAMESPACE, None))
+    repo = backed_up((NAMESPACE, ENCRYPTED), (POD, b"1"), (NAMESPACE, ENCRYPTED), (POD, None), (NAMESPACE, None))
     with pytest.raises(errors.PointNotFound, match="cannot tell") as raised:
-        found(place)
+        found(repo)
     assert "@3` is certainly before it" in raised.value.next_step
 
 
@@ -119,8 +119,8 @@ def test_another_encrypted_object_is_in_doubt_only_if_it_was_changed() -> None:
 
 
 def test_an_object_of_a_terminating_namespace_comes_with_the_key_of_the_namespace() -> None:
-    place = backed_up((NAMESPACE, as_json(False)), (POD, as_json(False)), (NAMESPACE, as_json(True)), (POD, None))
-    assert f"--at before-delete:{NAMESPACE}" in found(place, POD).doubt
+    repo = backed_up((NAMESPACE, as_json(False)), (POD, as_json(False)), (NAMESPACE, as_json(True)), (POD, None))
+    assert f"--at before-delete:{NAMESPACE}" in found(repo, POD).doubt
     assert not found(backed_up((NAMESPACE, as_json(False)), (POD, as_json(False)), (POD, None)), POD).doubt
 
 

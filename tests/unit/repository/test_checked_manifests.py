@@ -11,48 +11,50 @@ from backstay.crypto import signing
 from backstay.repository.lineage import checked
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.repository import Repository
-from tests.support.backing_up import Place, small_history
+from tests.support.backing_up import SampleRepository, small_history
 
 
 @pytest.fixture
-def place(monkeypatch: pytest.MonkeyPatch) -> Place:
+def repo(monkeypatch: pytest.MonkeyPatch) -> SampleRepository:
     monkeypatch.setattr(checked, "_WORTH_SAVING", 1)
-    place, cluster = Place(), small_history()
+    repo, cluster = SampleRepository(), small_history()
     for number in range(4):
         cluster.put(b"a", b"%d" % number)
-        place.back_up(cluster)
-    return place
+        repo.back_up(cluster)
+    return repo
 
 
-def opened(place: Place, path: Path) -> Repository:
-    repository = place.repository()
+def opened(repo: SampleRepository, path: Path) -> Repository:
+    repository = repo.repository()
     repository.checked.load(path)
     return repository
 
 
-def test_each_signature_is_checked_once(place: Place, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    path, first = tmp_path / "state" / "checked", place.repository()
+def test_each_signature_is_checked_once(
+    repo: SampleRepository, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    path, first = tmp_path / "state" / "checked", repo.repository()
     wanted = read_catalogue(first).points
     first.checked.save(path)
-    repository = opened(place, path)
+    repository = opened(repo, path)
     monkeypatch.setattr(signing, "_signature_in", lambda *_: pytest.fail("a signature was checked again"))
     assert read_catalogue(repository).points == wanted
     assert [each.writer for each in read_catalogue(repository).points] == [each.writer for each in wanted]
 
 
-def test_a_changed_manifest_is_noticed_although_it_was_checked_before(place: Place, tmp_path: Path) -> None:
-    path, first = tmp_path / "checked", place.repository()
+def test_a_changed_manifest_is_noticed_although_it_was_checked_before(repo: SampleRepository, tmp_path: Path) -> None:
+    path, first = tmp_path / "checked", repo.repository()
     second = read_catalogue(first).points[1]
     first.checked.save(path)
-    data = b"".join(place.store.get(second.where))
-    place.store.delete(second.where)
-    place.store.put(second.where, [data.replace(b'"trust":1', b'"trust":2')])
-    catalogue = read_catalogue(opened(place, path))
+    data = b"".join(repo.store.get(second.where))
+    repo.store.delete(second.where)
+    repo.store.put(second.where, [data.replace(b'"trust":1', b'"trust":2')])
+    catalogue = read_catalogue(opened(repo, path))
     assert [each.kind for each in catalogue.damage] == [errors.SIGNATURE_WRONG]
     assert len(catalogue.points) == 1
 
 
-def test_a_broken_file_is_ignored(place: Place, tmp_path: Path) -> None:
+def test_a_broken_file_is_ignored(repo: SampleRepository, tmp_path: Path) -> None:
     path = tmp_path / "checked"
     path.write_bytes(b"no SHA-256")
-    assert len(read_catalogue(opened(place, path)).points) == 4
+    assert len(read_catalogue(opened(repo, path)).points) == 4

@@ -11,85 +11,85 @@ from backstay import errors
 from backstay.errors import BackstayError
 from backstay.repository.archive.timeline import State
 from backstay.repository.points.choosing import choose
-from tests.support.backing_up import BEGIN, Cluster, Place
+from tests.support.backing_up import BEGIN, Cluster, SampleRepository
 
 
-def at(place: Place, wanted: str) -> State:
-    return choose(place.repository(), place.catalogue().points, wanted)
+def at(repo: SampleRepository, wanted: str) -> State:
+    return choose(repo.repository(), repo.catalogue().points, wanted)
 
 
-def refused(place: Place, wanted: str) -> None:
+def refused(repo: SampleRepository, wanted: str) -> None:
     with pytest.raises(BackstayError) as raised:
-        at(place, wanted)
+        at(repo, wanted)
     assert raised.value.kind is errors.POINT_NOT_FOUND
 
 
 @pytest.mark.parametrize(("compacted", "first"), [(None, 1), (4, 4)])
 def test_a_backup_holds_every_revision_since_the_last_compaction(compacted: int | None, first: int) -> None:
-    place, cluster = Place(), Cluster()
+    repo, cluster = SampleRepository(), Cluster()
     for number in range(5):
         cluster.put(b"a", b"%d" % number)
     if compacted is not None:
         cluster.compact(compacted)
-    point = place.back_up(cluster).manifest
-    assert [at(place, str(revision))[:2] for revision in range(first, 7)] == [
+    point = repo.back_up(cluster).manifest
+    assert [at(repo, str(revision))[:2] for revision in range(first, 7)] == [
         *((point, revision) for revision in range(first, 6)),
         (point, None),
     ]
-    refused(place, str(first - 1))
+    refused(repo, str(first - 1))
 
 
 def test_the_newest_backup_of_a_revision_is_chosen() -> None:
-    place, cluster = Place(), Cluster()
+    repo, cluster = SampleRepository(), Cluster()
     cluster.put(b"a", b"1")
-    points = [place.back_up(cluster).manifest for _ in range(3)]
-    assert at(place, "2") == State(points[-1])
+    points = [repo.back_up(cluster).manifest for _ in range(3)]
+    assert at(repo, "2") == State(points[-1])
 
 
 def test_eight_digits_are_a_revision_if_a_backup_reaches_it_and_else_a_day() -> None:
-    place, cluster = Place(), Cluster()
+    repo, cluster = SampleRepository(), Cluster()
     for revision in (2, 20_250_101):
         cluster.revision = revision - 1
         cluster.put(b"a", b"1")
-        place.back_up(cluster)
-    points = place.catalogue().points
-    assert at(place, "20250101") == at(place, "20261125") == State(points[-1])
-    refused(place, "20250102")
+        repo.back_up(cluster)
+    points = repo.catalogue().points
+    assert at(repo, "20250101") == at(repo, "20261125") == State(points[-1])
+    refused(repo, "20250102")
 
 
 @pytest.mark.parametrize(("ids", "is_one"), [("aa", True), ("ab", False), ("a-", True)])
 def test_backups_of_clusters_with_different_ids_have_different_histories(ids: str, is_one: bool) -> None:
     """A host that has lost its state goes on in the same lineage, whatever cluster it has now."""
-    place, cluster = Place(), Cluster()
+    repo, cluster = SampleRepository(), Cluster()
     for each in ids:
-        place.described = {"kind": "test"} | ({"cluster": each} if each != "-" else {})
+        repo.described = {"kind": "test"} | ({"cluster": each} if each != "-" else {})
         cluster.put(b"a", b"1")
-        place.back_up(cluster)
+        repo.back_up(cluster)
     if is_one:
-        assert at(place, "2").point.sequence == 1
+        assert at(repo, "2").point.sequence == 1
     else:
-        refused(place, "2")
+        refused(repo, "2")
 
 
 def test_one_revision_with_two_contents_has_two_histories() -> None:
-    place, cluster = Place(), Cluster()
+    repo, cluster = SampleRepository(), Cluster()
     cluster.put(b"a", b"1")
     other = cluster.copy()
     for each in (cluster, other):
         each.put(b"a", b"one" if each is cluster else b"another")
-        place.back_up(each)
-        place.memory = None
-    assert len({each.lineage for each in place.catalogue().points}) == 1
-    refused(place, "3")
+        repo.back_up(each)
+        repo.memory = None
+    assert len({each.lineage for each in repo.catalogue().points}) == 1
+    refused(repo, "3")
 
 
 def test_a_length_of_time_is_an_id_only_if_a_backup_has_it() -> None:
     """`1000d` is also how the id of a lineage can begin."""
-    place, cluster = Place(), Cluster()
+    repo, cluster = SampleRepository(), Cluster()
     for _ in range(3):
         cluster.put(b"a", b"1")
-        place.back_up(cluster)
-    repository, points = place.repository(readable=False), place.catalogue().points
+        repo.back_up(cluster)
+    repository, points = repo.repository(readable=False), repo.catalogue().points
     now = BEGIN + timedelta(days=1000, minutes=20)
     for within_history in (True, False):
         assert choose(repository, points, "1000d", now=now, within_history=within_history).point == points[1]
@@ -98,10 +98,10 @@ def test_a_length_of_time_is_an_id_only_if_a_backup_has_it() -> None:
 
 
 def test_a_damaged_point_is_not_taken_for_one_without_tags() -> None:
-    place, cluster = Place(), Cluster()
+    repo, cluster = SampleRepository(), Cluster()
     cluster.put(b"a", b"1")
-    point = place.back_up(cluster).manifest
+    point = repo.back_up(cluster).manifest
     damaged = replace(point, sealed=point.sealed[:-30] + bytes(30))
     with pytest.raises(BackstayError) as raised:
-        choose(place.repository(), [damaged], "before-upgrade")
+        choose(repo.repository(), [damaged], "before-upgrade")
     assert raised.value.kind is errors.OBJECT_DAMAGED

@@ -26,63 +26,65 @@ from backstay.repository.lineage.commit import (
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.repository import Repository
 from backstay.repository.trust.documents import TrustedRecipient
-from tests.support.backing_up import Cluster, Place
+from tests.support.backing_up import Cluster, SampleRepository
 from tests.support.memory_store import MemoryStore
 from tests.support.overtaking import OvertakingStore
 
 
 @pytest.fixture
-def place() -> Place:
+def repo() -> SampleRepository:
     """Three points."""
-    place, cluster = Place(), Cluster()
+    repo, cluster = SampleRepository(), Cluster()
     for number in range(3):
         cluster.put(b"a", b"%d" % number)
-        place.back_up(cluster)
-    return place
+        repo.back_up(cluster)
+    return repo
 
 
-def test_a_run_that_did_not_arrive_whole_is_an_error(place: Place) -> None:
-    runs = place.catalogue().points[0].runs
-    require_runs(place.store, runs)
-    content = b"".join(place.store.get(runs[0].name))
-    place.store.delete(runs[0].name)
+def test_a_run_that_did_not_arrive_whole_is_an_error(repo: SampleRepository) -> None:
+    runs = repo.catalogue().points[0].runs
+    require_runs(repo.store, runs)
+    content = b"".join(repo.store.get(runs[0].name))
+    repo.store.delete(runs[0].name)
     with pytest.raises(BackstayError) as missing:
-        require_runs(place.store, runs)
-    place.store.put(runs[0].name, content[:-1])
+        require_runs(repo.store, runs)
+    repo.store.put(runs[0].name, content[:-1])
     with pytest.raises(BackstayError) as short:
-        require_runs(place.store, runs)
+        require_runs(repo.store, runs)
     assert (missing.value.kind, short.value.kind) == (errors.OBJECT_MISSING, errors.OBJECT_DAMAGED)
 
 
 def test_two_processes_of_a_host_that_begin_a_day_together_refer_to_the_same_slots(
-    place: Place, monkeypatch: pytest.MonkeyPatch
+    repo: SampleRepository, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Agent and archive create the key slots of a day at the same time, and only one of them succeeds."""
-    assert place.epoch is not None
-    repository = place.repository(readable=False)
+    assert repo.epoch is not None
+    repository = repo.repository(readable=False)
     for slot in repository.store.list(names.KEYS):
         repository.store.delete(slot.name)
     monkeypatch.setattr(repository.store, "list", lambda prefix: [])  # each has looked before the other wrote
-    assert put_slots(repository, place.epoch) == put_slots(repository, place.epoch)
+    assert put_slots(repository, repo.epoch) == put_slots(repository, repo.epoch)
 
 
-def test_a_manifest_that_this_host_has_seen_must_stay_as_it_is(place: Place) -> None:
-    point = place.catalogue().points[1]
+def test_a_manifest_that_this_host_has_seen_must_stay_as_it_is(repo: SampleRepository) -> None:
+    point = repo.catalogue().points[1]
     seen = (point.lineage, point.sequence, point.sha256)
-    assert require_seen(place.repository(), *seen)
-    place.store.delete(point.where)
+    assert require_seen(repo.repository(), *seen)
+    repo.store.delete(point.where)
     with pytest.raises(BackstayError) as gone:
-        require_seen(place.repository(), *seen)
+        require_seen(repo.repository(), *seen)
     with pytest.raises(BackstayError) as elsewhere:
-        require_seen(place.repository(), "0123456789abcdef", point.sequence, point.sha256)
-    place.store.put(point.where, b"another")
+        require_seen(repo.repository(), "0123456789abcdef", point.sequence, point.sha256)
+    repo.store.put(point.where, b"another")
     with pytest.raises(BackstayError) as changed:
-        require_seen(place.repository(), *seen)
+        require_seen(repo.repository(), *seen)
     assert {each.value.kind for each in (gone, elsewhere, changed)} == {errors.REPOSITORY_ROLLED_BACK}
 
 
-def test_errors_of_the_storage_are_not_taken_for_a_lost_race(place: Place, monkeypatch: pytest.MonkeyPatch) -> None:
-    point, repository = place.catalogue().points[1], place.repository()
+def test_errors_of_the_storage_are_not_taken_for_a_lost_race(
+    repo: SampleRepository, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    point, repository = repo.catalogue().points[1], repo.repository()
 
     def refused(*_: object, **__: object) -> None:
         raise errors.STORAGE_DENIED.error("no", where="here")
@@ -101,9 +103,9 @@ def test_errors_of_the_storage_are_not_taken_for_a_lost_race(place: Place, monke
 
 
 def test_a_read_that_fails_once_does_not_make_a_repository_rolled_back(
-    place: Place, monkeypatch: pytest.MonkeyPatch
+    repo: SampleRepository, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    point, repository, get = place.catalogue().points[1], place.repository(), place.store.get
+    point, repository, get = repo.catalogue().points[1], repo.repository(), repo.store.get
 
     def fails_once(name: str, **part: int | None) -> Chunks:
         monkeypatch.setattr(repository.store, "get", get)
@@ -115,23 +117,23 @@ def test_a_read_that_fails_once_does_not_make_a_repository_rolled_back(
     assert raised.value.kind is errors.STORAGE_FAILED
 
 
-def test_manifests_after_a_number_are_read_and_a_gap_is_reported(place: Place) -> None:
-    first, second, third = place.catalogue().points
-    repository = place.repository()
+def test_manifests_after_a_number_are_read_and_a_gap_is_reported(repo: SampleRepository) -> None:
+    first, second, third = repo.catalogue().points
+    repository = repo.repository()
     assert [each.sequence for each in read_following(repository, first.lineage, first.sequence)] == [2, 3]
     assert read_following(repository, first.lineage, third.sequence) == ()
-    place.store.delete(second.where)
+    repo.store.delete(second.where)
     with pytest.raises(OvertakenError):
         read_following(repository, first.lineage, first.sequence)
-    place.store.put(second.where, b"{}\n{}\n")
+    repo.store.put(second.where, b"{}\n{}\n")
     with pytest.raises(OvertakenError):
         read_following(repository, first.lineage, first.sequence)
 
 
-def test_a_number_that_was_free_only_because_of_a_sweep_does_not_count(place: Place) -> None:
+def test_a_number_that_was_free_only_because_of_a_sweep_does_not_count(repo: SampleRepository) -> None:
     """The next manifest continues another one."""
-    first, _, third = place.catalogue().points
-    repository = place.repository()
+    first, _, third = repo.catalogue().points
+    repository = repo.repository()
     _require_followed(repository, first)
     _require_followed(repository, third)
     with pytest.raises(OvertakenError):
@@ -145,19 +147,19 @@ def test_without_any_key_service_there_is_no_backup(monkeypatch: pytest.MonkeyPa
         raise errors.KEY_SERVICE_FAILED.error("no answer", where=recipient.id)
 
     monkeypatch.setattr(Repository, "wrap", away)
-    place, cluster = Place(), Cluster()
+    repo, cluster = SampleRepository(), Cluster()
     cluster.put(b"a", b"1")
     with pytest.raises(BackstayError) as raised:
-        place.back_up(cluster)
+        repo.back_up(cluster)
     assert raised.value.kind is errors.KEY_SERVICE_FAILED
-    assert not list(place.store.list(names.MANIFESTS))
+    assert not list(repo.store.list(names.MANIFESTS))
 
 
 def test_one_key_service_that_does_not_answer_is_left_out_until_the_next_backup(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    place, cluster, wrap = Place(), Cluster(), Repository.wrap
-    first, second = place.repository().trust.recipients
+    repo, cluster, wrap = SampleRepository(), Cluster(), Repository.wrap
+    first, second = repo.repository().trust.recipients
 
     def wrap_for_one(repository: Repository, key: EpochKey, recipient: TrustedRecipient) -> bytes:
         if recipient == second:
@@ -167,10 +169,10 @@ def test_one_key_service_that_does_not_answer_is_left_out_until_the_next_backup(
     cluster.put(b"a", b"1")
     with monkeypatch.context() as away:
         away.setattr(Repository, "wrap", wrap_for_one)
-        only = names.slot(place.epoch.id, first.id, first.type)
-        assert [slot.name for slot in place.back_up(cluster).manifest.slots] == [only]
-        assert [blob.name for blob in place.store.list(names.KEYS)] == [only]
-    assert len(place.back_up(cluster).manifest.slots) == 2
+        only = names.slot(repo.epoch.id, first.id, first.type)
+        assert [slot.name for slot in repo.back_up(cluster).manifest.slots] == [only]
+        assert [blob.name for blob in repo.store.list(names.KEYS)] == [only]
+    assert len(repo.back_up(cluster).manifest.slots) == 2
 
 
 def test_a_longer_object_under_the_same_name_is_another_one() -> None:
@@ -194,49 +196,47 @@ def test_a_run_is_put_without_a_condition_only_if_it_is_too_large_for_one(monkey
         assert raised.value.kind is errors.BLOB_EXISTS
 
 
-def committed(place: Place, draft: Manifest, since: int) -> tuple[Manifest, list[int]]:
+def committed(repo: SampleRepository, draft: Manifest, since: int) -> tuple[Manifest, list[int]]:
     """The new manifest, and the numbers of those that were taken into account."""
     seen: list[int] = []
-    draft = replace(draft, time=place.now)
-    made = commit(
-        place.repository(), draft, place.writer, since=since, meanwhile=lambda each: seen.append(each.sequence)
-    )
+    draft = replace(draft, time=repo.now)
+    made = commit(repo.repository(), draft, repo.writer, since=since, meanwhile=lambda each: seen.append(each.sequence))
     return made, seen
 
 
-def test_a_commit_takes_every_manifest_since_the_last_one_read_into_account(place: Place) -> None:
-    last = place.catalogue().points[-1]
-    assert committed(place, last, 1)[1] == [2, 3]
-    assert committed(place, last, 4)[1] == []
-    assert [each.sequence for each in place.catalogue().points] == [1, 2, 3, 4, 5], "the chain has no gap"
+def test_a_commit_takes_every_manifest_since_the_last_one_read_into_account(repo: SampleRepository) -> None:
+    last = repo.catalogue().points[-1]
+    assert committed(repo, last, 1)[1] == [2, 3]
+    assert committed(repo, last, 4)[1] == []
+    assert [each.sequence for each in repo.catalogue().points] == [1, 2, 3, 4, 5], "the chain has no gap"
 
 
 @pytest.mark.parametrize(("since", "later"), [(2, [3]), (3, [])])
 def test_a_commit_gets_past_a_manifest_that_the_storage_does_not_list_yet(
-    place: Place, since: int, later: list[int], monkeypatch: pytest.MonkeyPatch
+    repo: SampleRepository, since: int, later: list[int], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    last, complete = place.catalogue().points[-1], place.store.list
+    last, complete = repo.catalogue().points[-1], repo.store.list
 
     def late(prefix: str = "") -> Sequence[Blob]:
         return [blob for blob in complete(prefix) if blob.name != last.where]
 
-    monkeypatch.setattr(place.store, "list", late)
-    made, seen = committed(place, last, since)
+    monkeypatch.setattr(repo.store, "list", late)
+    made, seen = committed(repo, last, since)
     assert (made.sequence, made.previous, seen) == (4, last.sha256, later)
 
 
 def test_a_commit_that_a_sweep_has_made_room_for_is_prepared_again() -> None:
     """While this writer paused, others used its number and the next one, and a sweep removed the first of the two."""
     store, cluster = OvertakingStore(), Cluster()
-    place = Place(store)
+    repo = SampleRepository(store)
     cluster.put(b"a", b"1")
-    point = place.back_up(cluster).manifest
+    point = repo.back_up(cluster).manifest
 
     def paused() -> None:
-        taken = place.back_up(cluster).manifest
-        place.back_up(cluster)
+        taken = repo.back_up(cluster).manifest
+        repo.back_up(cluster)
         store.delete(taken.where)
 
     store.before = paused
     with pytest.raises(OvertakenError):
-        commit(place.repository(), point, place.writer, since=1, meanwhile=lambda _: None)
+        commit(repo.repository(), point, repo.writer, since=1, meanwhile=lambda _: None)

@@ -26,7 +26,7 @@ from backstay.snapshot.verify import Level
 from backstay.telemetry import SilentProgress
 from tests.support.backing_up import Cluster
 from tests.support.forging import Forger
-from tests.support.retaining import Maintained
+from tests.support.retaining import MaintainedRepository
 
 HOUR = timedelta(hours=1)
 POINTS = 4
@@ -34,9 +34,9 @@ HOURLY = Policy((Rule.parse("1h:30d"),), all_within=HOUR, minimum_points=1, mini
 
 
 @pytest.fixture
-def place(tmp_path: Path) -> Maintained:
+def repo(tmp_path: Path) -> MaintainedRepository:
     """Points at revisions 4, 7, 10 and 13, an hour apart; each holds the three revisions that it added."""
-    place, cluster = Maintained(spill=tmp_path), Cluster()
+    repo, cluster = MaintainedRepository(spill=tmp_path), Cluster()
     cluster.put(b"goes", b"1")
     for number in range(POINTS):
         cluster.put(b"a", b"%d" % number)
@@ -46,179 +46,179 @@ def place(tmp_path: Path) -> Maintained:
             cluster.put(b"a", b"%d again" % number)
         if number:
             cluster.put(b"b", b"%d" % number)
-        place.back_up(cluster)
-        place.pass_time(minutes=45)
-    return place
+        repo.back_up(cluster)
+        repo.pass_time(minutes=45)
+    return repo
 
 
-def faded(place: Maintained) -> list[int]:
-    return [each.sequence for each in place.catalogue().points if each.is_state_only]
+def faded(repo: MaintainedRepository) -> list[int]:
+    return [each.sequence for each in repo.catalogue().points if each.is_state_only]
 
 
-def histories(place: Maintained) -> set[str]:
-    return {name for name in place.run_names() if "/history/" in name}
+def histories(repo: MaintainedRepository) -> set[str]:
+    return {name for name in repo.run_names() if "/history/" in name}
 
 
-def test_a_revision_that_has_faded_is_refused_and_the_nearest_are_named(place: Maintained) -> None:
-    points = place.catalogue().points
-    assert choose(place.repository(), points, "6").revision == 6
-    place.fade(points[:2])
-    points = place.catalogue().points
+def test_a_revision_that_has_faded_is_refused_and_the_nearest_are_named(repo: MaintainedRepository) -> None:
+    points = repo.catalogue().points
+    assert choose(repo.repository(), points, "6").revision == 6
+    repo.fade(points[:2])
+    points = repo.catalogue().points
     for own in ("4", "7"):
-        assert choose(place.repository(), points, own).revision is None
+        assert choose(repo.repository(), points, own).revision is None
     # The last two points still hold it: each has the history since the first base.
-    assert choose(place.repository(), points, "6").point.sequence == 3
-    place.fade(points)
-    points = place.catalogue().points
+    assert choose(repo.repository(), points, "6").point.sequence == 3
+    repo.fade(points)
+    points = repo.catalogue().points
     with pytest.raises(BackstayError) as raised:
-        choose(place.repository(), points, "6")
+        choose(repo.repository(), points, "6")
     assert raised.value.kind is errors.POINT_NOT_FOUND
     assert "at revision 4" in str(raised.value)
     assert "at revision 7" in str(raised.value)
 
 
-def test_a_deleted_key_is_found_in_the_last_point_that_holds_it(place: Maintained) -> None:
-    points = place.catalogue().points
-    within = choose(place.repository(), points, "before-delete:goes")
+def test_a_deleted_key_is_found_in_the_last_point_that_holds_it(repo: MaintainedRepository) -> None:
+    points = repo.catalogue().points
+    within = choose(repo.repository(), points, "before-delete:goes")
     assert within.revision is not None
-    place.fade(points)
-    alone = choose(place.repository(), place.catalogue().points, "before-delete:goes")
+    repo.fade(points)
+    alone = choose(repo.repository(), repo.catalogue().points, "before-delete:goes")
     assert (alone.point.sequence, alone.revision) == (1, None)
 
 
-def test_a_look_into_a_faded_point_sees_its_own_revision_alone(place: Maintained) -> None:
-    place.fade(place.catalogue().points[2:3])
-    point = place.catalogue().points[2]
-    view = PointView(place.reader(point))
-    assert view.compact_revision == view.revision == facts_of(place.repository(), point).compact_revision
+def test_a_look_into_a_faded_point_sees_its_own_revision_alone(repo: MaintainedRepository) -> None:
+    repo.fade(repo.catalogue().points[2:3])
+    point = repo.catalogue().points[2]
+    view = PointView(repo.reader(point))
+    assert view.compact_revision == view.revision == facts_of(repo.repository(), point).compact_revision
     assert {record.key: record.main for record in view.alive(view.revision)} == {b"a": 9, b"b": 10}
     assert [(record.key, record.main) for record in view.records(b"a", b"b")] == [(b"a", 9)]
     assert view.newest(b"goes", view.revision) is None
     with pytest.raises(BackstayError) as raised:
-        plan_restore(place.reader(point), Path("/nowhere/x"), revision=view.revision - 1)
+        plan_restore(repo.reader(point), Path("/nowhere/x"), revision=view.revision - 1)
     assert raised.value.kind is errors.POINT_NOT_FOUND
 
 
-def test_faded_points_verify_up_to_rebuilt_after_their_history_is_gone(place: Maintained) -> None:
-    place.fade(place.catalogue().points)
-    place.pass_time(days=2)
-    assert place.sweep().removed
-    assert not histories(place)
-    repository, catalogue = place.repository(), place.catalogue()
+def test_faded_points_verify_up_to_rebuilt_after_their_history_is_gone(repo: MaintainedRepository) -> None:
+    repo.fade(repo.catalogue().points)
+    repo.pass_time(days=2)
+    assert repo.sweep().removed
+    assert not histories(repo)
+    repository, catalogue = repo.repository(), repo.catalogue()
     done = verify(
         repository, catalogue, catalogue.points, Level.REBUILT,
-        spill=place.spill, entropy=place.entropy, progress=SilentProgress(),
+        spill=repo.spill, entropy=repo.entropy, progress=SilentProgress(),
     )  # fmt: skip
     assert [each.reached for each in done.points] == [Level.REBUILT] * POINTS
     assert not done.findings
-    assert place.assert_all_restore() == POINTS
+    assert repo.assert_all_restore() == POINTS
 
 
-def test_history_comes_back_until_a_sweep_has_let_it_go(place: Maintained) -> None:
-    before = histories(place)
-    place.fade(place.catalogue().points)
-    assert len(place.recallable()) == POINTS
-    assert place.sweep().removed == 0
-    place.recall(place.catalogue().points)
-    assert faded(place) == []
-    assert place.assert_all_restore() == POINTS
-    place.pass_time(days=2)
-    assert place.sweep().removed == 0
-    assert histories(place) == before
-    place.fade(place.catalogue().points)
-    place.pass_time(days=2)
-    place.sweep()
-    assert place.recallable() == ()
+def test_history_comes_back_until_a_sweep_has_let_it_go(repo: MaintainedRepository) -> None:
+    before = histories(repo)
+    repo.fade(repo.catalogue().points)
+    assert len(repo.recallable()) == POINTS
+    assert repo.sweep().removed == 0
+    repo.recall(repo.catalogue().points)
+    assert faded(repo) == []
+    assert repo.assert_all_restore() == POINTS
+    repo.pass_time(days=2)
+    assert repo.sweep().removed == 0
+    assert histories(repo) == before
+    repo.fade(repo.catalogue().points)
+    repo.pass_time(days=2)
+    repo.sweep()
+    assert repo.recallable() == ()
     with pytest.raises(BackstayError) as raised:
-        undelete(place.repository(), place.catalogue(), place.catalogue().points, "x", place.writer, now=place.now)
+        undelete(repo.repository(), repo.catalogue(), repo.catalogue().points, "x", repo.writer, now=repo.now)
     assert raised.value.kind is errors.POINT_NOT_EXPIRED
 
 
-def test_an_early_merge_keeps_history_that_can_still_be_recovered(place: Maintained) -> None:
-    points = place.catalogue().points
-    place.fade(points)
-    place.expire(points[1:3])
-    assert place.merge().rows == 1
-    place.recall([*place.catalogue().points, *place.catalogue().expired])
-    assert faded(place) == []
-    assert place.assert_all_restore() == POINTS
+def test_an_early_merge_keeps_history_that_can_still_be_recovered(repo: MaintainedRepository) -> None:
+    points = repo.catalogue().points
+    repo.fade(points)
+    repo.expire(points[1:3])
+    assert repo.merge().rows == 1
+    repo.recall([*repo.catalogue().points, *repo.catalogue().expired])
+    assert faded(repo) == []
+    assert repo.assert_all_restore() == POINTS
 
 
 @pytest.mark.parametrize("why", ["held", "in use"])
-def test_a_held_point_and_one_in_use_keep_their_history(place: Maintained, why: str) -> None:
-    points = place.catalogue().points
+def test_a_held_point_and_one_in_use_keep_their_history(repo: MaintainedRepository, why: str) -> None:
+    points = repo.catalogue().points
     kept = {run.name for run in points[0].runs}
-    place.fade(points)
-    place.pass_time(days=2)
+    repo.fade(points)
+    repo.pass_time(days=2)
     if why == "held":
-        put_hold(place.repository(), points[:1], "why", None, place.writer, now=place.now, entropy=place.entropy)
-        place.sweep()
+        put_hold(repo.repository(), points[:1], "why", None, repo.writer, now=repo.now, entropy=repo.entropy)
+        repo.sweep()
     else:
-        with pinned(place.repository(), points[0], clock=place.clock, entropy=place.entropy):
-            place.sweep()
-    assert kept <= place.run_names()
-    assert histories(place) == {name for name in kept if "/history/" in name}
-    assert place.assert_all_restore() == POINTS
+        with pinned(repo.repository(), points[0], clock=repo.clock, entropy=repo.entropy):
+            repo.sweep()
+    assert kept <= repo.run_names()
+    assert histories(repo) == {name for name in kept if "/history/" in name}
+    assert repo.assert_all_restore() == POINTS
 
 
-def test_a_stolen_agents_key_cannot_let_the_history_go_that_the_policy_keeps(place: Maintained) -> None:
-    points = place.catalogue().points
-    place.fade(points)
-    place.pass_time(days=2)
+def test_a_stolen_agents_key_cannot_let_the_history_go_that_the_policy_keeps(repo: MaintainedRepository) -> None:
+    points = repo.catalogue().points
+    repo.fade(points)
+    repo.pass_time(days=2)
     with pytest.raises(BackstayError) as raised:
-        sweep(place.repository(), place.writer, clock=place.clock)
+        sweep(repo.repository(), repo.writer, clock=repo.clock)
     assert raised.value.kind is errors.RETENTION_REFUSED
     assert "lose their older revisions" in str(raised.value)
-    sweep(place.repository(), place.writer, clock=place.clock, policy=HOURLY, cluster="other")
-    assert {run.name for each in points for run in each.runs} <= place.run_names()
-    sweep(place.repository(), place.writer, clock=place.clock, policy=HOURLY, cluster="prod")
+    sweep(repo.repository(), repo.writer, clock=repo.clock, policy=HOURLY, cluster="other")
+    assert {run.name for each in points for run in each.runs} <= repo.run_names()
+    sweep(repo.repository(), repo.writer, clock=repo.clock, policy=HOURLY, cluster="prod")
     wanted = {run.name for each in points[-2:] for run in each.of_kind(ObjectClass.HISTORY)}
-    assert histories(place) == wanted
+    assert histories(repo) == wanted
 
 
-def test_a_sweep_commit_alone_deletes_nothing_that_the_policy_keeps(place: Maintained) -> None:
-    points = place.catalogue().points
-    every = histories(place)
-    _declare(place, Sweep((), tuple(sorted(every)), None))
-    assert faded(place) == [1, 2, 3, 4]
-    place.pass_time(days=2)
-    sweep(place.repository(), place.writer, clock=place.clock, policy=HOURLY, cluster="prod")
-    assert histories(place) == {run.name for each in points[-2:] for run in each.of_kind(ObjectClass.HISTORY)}
+def test_a_sweep_commit_alone_deletes_nothing_that_the_policy_keeps(repo: MaintainedRepository) -> None:
+    points = repo.catalogue().points
+    every = histories(repo)
+    _declare(repo, Sweep((), tuple(sorted(every)), None))
+    assert faded(repo) == [1, 2, 3, 4]
+    repo.pass_time(days=2)
+    sweep(repo.repository(), repo.writer, clock=repo.clock, policy=HOURLY, cluster="prod")
+    assert histories(repo) == {run.name for each in points[-2:] for run in each.of_kind(ObjectClass.HISTORY)}
 
 
-def _declare(place: Maintained, change: Sweep) -> Manifest:
-    lineage = read_catalogue(place.repository()).lineages[0]
+def _declare(repo: MaintainedRepository, change: Sweep) -> Manifest:
+    lineage = read_catalogue(repo.repository()).lineages[0]
     return commit_change(
-        place.repository(), change, place.writer, lineage=lineage.id, cluster="prod", since=lineage.last, now=place.now
+        repo.repository(), change, repo.writer, lineage=lineage.id, cluster="prod", since=lineage.last, now=repo.now
     )  # fmt: skip
 
 
-def test_a_recall_of_history_that_is_gone_leaves_the_points_as_they_were(place: Maintained) -> None:
-    points = place.catalogue().points
-    place.fade(points)
-    place.pass_time(days=2)
-    place.sweep()
-    assert not histories(place)
-    Forger(place, place.writer).recall(points)
-    for point in place.catalogue().points:
-        reader = place.reader(point)
+def test_a_recall_of_history_that_is_gone_leaves_the_points_as_they_were(repo: MaintainedRepository) -> None:
+    points = repo.catalogue().points
+    repo.fade(points)
+    repo.pass_time(days=2)
+    repo.sweep()
+    assert not histories(repo)
+    Forger(repo, repo.writer).recall(points)
+    for point in repo.catalogue().points:
+        reader = repo.reader(point)
         assert reader.manifest.is_state_only
-        assert sorted(record.element for record in reader.everything()) == place.states[point.id]
+        assert sorted(record.element for record in reader.everything()) == repo.states[point.id]
 
 
-def test_a_point_that_has_lost_a_part_of_its_history_gives_back_its_own_revision(place: Maintained) -> None:
-    points = place.catalogue().points
+def test_a_point_that_has_lost_a_part_of_its_history_gives_back_its_own_revision(repo: MaintainedRepository) -> None:
+    points = repo.catalogue().points
     lost = points[-1].of_kind(ObjectClass.HISTORY)[0].name
     assert len(points[-1].of_kind(ObjectClass.HISTORY)) > 1
-    _declare(place, Sweep((), (lost,), None))
-    Forger(place, place.writer).recall(points)
-    assert faded(place) == []
-    assert place.assert_all_restore() == POINTS
-    place.store.delete(lost)
-    for point in place.catalogue().points:
-        reader = place.reader(point)
+    _declare(repo, Sweep((), (lost,), None))
+    Forger(repo, repo.writer).recall(points)
+    assert faded(repo) == []
+    assert repo.assert_all_restore() == POINTS
+    repo.store.delete(lost)
+    for point in repo.catalogue().points:
+        reader = repo.reader(point)
         has_lost = lost in {run.name for run in point.of_kind(ObjectClass.HISTORY)}
         assert reader.manifest.is_state_only is has_lost
         assert sorted(record.element for record in reader.everything()) == (
-            place.states[point.id] if has_lost else place.held[point.id][0]
+            repo.states[point.id] if has_lost else repo.held[point.id][0]
         )

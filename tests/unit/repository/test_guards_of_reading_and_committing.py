@@ -24,30 +24,30 @@ from backstay.repository.repository import Repository, new_epoch
 from backstay.repository.run.reader import WINDOW_BYTES, RunReader
 from backstay.repository.trust.documents import TrustedRecipient
 from backstay.values import Revision
-from tests.support.backing_up import Cluster, Place, small_history
+from tests.support.backing_up import Cluster, SampleRepository, small_history
 from tests.support.overtaking import OvertakingStore
-from tests.support.retaining import Maintained
+from tests.support.retaining import MaintainedRepository
 
 
 @pytest.fixture
-def place(tmp_path: Path) -> Maintained:
+def repo(tmp_path: Path) -> MaintainedRepository:
     """Four points, the second of them merged into its neighbour."""
-    place, cluster = Maintained(spill=tmp_path), Cluster()
+    repo, cluster = MaintainedRepository(spill=tmp_path), Cluster()
     for number in range(4):
         cluster.put(b"a", b"%d" % number)
         cluster.put(b"a", b"%d again" % number)
-        place.back_up(cluster)
-    place.expire(place.catalogue().points[1:2])
-    assert place.merge().rows
-    return place
+        repo.back_up(cluster)
+    repo.expire(repo.catalogue().points[1:2])
+    assert repo.merge().rows
+    return repo
 
 
 @pytest.mark.parametrize("read", [PointReader.everything, PointReader.state])
 def test_records_that_differ_from_what_was_backed_up_are_refused(
     read: Callable[[PointReader], Iterator[StoredRecord]], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    place = Place()
-    point = place.back_up(small_history()).manifest
+    repo = SampleRepository()
+    point = repo.back_up(small_history()).manifest
     original = RunReader.records
 
     def altered(reader: RunReader) -> Iterator[StoredRecord]:
@@ -55,17 +55,17 @@ def test_records_that_differ_from_what_was_backed_up_are_refused(
         yield first._replace(value=first.value + b"\0")
         yield from others
 
-    assert list(read(place.reader(point)))
+    assert list(read(repo.reader(point)))
     monkeypatch.setattr(RunReader, "records", altered)
     with pytest.raises(BackstayError) as raised:
-        list(read(place.reader(point)))
+        list(read(repo.reader(point)))
     assert raised.value.kind is errors.POINT_UNPROVEN
 
 
 @pytest.mark.parametrize("changed", [{"state_digest": "0" * 64}, {"revision": Revision(3)}], ids=["state", "revision"])
 def test_runs_that_end_elsewhere_than_their_point_are_refused(changed: dict[str, Any]) -> None:
-    place = Place()
-    reader = place.reader(place.back_up(small_history()).manifest)
+    repo = SampleRepository()
+    reader = repo.reader(repo.back_up(small_history()).manifest)
     assert reader.chain()
     reader.facts = replace(reader.facts, **changed)
     with pytest.raises(BackstayError) as raised:
@@ -74,13 +74,13 @@ def test_runs_that_end_elsewhere_than_their_point_are_refused(changed: dict[str,
 
 
 def test_a_chain_whose_runs_are_missing_doubled_or_in_another_order_is_refused() -> None:
-    place, cluster = Place(), small_history()
+    repo, cluster = SampleRepository(), small_history()
     for number in range(3):
         cluster.put(b"a", b"%d" % number)
-        place.back_up(cluster)
-    point = place.catalogue().points[-1]
+        repo.back_up(cluster)
+    point = repo.catalogue().points[-1]
     base, first, second = point.of_kind(ObjectClass.BASE, ObjectClass.STATE)
-    reader = place.reader(point)
+    reader = repo.reader(point)
     assert len(reader.chain()) == 3
     wrong = {
         (first, second): "begins at revision",
@@ -118,8 +118,8 @@ BASE, STATE = ObjectClass.BASE, ObjectClass.STATE
 def test_the_runs_of_a_point_are_one_chain_up_to_its_state(
     runs: list[tuple[ObjectClass, int, int, str, str]], is_whole: bool
 ) -> None:
-    place = Place()
-    reader = place.reader(place.back_up(small_history()).manifest)
+    repo = SampleRepository()
+    reader = repo.reader(repo.back_up(small_history()).manifest)
     reader.facts = replace(reader.facts, revision=9, state_digest="end")
     names_of = ("kind", "start", "end", "before", "after")
     chain: Any = [
@@ -135,40 +135,40 @@ def test_the_runs_of_a_point_are_one_chain_up_to_its_state(
 
 def test_a_point_of_many_runs_is_read_in_smaller_parts() -> None:
     """Each run is open at once, and their windows must fit into memory."""
-    place = Place()
-    repository, point = place.repository(), place.back_up(small_history()).manifest
+    repo = SampleRepository()
+    repository, point = repo.repository(), repo.back_up(small_history()).manifest
     windows = [PointReader(repository, replace(point, runs=point.runs[:1] * count))._window for count in (1, 24, 9999)]
     assert windows == [WINDOW_BYTES, 2 << 20, 256 << 10]
 
 
 def test_the_newest_record_of_a_key_is_that_of_the_point() -> None:
-    place, cluster = Place(), Cluster()
+    repo, cluster = SampleRepository(), Cluster()
     for key in (b"kept", b"deleted", b"vanished"):
         cluster.put(key, b"1")
-    place.back_up(cluster)
+    repo.back_up(cluster)
     cluster.put(b"kept", b"2")
     cluster.delete(b"vanished")
     cluster.compact(cluster.revision)
-    place.back_up(cluster)
+    repo.back_up(cluster)
     cluster.delete(b"deleted")
-    reader = place.reader(place.back_up(cluster).manifest)
+    reader = repo.reader(repo.back_up(cluster).manifest)
     newest = reader.newest(b"kept")
     assert newest is not None and newest.value == next(each.value for each in reader.state() if each.key == b"kept")
     assert [reader.newest(key) for key in (b"deleted", b"vanished", b"never")] == [None] * 3
 
 
 def test_a_run_of_another_lineage_is_refused() -> None:
-    place = Place()
-    reader = place.reader(place.back_up(small_history()).manifest)
+    repo = SampleRepository()
+    reader = repo.reader(repo.back_up(small_history()).manifest)
     reader.manifest = replace(reader.manifest, lineage="0123456789abcdef")
     with pytest.raises(BackstayError) as raised:
         reader.run(reader.manifest.runs[0])
     assert raised.value.kind is errors.CHAIN_BROKEN
 
 
-def test_a_merged_run_stands_only_for_the_row_that_it_replaces(place: Maintained) -> None:
-    (lineage,) = read_catalogue(place.repository()).lineages
-    stored = stored_runs(place.repository())
+def test_a_merged_run_stands_only_for_the_row_that_it_replaces(repo: MaintainedRepository) -> None:
+    (lineage,) = read_catalogue(repo.repository()).lineages
+    stored = stored_runs(repo.repository())
     (row,) = rows_of(lineage.manifests)
     point = next(each for each in lineage.states.points if row.run.name in each.replaced)
     assert [run.name for run in replaced_by(row, point, stored, ())] == list(row.row.replaces)
@@ -176,9 +176,9 @@ def test_a_merged_run_stands_only_for_the_row_that_it_replaces(place: Maintained
     assert replaced_by(forged, point, stored, ()) == ()
 
 
-def test_lost_history_is_distinguished_from_dropped_history(place: Maintained) -> None:
-    point = place.catalogue().points[0]
-    stored = stored_runs(place.repository())
+def test_lost_history_is_distinguished_from_dropped_history(repo: MaintainedRepository) -> None:
+    point = repo.catalogue().points[0]
+    stored = stored_runs(repo.repository())
     without = {name: size for name, size in stored.items() if "/history/" not in name}
     assert without != stored
     assert not as_stored(point, without).is_state_only
@@ -190,26 +190,26 @@ def test_a_writer_that_always_loses_the_race_ends_with_commit_lost(tmp_path: Pat
     """Each time it has found a free number, a backup takes it."""
 
     store, cluster = OvertakingStore(), Cluster()
-    place = Maintained(store=store, spill=tmp_path)
+    repo = MaintainedRepository(store=store, spill=tmp_path)
     cluster.put(b"a", b"1")
-    point = place.back_up(cluster).manifest
-    store.before = lambda: place.back_up(cluster)
+    point = repo.back_up(cluster).manifest
+    store.before = lambda: repo.back_up(cluster)
     with pytest.raises(BackstayError) as raised:
-        place.expire([point])
+        repo.expire([point])
     assert (raised.value.kind, store.commits) == (errors.COMMIT_LOST, ATTEMPTS)
     store.before = None
-    assert place.assert_all_restore() == 1 + ATTEMPTS
+    assert repo.assert_all_restore() == 1 + ATTEMPTS
 
 
 def test_a_point_names_the_slots_that_open_each_of_its_runs(tmp_path: Path) -> None:
     """Its base may be sealed with the key of an earlier day; the emergency kit holds what the point names."""
-    place, cluster = Maintained(spill=tmp_path), small_history()
-    place.back_up(cluster)
-    place.epoch = new_epoch(place.now, place.entropy)
+    repo, cluster = MaintainedRepository(spill=tmp_path), small_history()
+    repo.back_up(cluster)
+    repo.epoch = new_epoch(repo.now, repo.entropy)
     cluster.put(b"a", b"later")
-    place.back_up(cluster)
-    point = place.catalogue().points[-1]
-    headers = [decode_header(b"".join(place.store.get(run.name, length=HEADER_SIZE)), "it") for run in point.runs]
+    repo.back_up(cluster)
+    point = repo.catalogue().points[-1]
+    headers = [decode_header(b"".join(repo.store.get(run.name, length=HEADER_SIZE)), "it") for run in point.runs]
     epochs = {header.epoch for header in headers}
     assert len(epochs) == 2
     assert {names.slot_epoch(slot.name) for slot in point.slots} == epochs
@@ -217,8 +217,8 @@ def test_a_point_names_the_slots_that_open_each_of_its_runs(tmp_path: Path) -> N
 
 def test_a_recipient_of_a_newer_release_ends_a_backup_and_is_not_left_out(monkeypatch: pytest.MonkeyPatch) -> None:
     """A dead key service may be left out until the next backup; anybody else could never read this one."""
-    place, original = Place(), Repository.wrap
-    left_out = place.repository().trust.recipients[0]
+    repo, original = SampleRepository(), Repository.wrap
+    left_out = repo.repository().trust.recipients[0]
 
     def wrap(repository: Repository, key: EpochKey, recipient: TrustedRecipient) -> bytes:
         if recipient == left_out:
@@ -227,25 +227,25 @@ def test_a_recipient_of_a_newer_release_ends_a_backup_and_is_not_left_out(monkey
 
     monkeypatch.setattr(Repository, "wrap", wrap)
     with pytest.raises(BackstayError) as raised:
-        place.back_up(small_history())
+        repo.back_up(small_history())
     assert raised.value.kind is errors.REPOSITORY_NEWER
 
 
 def test_only_revisions_above_the_compacted_one_count_as_proven() -> None:
-    place, cluster = Place(), small_history()
-    point = place.back_up(cluster).manifest
+    repo, cluster = SampleRepository(), small_history()
+    point = repo.back_up(cluster).manifest
     mains = {int.from_bytes(key[:8], "big") for key, _ in cluster.elements()}
     assert cluster.compact_revision in mains
-    assert place.reader(point).proven_revisions() == len([each for each in mains if each > cluster.compact_revision])
-    place, whole = Place(), Cluster()
+    assert repo.reader(point).proven_revisions() == len([each for each in mains if each > cluster.compact_revision])
+    repo, whole = SampleRepository(), Cluster()
     for number in range(3):
         whole.put(b"a", b"%d" % number)
-    assert place.reader(place.back_up(whole).manifest).proven_revisions() == 3
+    assert repo.reader(repo.back_up(whole).manifest).proven_revisions() == 3
 
 
 def test_entries_and_digests_that_differ_from_the_backup_are_refused() -> None:
-    place = Place()
-    reader = place.reader(place.back_up(small_history()).manifest)
+    repo = SampleRepository()
+    reader = repo.reader(repo.back_up(small_history()).manifest)
     facts = reader.facts
     reader.require_digest(facts.records_digest)
     assert list(reader.entries())
@@ -253,7 +253,7 @@ def test_entries_and_digests_that_differ_from_the_backup_are_refused() -> None:
     for refused in (
         lambda: next(reader.entries()),
         lambda: reader.require_digest(facts.state_digest),
-        lambda: PointReader(place.repository(), without_history(reader.manifest)).require_digest(facts.records_digest),
+        lambda: PointReader(repo.repository(), without_history(reader.manifest)).require_digest(facts.records_digest),
     ):
         with pytest.raises(BackstayError) as raised:
             refused()

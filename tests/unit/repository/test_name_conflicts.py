@@ -8,22 +8,22 @@ import pytest
 
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.points.name_conflicts import conflicting_clusters
-from tests.support.backing_up import Place, small_history
+from tests.support.backing_up import SampleRepository, small_history
 
 
 def told(clusters: str, *, pause: timedelta = timedelta(0), readable: bool = True) -> str:
     """What is said of points of these clusters, a letter each, and of another one after a pause; `-` is a point without an id."""
-    place, cluster = Place(), small_history()
+    repo, cluster = SampleRepository(), small_history()
     for each in clusters:
         if each == "|":
-            place.now += pause
+            repo.now += pause
             continue
-        place.described = {"kind": "etcd", "endpoint": f"http://{each}:2379"} | (
+        repo.described = {"kind": "etcd", "endpoint": f"http://{each}:2379"} | (
             {} if each == "-" else {"cluster": each}
         )
-        place.back_up(cluster)
-        place.memory = None
-    repository = place.repository(readable=readable)
+        repo.back_up(cluster)
+        repo.memory = None
+    repository = repo.repository(readable=readable)
     return conflicting_clusters(repository, read_catalogue(repository).points)
 
 

@@ -12,7 +12,7 @@ from backstay.repository.lineage.newest import read_newest
 from backstay.repository.points.candidates import read_candidates
 from backstay.repository.points.choosing import choose
 from backstay.repository.repository import open_repository
-from tests.support.backing_up import Cluster, Place
+from tests.support.backing_up import Cluster, SampleRepository
 from tests.support.memory_store import MemoryStore
 from tests.support.metered_store import MeteredStore
 
@@ -24,20 +24,20 @@ def few_are_read(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(newest, "MOST_READ", MOST)
 
 
-def with_backups(count: int) -> Place:
-    place, cluster = Place(), Cluster()
+def with_backups(count: int) -> SampleRepository:
+    repo, cluster = SampleRepository(), Cluster()
     for number in range(count):
         cluster.put(b"a", b"%d" % number)
-        place.back_up(cluster)
-    return place
+        repo.back_up(cluster)
+    return repo
 
 
-def reads(place: Place, at: str) -> int:
+def reads(repo: SampleRepository, at: str) -> int:
     """How many objects are read to find the backup `at`."""
-    store = MeteredStore(place.store, SystemClock())
-    repository = open_repository(store, (place.operator,))
+    store = MeteredStore(repo.store, SystemClock())
+    repository = open_repository(store, (repo.operator,))
     before = store.usage()["get"].calls
-    assert read_candidates(repository, at, "prod").points[-1].sequence == len(place.catalogue().points)
+    assert read_candidates(repository, at, "prod").points[-1].sequence == len(repo.catalogue().points)
     return store.usage()["get"].calls - before
 
 
@@ -48,8 +48,8 @@ def test_the_newest_backup_takes_the_same_number_of_reads_however_many_there_are
 
 
 def test_the_same_backup_is_found_as_in_the_whole_catalogue() -> None:
-    place = with_backups(2 * MOST)
-    repository = place.repository()
+    repo = with_backups(2 * MOST)
+    repository = repo.repository()
     found = read_newest(repository, "")
     assert found is not None
     whole = read_catalogue(repository)
@@ -57,16 +57,16 @@ def test_the_same_backup_is_found_as_in_the_whole_catalogue() -> None:
 
 
 def test_damage_of_a_manifest_that_is_read_leaves_the_decision_to_the_whole_catalogue() -> None:
-    place = with_backups(2 * MOST)
-    name = place.catalogue().points[-2].where
-    assert isinstance(place.store, MemoryStore)
-    place.store.put(name, b"{}\n{}\n", create_only=False)
-    assert read_newest(place.repository(), "") is None
+    repo = with_backups(2 * MOST)
+    name = repo.catalogue().points[-2].where
+    assert isinstance(repo.store, MemoryStore)
+    repo.store.put(name, b"{}\n{}\n", create_only=False)
+    assert read_newest(repo.repository(), "") is None
 
 
 def test_a_missing_manifest_is_noticed_although_it_is_not_read() -> None:
-    place = with_backups(2 * MOST)
-    lineage = place.catalogue().points[0].lineage
-    place.store.delete(names.manifest(lineage, 2))
-    assert read_newest(place.repository(), "") is None
-    assert read_candidates(place.repository(), "latest", "").damage
+    repo = with_backups(2 * MOST)
+    lineage = repo.catalogue().points[0].lineage
+    repo.store.delete(names.manifest(lineage, 2))
+    assert read_newest(repo.repository(), "") is None
+    assert read_candidates(repo.repository(), "latest", "").damage

@@ -19,33 +19,33 @@ from backstay.repository.retention.lease import TTL, break_lease, lease_state, m
 from backstay.repository.retention.pins import RENEWED_AFTER, Pin, pinned, pinned_points, remove_stale_pins
 from tests.support.backing_up import SetClock, entropy_of, small_history
 from tests.support.memory_store import MemoryStore
-from tests.support.retaining import Maintained
+from tests.support.retaining import MaintainedRepository
 
 
-def two_points(directory: Path) -> Maintained:
-    place, cluster = Maintained(spill=directory), small_history()
-    place.back_up(cluster)
+def two_points(directory: Path) -> MaintainedRepository:
+    repo, cluster = MaintainedRepository(spill=directory), small_history()
+    repo.back_up(cluster)
     cluster.put(b"a", b"later")
-    place.back_up(cluster, rule=BaseRule(timedelta(0)))
-    return place
+    repo.back_up(cluster, rule=BaseRule(timedelta(0)))
+    return repo
 
 
 def test_a_running_restore_finishes_although_everything_expires(tmp_path: Path) -> None:
-    place = two_points(tmp_path)
-    point, _ = place.catalogue().points
-    with pinned(place.repository(), point, clock=place.clock, entropy=place.entropy) as pin:
-        records = PointReader(place.repository(), point).everything()
+    repo = two_points(tmp_path)
+    point, _ = repo.catalogue().points
+    with pinned(repo.repository(), point, clock=repo.clock, entropy=repo.entropy) as pin:
+        records = PointReader(repo.repository(), point).everything()
         found = [next(records)]
-        place.expire(place.catalogue().points)
+        repo.expire(repo.catalogue().points)
         for _ in range(30):
-            place.pass_time(hours=1)
+            repo.pass_time(hours=1)
             pin.renew()
-            assert point.id not in place.sweep().points
+            assert point.id not in repo.sweep().points
         found += records
-        assert sorted(each.element for each in found) == place.held[point.id][0]
-    assert point.id in place.sweep().points
-    assert not place.store.list("pins/")
-    assert not {run.name for run in point.runs} & place.run_names()
+        assert sorted(each.element for each in found) == repo.held[point.id][0]
+    assert point.id in repo.sweep().points
+    assert not repo.store.list("pins/")
+    assert not {run.name for run in point.runs} & repo.run_names()
 
 
 def test_a_pin_that_comes_between_a_sweep_and_its_deletions_is_respected_or_refused(tmp_path: Path) -> None:
@@ -53,21 +53,21 @@ def test_a_pin_that_comes_between_a_sweep_and_its_deletions_is_respected_or_refu
     from tests.support.maintenance_events import StoreWithEvents, nothing
     from tests.support.retaining import copied
 
-    place, cluster = Maintained(spill=tmp_path), small_history()
-    place.back_up(cluster)
-    place.pass_time(days=40)  # so that the key of the first point is nobody else's and may go with it
-    place.epoch = new_epoch(place.now, place.entropy)
-    place.back_up(cluster, rule=BaseRule(timedelta(0)))
-    point, _ = place.catalogue().points
-    place.expire([point])
-    place.pass_time(hours=25)
-    original = place.store
-    counting = StoreWithEvents(copied(original, place.clock), 0, nothing)
-    place.sweep(counting)  # type: ignore[arg-type]
+    repo, cluster = MaintainedRepository(spill=tmp_path), small_history()
+    repo.back_up(cluster)
+    repo.pass_time(days=40)  # so that the key of the first point is nobody else's and may go with it
+    repo.epoch = new_epoch(repo.now, repo.entropy)
+    repo.back_up(cluster, rule=BaseRule(timedelta(0)))
+    point, _ = repo.catalogue().points
+    repo.expire([point])
+    repo.pass_time(hours=25)
+    original = repo.store
+    counting = StoreWithEvents(copied(original, repo.clock), 0, nothing)
+    repo.sweep(counting)  # type: ignore[arg-type]
     outcomes = set()
     for at in range(1, counting.calls + 1):
-        place.store = copied(original, place.clock)
-        held = pinned(place.repository(), point, clock=place.clock, entropy=place.entropy)
+        repo.store = copied(original, repo.clock)
+        held = pinned(repo.repository(), point, clock=repo.clock, entropy=repo.entropy)
         read: list[str] = []
 
         def begin(held=held, read=read) -> None:  # type: ignore[no-untyped-def]
@@ -79,11 +79,11 @@ def test_a_pin_that_comes_between_a_sweep_and_its_deletions_is_respected_or_refu
             else:
                 read.append("pinned")
 
-        place.sweep(StoreWithEvents(place.store, at, begin))  # type: ignore[arg-type]
+        repo.sweep(StoreWithEvents(repo.store, at, begin))  # type: ignore[arg-type]
         if read == ["pinned"]:
-            place.sweep()
-            records = PointReader(place.opened(), point).everything()
-            assert sorted(each.element for each in records) == place.held[point.id][0], at
+            repo.sweep()
+            records = PointReader(repo.opened(), point).everything()
+            assert sorted(each.element for each in records) == repo.held[point.id][0], at
             held.__exit__(None, None, None)
         outcomes |= set(read)
     assert outcomes == {"pinned", "refused"}
@@ -91,28 +91,28 @@ def test_a_pin_that_comes_between_a_sweep_and_its_deletions_is_respected_or_refu
 
 def test_a_maintainer_whose_clock_is_ahead_takes_nothing_before_its_time(tmp_path: Path) -> None:
     """The age of an object must not be computed from two different clocks."""
-    place = two_points(tmp_path)
-    point, other = place.catalogue().points
-    place.expire([point, other])
-    Pin(place.store, point.id, place.clock, place.entropy)
+    repo = two_points(tmp_path)
+    point, other = repo.catalogue().points
+    repo.expire([point, other])
+    Pin(repo.store, point.id, repo.clock, repo.entropy)
     ahead = SetClock()
-    ahead.time = place.now + timedelta(days=400)
-    opened = place.opened(readable=False)
-    assert sweep(opened, place.writer, clock=ahead, allow_many=True).removed == 0
-    assert sweep(opened, place.writer, clock=ahead, allow_many=True, grace=timedelta(0)).points == (other.id,)
+    ahead.time = repo.now + timedelta(days=400)
+    opened = repo.opened(readable=False)
+    assert sweep(opened, repo.writer, clock=ahead, allow_many=True).removed == 0
+    assert sweep(opened, repo.writer, clock=ahead, allow_many=True, grace=timedelta(0)).points == (other.id,)
 
 
 def test_a_pin_ends_by_itself_and_is_swept_away(tmp_path: Path) -> None:
-    place = two_points(tmp_path)
-    point = place.catalogue().points[0]
-    place.pass_time(minutes=1)
-    Pin(place.store, point.id, place.clock, place.entropy)  # of somebody who is killed
-    assert pinned_points(place.store, place.now) == {point.id}
-    place.pass_time(minutes=16)
-    assert not pinned_points(place.store, place.now)
-    assert remove_stale_pins(place.store, place.now) == 0
-    place.pass_time(hours=1)
-    assert remove_stale_pins(place.store, place.now) == 1
+    repo = two_points(tmp_path)
+    point = repo.catalogue().points[0]
+    repo.pass_time(minutes=1)
+    Pin(repo.store, point.id, repo.clock, repo.entropy)  # of somebody who is killed
+    assert pinned_points(repo.store, repo.now) == {point.id}
+    repo.pass_time(minutes=16)
+    assert not pinned_points(repo.store, repo.now)
+    assert remove_stale_pins(repo.store, repo.now) == 0
+    repo.pass_time(hours=1)
+    assert remove_stale_pins(repo.store, repo.now) == 1
 
 
 @pytest.mark.parametrize("failure", [errors.STORAGE_READ_ONLY, errors.STORAGE_FAILED, errors.BLOB_EXISTS])
@@ -123,13 +123,13 @@ def test_a_read_only_repository_is_restored_without_a_pin(failure: errors.ErrorK
         def put(self, name: str, content: Content, *, create_only: bool = True) -> int:
             raise failure.error("it takes nothing")
 
-    place = two_points(tmp_path)
-    point = place.catalogue().points[0]
-    repository = place.opened(Closed(place.store))
-    with pinned(repository, point, clock=place.clock, entropy=place.entropy) as pin:
+    repo = two_points(tmp_path)
+    point = repo.catalogue().points[0]
+    repository = repo.opened(Closed(repo.store))
+    with pinned(repository, point, clock=repo.clock, entropy=repo.entropy) as pin:
         assert not pin.is_put
         pin.renew()
-    assert not place.store.list("pins/")
+    assert not repo.store.list("pins/")
 
 
 @pytest.mark.parametrize("failure", [errors.STORAGE_FULL, errors.STORAGE_UNREACHABLE])

@@ -10,10 +10,10 @@ from backstay.errors import BackstayError
 from backstay.repository.retention.room import PIECE_BYTES, PIECES, keep_room, with_room
 from tests.support.backing_up import Cluster
 from tests.support.memory_store import MemoryStore
-from tests.support.retaining import GRACE, Maintained
+from tests.support.retaining import GRACE, MaintainedRepository
 
 
-class Limited(MemoryStore):
+class QuotaStore(MemoryStore):
     """A storage of `limit` bytes; 0 is none."""
 
     limit = 0
@@ -32,9 +32,9 @@ class Limited(MemoryStore):
 @pytest.mark.parametrize("has_room", [True, False], ids=["with room", "of an older release"])
 def test_marks_and_a_sweep_find_room_on_a_full_storage(has_room: bool) -> None:
     """Both commands must write before they can delete."""
-    store, cluster = Limited(), Cluster()
-    place = Maintained(store=store)
-    store.clock = place.clock
+    store, cluster = QuotaStore(), Cluster()
+    repo = MaintainedRepository(store=store)
+    store.clock = repo.clock
     if has_room:
         keep_room(store)
     else:
@@ -43,20 +43,20 @@ def test_marks_and_a_sweep_find_room_on_a_full_storage(has_room: bool) -> None:
     points = []
     for number in range(6):
         cluster.put(b"a%d" % number, bytes(2000))
-        points.append(place.back_up(cluster))
+        points.append(repo.back_up(cluster))
     store.limit = store.used
     with pytest.raises(BackstayError, match="cannot write"):
-        place.back_up(cluster)
-    place.expire([point.manifest for point in points[:3]])
-    place.pass_time(hours=GRACE.total_seconds() / 3600 + 1)
+        repo.back_up(cluster)
+    repo.expire([point.manifest for point in points[:3]])
+    repo.pass_time(hours=GRACE.total_seconds() / 3600 + 1)
     store.limit = max(store.limit, store.used)
-    assert place.sweep().points
+    assert repo.sweep().points
     assert store.used < store.limit
-    place.assert_all_restore()
+    repo.assert_all_restore()
 
 
 def test_room_is_only_given_for_a_full_storage_and_as_little_as_possible() -> None:
-    store = Limited()
+    store = QuotaStore()
     keep_room(store)
     keep_room(store)
     assert store.used == PIECES * PIECE_BYTES

@@ -16,7 +16,7 @@ from backstay.repository.compression import LARGEST_CONTENT
 from backstay.repository.points import writing
 from backstay.repository.records import BucketElement, StoredRecord, digest_of, record_digest, record_of
 from backstay.repository.run.rows import decode_entries, decode_rows, encode_entries, encode_rows
-from tests.support.backing_up import Cluster, Place
+from tests.support.backing_up import Cluster, SampleRepository
 
 PUT = record_of(*encode_record(Record(RevisionKey(2, 0), KeyValue(b"a", 2, 2, 1, b"1"))))
 DELETION = record_of(*encode_record(Record(RevisionKey(5, 0, True), KeyValue(b"a"))))
@@ -113,23 +113,23 @@ def test_a_key_longer_than_its_frame_is_damage() -> None:
 
 
 def test_a_value_that_no_reader_would_take_is_refused_before_there_is_a_point(tmp_path: Path) -> None:
-    place, cluster = Place(spill=tmp_path), Cluster()
+    repo, cluster = SampleRepository(spill=tmp_path), Cluster()
     cluster.put(b"huge", bytes(LARGEST_CONTENT))
     with pytest.raises(BackstayError) as raised:
-        place.back_up(cluster)
+        repo.back_up(cluster)
     assert raised.value.kind is errors.RECORD_TOO_LARGE
-    assert place.catalogue().points == ()
+    assert repo.catalogue().points == ()
 
 
 def test_more_vanished_keys_than_a_run_can_name_make_a_base(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(writing, "_MOST_VANISHED", 2)
-    place, cluster = Place(), Cluster()
+    repo, cluster = SampleRepository(), Cluster()
     for each in (b"a", b"b", b"c", b"d"):
         cluster.put(each, b"1")
-    place.back_up(cluster)
+    repo.back_up(cluster)
     cluster.delete(b"a", b"b", b"c")
     cluster.put(b"e", b"1")
     cluster.compact(cluster.revision)
-    point = place.back_up(cluster)
+    point = repo.back_up(cluster)
     assert "3 keys were deleted" in point.base_reason
-    assert place.live(point.manifest) == cluster.live()
+    assert repo.live(point.manifest) == cluster.live()

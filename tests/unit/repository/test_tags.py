@@ -9,41 +9,41 @@ from backstay.crypto.signing import SigningKey
 from backstay.errors import BackstayError
 from backstay.repository.notes.tags import put_tag, read_tags, require_tag
 from backstay.repository.points.choosing import choose
-from tests.support.backing_up import Cluster, Place
+from tests.support.backing_up import Cluster, SampleRepository
 
 
 @pytest.fixture
-def place() -> Place:
-    place, cluster = Place(), Cluster()
+def repo() -> SampleRepository:
+    repo, cluster = SampleRepository(), Cluster()
     for _ in range(3):
         cluster.put(b"a", b"1")
-        place.back_up(cluster)
-    return place
+        repo.back_up(cluster)
+    return repo
 
 
-def test_a_tag_names_the_newest_point_that_has_it(place: Place) -> None:
-    repository, points = place.repository(), place.catalogue().points
-    put_tag(repository, [points[0]], "pre-upgrade", place.writer, now=place.now, entropy=place.entropy)
+def test_a_tag_names_the_newest_point_that_has_it(repo: SampleRepository) -> None:
+    repository, points = repo.repository(), repo.catalogue().points
+    put_tag(repository, [points[0]], "pre-upgrade", repo.writer, now=repo.now, entropy=repo.entropy)
     assert choose(repository, points, "pre-upgrade").point == points[0]
-    put_tag(repository, [points[1]], "pre-upgrade", place.writer, now=place.now, entropy=place.entropy)
+    put_tag(repository, [points[1]], "pre-upgrade", repo.writer, now=repo.now, entropy=repo.entropy)
     assert choose(repository, points, "pre-upgrade").point == points[1]
     assert choose(repository, points[:1], "pre-upgrade").point == points[0]
-    assert [tag.by for tag in read_tags(place.repository(readable=False))] == ["host", "host"]
-    put_tag(repository, points, "all", place.writer, now=place.now, entropy=place.entropy)
+    assert [tag.by for tag in read_tags(repo.repository(readable=False))] == ["host", "host"]
+    put_tag(repository, points, "all", repo.writer, now=repo.now, entropy=repo.entropy)
     assert choose(repository, points, "all").point == points[-1]
 
 
-def test_tags_of_an_untrusted_writer_are_ignored(place: Place) -> None:
-    repository, points = place.repository(), place.catalogue().points
-    stranger = SigningKey(place.entropy(32))
+def test_tags_of_an_untrusted_writer_are_ignored(repo: SampleRepository) -> None:
+    repository, points = repo.repository(), repo.catalogue().points
+    stranger = SigningKey(repo.entropy(32))
     with pytest.raises(BackstayError) as raised:
-        put_tag(repository, points[:1], "mine", stranger, now=place.now, entropy=place.entropy)
+        put_tag(repository, points[:1], "mine", stranger, now=repo.now, entropy=repo.entropy)
     assert raised.value.kind is errors.SIGNING_KEY_INVALID
-    put_tag(repository, points[:1], "ours", place.writer, now=place.now, entropy=place.entropy)
-    name = next(blob.name for blob in place.store.list("tags/"))
-    data = b"".join(place.store.get(name))
-    place.store.put("tags/0123456789abcdef", data.replace(b'"ours"', b'"hers"'))
-    place.store.put("tags/fedcba9876543210", b"\xff\x00 no document")
+    put_tag(repository, points[:1], "ours", repo.writer, now=repo.now, entropy=repo.entropy)
+    name = next(blob.name for blob in repo.store.list("tags/"))
+    data = b"".join(repo.store.get(name))
+    repo.store.put("tags/0123456789abcdef", data.replace(b'"ours"', b'"hers"'))
+    repo.store.put("tags/fedcba9876543210", b"\xff\x00 no document")
     assert [tag.text for tag in read_tags(repository)] == ["ours"]
 
 

@@ -21,7 +21,7 @@ from backstay.repository.lineage.catalogue import facts_of, read_catalogue
 from backstay.repository.repository import Founding, create, open_repository
 from backstay.repository.trust.documents import TrustedRecipient, TrustedWriter
 from backstay.repository.trust.rewrapping import plan_rewrap
-from tests.support.backing_up import BEGIN, Place, entropy_of, small_history
+from tests.support.backing_up import BEGIN, SampleRepository, entropy_of, small_history
 from tests.support.memory_store import MemoryStore
 from tests.support.signed_documents import resigned, with_trust
 
@@ -33,43 +33,43 @@ def kind_of(call: Callable[[], object]) -> errors.ErrorKind:
 
 
 def test_a_manifest_of_an_unknown_writer_is_not_trusted() -> None:
-    place = Place()
-    point = place.back_up(small_history()).manifest
-    store = resigned(place, point.where, SigningKey(bytes(32)), lambda fields: None)
+    repo = SampleRepository()
+    point = repo.back_up(small_history()).manifest
+    store = resigned(repo, point.where, SigningKey(bytes(32)), lambda fields: None)
     assert kind_of(lambda: read_catalogue(open_repository(store, ())).require_sound()) is errors.SIGNATURE_WRONG
 
 
 def test_an_object_under_number_zero_hides_no_point() -> None:
     """The numbers of a chain begin at 1."""
-    place, cluster = Place(), small_history()
-    first = place.back_up(cluster).manifest
-    place.store.put(names.manifest(first.lineage, 0), b"whoever may create an object\n")
-    assert [each.sequence for each in place.catalogue().points] == [1]
-    assert place.back_up(cluster).manifest.sequence == 2
+    repo, cluster = SampleRepository(), small_history()
+    first = repo.back_up(cluster).manifest
+    repo.store.put(names.manifest(first.lineage, 0), b"whoever may create an object\n")
+    assert [each.sequence for each in repo.catalogue().points] == [1]
+    assert repo.back_up(cluster).manifest.sequence == 2
 
 
 def test_a_revoked_writer_is_trusted_up_to_its_revocation() -> None:
-    place, cluster = Place(), small_history()
-    first = place.back_up(cluster).manifest
-    place.back_up(cluster)
+    repo, cluster = SampleRepository(), small_history()
+    first = repo.back_up(cluster).manifest
+    repo.back_up(cluster)
     revoked = {first.lineage: 2}
-    with_trust(place, lambda trust: replace(trust, writers=(TrustedWriter(place.writer.public, "host", revoked),)))
-    catalogue = read_catalogue(place.repository())
+    with_trust(repo, lambda trust: replace(trust, writers=(TrustedWriter(repo.writer.public, "host", revoked),)))
+    catalogue = read_catalogue(repo.repository())
     assert [each.sequence for each in catalogue.points] == [1]
     assert [each.sequence for each in catalogue.ignored] == [2]
     assert catalogue.damage == ()
 
 
 def test_trust_that_is_not_signed_by_the_root_or_lacks_a_link_is_refused() -> None:
-    place = Place()
-    with_trust(place, lambda trust: trust)
-    open_repository(place.store, ())
-    forged = resigned(place, names.trust(2), SigningKey(bytes(32)), lambda fields: None)
+    repo = SampleRepository()
+    with_trust(repo, lambda trust: trust)
+    open_repository(repo.store, ())
+    forged = resigned(repo, names.trust(2), SigningKey(bytes(32)), lambda fields: None)
     assert kind_of(lambda: open_repository(forged, ())) is errors.SIGNATURE_WRONG
-    relinked = resigned(place, names.trust(2), place.root, lambda fields: fields.update(previous="0" * 64))
+    relinked = resigned(repo, names.trust(2), repo.root, lambda fields: fields.update(previous="0" * 64))
     assert kind_of(lambda: open_repository(relinked, ())) is errors.CHAIN_BROKEN
-    place.store.delete(names.trust(1))
-    assert kind_of(lambda: open_repository(place.store, ())) is errors.CHAIN_BROKEN
+    repo.store.delete(names.trust(1))
+    assert kind_of(lambda: open_repository(repo.store, ())) is errors.CHAIN_BROKEN
 
 
 @pytest.mark.parametrize(
@@ -82,8 +82,8 @@ def test_trust_that_is_not_signed_by_the_root_or_lacks_a_link_is_refused() -> No
     ids=["format", "feature", "field"],
 )
 def test_a_newer_repository_is_refused_and_says_what_is_newer(change: Callable[[dict[str, Any]], None]) -> None:
-    place = Place()
-    store = resigned(place, names.DESCRIPTION, place.root, change)
+    repo = SampleRepository()
+    store = resigned(repo, names.DESCRIPTION, repo.root, change)
     with pytest.raises(BackstayError) as raised:
         open_repository(store, ())
     assert raised.value.kind is errors.REPOSITORY_NEWER
@@ -92,61 +92,59 @@ def test_a_newer_repository_is_refused_and_says_what_is_newer(change: Callable[[
 
 @pytest.mark.parametrize("name", ["document", "repository", "lineage", "runs", "time", "private", "sequence"])
 def test_a_manifest_with_a_field_of_another_kind_is_damage(name: str) -> None:
-    place = Place()
-    point = place.back_up(small_history()).manifest
+    repo = SampleRepository()
+    point = repo.back_up(small_history()).manifest
     for value in (None, -1, "x", [], {}, 1 << 70, [{}], True):
-        store = resigned(place, point.where, place.writer, lambda fields, value=value: fields.update({name: value}))  # type: ignore[misc]
-        catalogue = read_catalogue(open_repository(store, (place.operator,)))
+        store = resigned(repo, point.where, repo.writer, lambda fields, value=value: fields.update({name: value}))  # type: ignore[misc]
+        catalogue = read_catalogue(open_repository(store, (repo.operator,)))
         if catalogue.damage:
             continue
-        facts = kind_of(lambda: facts_of(open_repository(store, (place.operator,)), catalogue.points[0]))  # noqa: B023
+        facts = kind_of(lambda: facts_of(open_repository(store, (repo.operator,)), catalogue.points[0]))  # noqa: B023
         assert name == "private", value
         assert facts is errors.OBJECT_DAMAGED
 
 
 def test_only_recipients_can_open_backups() -> None:
     rule = PassphraseRule(bytes(16), 1, 1, 64)
-    place, cluster = Place(), small_history()
+    repo, cluster = SampleRepository(), small_history()
     with_trust(
-        place,
+        repo,
         lambda trust: replace(
             trust,
             recipients=(*trust.recipients, TrustedRecipient(rule.identity("pass").public, "words", passphrase=rule)),
         ),
     )
-    place.back_up(cluster)
-    point = place.catalogue().points[0]
-    stored_rule = place.repository().trust.recipients[-1].passphrase
+    repo.back_up(cluster)
+    point = repo.catalogue().points[0]
+    stored_rule = repo.repository().trust.recipients[-1].passphrase
     assert stored_rule == rule
-    for identity in (place.operator, place.recovery, rule.identity("pass")):
-        assert facts_of(open_repository(place.store, (identity,)), point).revision == cluster.revision
+    for identity in (repo.operator, repo.recovery, rule.identity("pass")):
+        assert facts_of(open_repository(repo.store, (identity,)), point).revision == cluster.revision
     for identities in ((), (identity_of(bytes(32)),), (rule.identity("wrong"),)):
-        repository = open_repository(place.store, identities)
+        repository = open_repository(repo.store, identities)
         assert kind_of(lambda: facts_of(repository, point)) is errors.KEY_UNAVAILABLE  # noqa: B023
 
 
 def test_a_removed_recipient_reads_old_backups_but_not_new_ones() -> None:
-    place, cluster = Place(), small_history()
-    old = place.back_up(cluster).manifest
-    with_trust(place, lambda trust: replace(trust, recipients=trust.recipients[1:]))
+    repo, cluster = SampleRepository(), small_history()
+    old = repo.back_up(cluster).manifest
+    with_trust(repo, lambda trust: replace(trust, recipients=trust.recipients[1:]))
     from backstay.repository.repository import new_epoch
 
-    place.epoch = new_epoch(place.now, place.entropy)
-    new = place.back_up(cluster).manifest
-    repository = open_repository(place.store, (place.operator,))
+    repo.epoch = new_epoch(repo.now, repo.entropy)
+    new = repo.back_up(cluster).manifest
+    repository = open_repository(repo.store, (repo.operator,))
     assert facts_of(repository, old).revision == cluster.revision
     assert kind_of(lambda: facts_of(repository, new)) is errors.KEY_UNAVAILABLE
 
 
 def test_a_lost_slot_leaves_the_others() -> None:
-    place = Place()
-    point = place.back_up(small_history()).manifest
-    place.store.delete(
-        next(slot.name for slot in point.slots if place.repository().trust.recipients[0].id in slot.name)
-    )
-    repository = open_repository(place.store, (place.operator,))
+    repo = SampleRepository()
+    point = repo.back_up(small_history()).manifest
+    repo.store.delete(next(slot.name for slot in point.slots if repo.repository().trust.recipients[0].id in slot.name))
+    repository = open_repository(repo.store, (repo.operator,))
     assert kind_of(lambda: facts_of(repository, point)) is errors.KEY_UNAVAILABLE
-    facts_of(open_repository(place.store, (place.recovery,)), point)
+    facts_of(open_repository(repo.store, (repo.recovery,)), point)
 
 
 @pytest.mark.parametrize("count", [0, 1, 2])
@@ -160,76 +158,76 @@ def test_a_sealed_repository_needs_two_recipients_one_of_them_offline(count: int
 
 
 def test_a_repository_is_never_made_where_something_is() -> None:
-    place = Place()
-    founding = Founding(Encryption.PLAINTEXT, (), (), place.root)
-    before = [(blob.name, hashlib.sha256(b"".join(place.store.get(blob.name)))) for blob in place.store.list()]
-    found = kind_of(lambda: create(place.store, founding, now=BEGIN, entropy=entropy_of(1)))
+    repo = SampleRepository()
+    founding = Founding(Encryption.PLAINTEXT, (), (), repo.root)
+    before = [(blob.name, hashlib.sha256(b"".join(repo.store.get(blob.name)))) for blob in repo.store.list()]
+    found = kind_of(lambda: create(repo.store, founding, now=BEGIN, entropy=entropy_of(1)))
     assert found is errors.REPOSITORY_EXISTS
-    assert [each[0] for each in before] == [blob.name for blob in place.store.list()]
+    assert [each[0] for each in before] == [blob.name for blob in repo.store.list()]
     assert kind_of(lambda: open_repository(MemoryStore(), ())) is errors.REPOSITORY_MISSING
 
 
 def test_a_clock_that_goes_back_does_not_make_an_old_point_the_newest() -> None:
-    place, cluster = Place(), small_history()
+    repo, cluster = SampleRepository(), small_history()
     for hours in (5, 3, 4):
-        place.now = BEGIN + timedelta(hours=hours)
-        place.back_up(cluster)
+        repo.now = BEGIN + timedelta(hours=hours)
+        repo.back_up(cluster)
         cluster.put(b"more", b"1")
-    assert [each.sequence for each in place.catalogue().points] == [1, 2, 3]
+    assert [each.sequence for each in repo.catalogue().points] == [1, 2, 3]
 
 
 def test_a_run_of_another_state_does_not_fit_into_the_chain() -> None:
-    place, cluster = Place(), small_history()
-    place.back_up(cluster)
-    assert place.memory is not None
-    place.memory = replace(place.memory, state_digest="0" * 64)
+    repo, cluster = SampleRepository(), small_history()
+    repo.back_up(cluster)
+    assert repo.memory is not None
+    repo.memory = replace(repo.memory, state_digest="0" * 64)
     cluster.put(b"more", b"1")
-    point = place.back_up(cluster).manifest
-    assert kind_of(lambda: list(place.reader(point).everything())) is errors.POINT_UNPROVEN
-    assert kind_of(lambda: list(place.reader(point).state())) is errors.POINT_UNPROVEN
+    point = repo.back_up(cluster).manifest
+    assert kind_of(lambda: list(repo.reader(point).everything())) is errors.POINT_UNPROVEN
+    assert kind_of(lambda: list(repo.reader(point).state())) is errors.POINT_UNPROVEN
 
 
-def without(place: Place, name: str) -> MemoryStore:
+def without(repo: SampleRepository, name: str) -> MemoryStore:
     """The repository after somebody has deleted one object."""
     store = MemoryStore()
-    for blob in place.store.list():
+    for blob in repo.store.list():
         if blob.name != name:
-            store.put(blob.name, b"".join(place.store.get(blob.name)))
+            store.put(blob.name, b"".join(repo.store.get(blob.name)))
     return store
 
 
 def test_a_missing_trust_document_is_a_rollback_also_for_a_new_host() -> None:
-    place, cluster = Place(), small_history()
+    repo, cluster = SampleRepository(), small_history()
     other = SigningKey(b"\7" * 32)
-    with_trust(place, lambda trust: replace(trust, writers=(*trust.writers, TrustedWriter(other.public, "thief"))))
-    place.back_up(cluster)
+    with_trust(repo, lambda trust: replace(trust, writers=(*trust.writers, TrustedWriter(other.public, "thief"))))
+    repo.back_up(cluster)
     with_trust(
-        place,
+        repo,
         lambda trust: replace(trust, writers=(trust.writers[0], replace(trust.writers[1], revoked={}))),
     )
-    place.back_up(cluster)
-    rolled_back = without(place, names.trust(3))
+    repo.back_up(cluster)
+    rolled_back = without(repo, names.trust(3))
     repository = open_repository(rolled_back, ())
     assert repository.trust.writers[1].revoked is None
     assert kind_of(lambda: read_catalogue(repository).require_sound()) is errors.REPOSITORY_ROLLED_BACK
     assert len(read_catalogue(repository).points) == 2
     assert kind_of(lambda: read_heads(repository)) is errors.REPOSITORY_ROLLED_BACK
     assert kind_of(lambda: plan_rewrap(repository, repository.trust.recipients)) is errors.REPOSITORY_ROLLED_BACK
-    place.memory = None  # a host that remembers knows by itself (tests/unit/jobs/test_backup_state.py)
-    assert kind_of(lambda: place.commit(cluster, store=rolled_back)) is errors.REPOSITORY_ROLLED_BACK
+    repo.memory = None  # a host that remembers knows by itself (tests/unit/jobs/test_backup_state.py)
+    assert kind_of(lambda: repo.commit(cluster, store=rolled_back)) is errors.REPOSITORY_ROLLED_BACK
     # Who opened the repository a moment before the trust was changed has lost nothing.
-    early = place.repository()
-    with_trust(place, lambda trust: trust)
-    place.back_up(cluster)
+    early = repo.repository()
+    with_trust(repo, lambda trust: trust)
+    repo.back_up(cluster)
     assert len(read_catalogue(early).require_sound().points) == 3
     assert early.trust.number == 4
 
 
 def test_a_revoked_writer_cannot_make_the_repository_look_rolled_back() -> None:
-    place, cluster = Place(), small_history()
-    point = place.back_up(cluster).manifest
-    store = resigned(place, point.where, place.writer, lambda fields: fields.update(trust=99))
+    repo, cluster = SampleRepository(), small_history()
+    point = repo.back_up(cluster).manifest
+    store = resigned(repo, point.where, repo.writer, lambda fields: fields.update(trust=99))
     assert kind_of(lambda: read_catalogue(open_repository(store, ())).require_sound()) is errors.REPOSITORY_ROLLED_BACK
-    place.store = store
-    with_trust(place, lambda trust: replace(trust, writers=(replace(trust.writers[0], revoked={}),)))
-    assert read_catalogue(place.repository()).require_sound().points == ()
+    repo.store = store
+    with_trust(repo, lambda trust: replace(trust, writers=(replace(trust.writers[0], revoked={}),)))
+    assert read_catalogue(repo.repository()).require_sound().points == ()

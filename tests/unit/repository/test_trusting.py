@@ -20,94 +20,94 @@ from backstay.repository.trust.documents import TrustedRecipient, TrustedWriter
 from backstay.repository.trust.rewrapping import epochs, plan_rewrap, rewrap, slot_names
 from backstay.snapshot.verify import Level
 from backstay.telemetry import SilentProgress
-from tests.support.backing_up import Place, small_history
+from tests.support.backing_up import SampleRepository, small_history
 
 NEW = identity_of(b"\5" * 32)
 AUDITOR = TrustedRecipient(NEW.public, "auditor")
 
 
-def two_days() -> Place:
-    place, cluster = Place(), small_history()
+def two_days() -> SampleRepository:
+    repo, cluster = SampleRepository(), small_history()
     for _ in range(2):
-        place.back_up(cluster)
+        repo.back_up(cluster)
         cluster.put(b"more", b"1")
-        place.epoch = new_epoch(place.now, place.entropy)
-    return place
+        repo.epoch = new_epoch(repo.now, repo.entropy)
+    return repo
 
 
-def reached(place: Place, repository: Repository, level: Level) -> set[Level]:
+def reached(repo: SampleRepository, repository: Repository, level: Level) -> set[Level]:
     catalogue = read_catalogue(repository).require_sound()
     verified = verify(
         repository, catalogue, catalogue.points, level,
-        spill=Path("/tmp"), entropy=place.entropy, progress=SilentProgress(),
+        spill=Path("/tmp"), entropy=repo.entropy, progress=SilentProgress(),
     )  # fmt: skip
     assert {found.code for found in verified.all_findings} <= {"objects-unused"}
     return {each.reached for each in verified.points}
 
 
 def test_an_added_recipient_reads_old_backups_after_a_rewrap() -> None:
-    place = two_days()
-    before = place.repository()
-    put_trust(before, place.root, now=place.now, recipients=(*before.trust.recipients, AUDITOR))
-    points = place.catalogue().points
+    repo = two_days()
+    before = repo.repository()
+    put_trust(before, repo.root, now=repo.now, recipients=(*before.trust.recipients, AUDITOR))
+    points = repo.catalogue().points
     with pytest.raises(BackstayError):
-        facts_of(open_repository(place.store, (NEW,)), points[0])
-    plan = plan_rewrap(place.repository(), place.repository().trust.recipients)
+        facts_of(open_repository(repo.store, (NEW,)), points[0])
+    plan = plan_rewrap(repo.repository(), repo.repository().trust.recipients)
     assert (plan.epochs, len(plan.missing), plan.stale) == (2, 2, ())
-    assert rewrap(place.repository(), plan).added == len(list(epochs(place.repository()))) == 2
-    assert plan_rewrap(place.repository(), place.repository().trust.recipients).missing == ()
-    assert reached(place, open_repository(place.store, (NEW,)), Level.REBUILT) == {Level.REBUILT}
+    assert rewrap(repo.repository(), plan).added == len(list(epochs(repo.repository()))) == 2
+    assert plan_rewrap(repo.repository(), repo.repository().trust.recipients).missing == ()
+    assert reached(repo, open_repository(repo.store, (NEW,)), Level.REBUILT) == {Level.REBUILT}
 
 
 def test_a_rewrap_needs_an_identity() -> None:
-    place = two_days()
-    sealed = place.repository(readable=False)
+    repo = two_days()
+    sealed = repo.repository(readable=False)
     done = rewrap(sealed, plan_rewrap(sealed, (*sealed.trust.recipients, AUDITOR)))
     assert (done.added, done.removed) == (0, 0)
     assert {problem.kind for _, problem in done.failures} == {errors.KEY_UNAVAILABLE}
 
 
 def test_removing_a_recipient_deletes_only_its_slots() -> None:
-    place = two_days()
-    repository = place.repository()
-    put_trust(repository, place.root, now=place.now, recipients=(*repository.trust.recipients[1:], AUDITOR))
-    plan = plan_rewrap(place.repository(), place.repository().trust.recipients)
+    repo = two_days()
+    repository = repo.repository()
+    put_trust(repository, repo.root, now=repo.now, recipients=(*repository.trust.recipients[1:], AUDITOR))
+    plan = plan_rewrap(repo.repository(), repo.repository().trust.recipients)
     assert (len(plan.missing), len(plan.stale)) == (2, 2)
-    done = rewrap(place.repository(), plan)
+    done = rewrap(repo.repository(), plan)
     assert (done.added, done.removed, done.kept, done.failures) == (2, 2, (), ())
     with pytest.raises(BackstayError):
-        facts_of(place.repository(), place.catalogue().points[0])
-    assert reached(place, open_repository(place.store, (NEW,)), Level.REBUILT) == {Level.REBUILT}
-    assert reached(place, open_repository(place.store, (place.recovery,)), Level.REBUILT) == {Level.REBUILT}
+        facts_of(repo.repository(), repo.catalogue().points[0])
+    assert reached(repo, open_repository(repo.store, (NEW,)), Level.REBUILT) == {Level.REBUILT}
+    assert reached(repo, open_repository(repo.store, (repo.recovery,)), Level.REBUILT) == {Level.REBUILT}
 
 
 def test_an_admitted_writer_is_trusted_and_a_revoked_writer_is_not() -> None:
-    place, cluster = two_days(), small_history()
+    repo, cluster = two_days(), small_history()
     second = SigningKey(b"\7" * 32)
-    first, place.writer = place.writer, second
-    place.memory = None
-    place.back_up(cluster)
-    assert read_catalogue(place.repository()).damage
+    first, repo.writer = repo.writer, second
+    repo.memory = None
+    repo.back_up(cluster)
+    assert read_catalogue(repo.repository()).damage
     put_trust(
-        place.repository(), place.root, now=place.now,
-        writers=(*place.repository().trust.writers, TrustedWriter(second.public, "second")),
+        repo.repository(), repo.root, now=repo.now,
+        writers=(*repo.repository().trust.writers, TrustedWriter(second.public, "second")),
     )  # fmt: skip
-    lineage = place.catalogue().points[-1].lineage
+    lineage = repo.catalogue().points[-1].lineage
     put_trust(
-        place.repository(), place.root, now=place.now,
+        repo.repository(), repo.root, now=repo.now,
         writers=(TrustedWriter(first.public, "first", {lineage: 3}), TrustedWriter(second.public, "second")),
     )  # fmt: skip
-    assert len(place.catalogue().points) == 3
+    assert len(repo.catalogue().points) == 3
 
 
 def test_the_last_slot_of_an_epoch_is_never_deleted() -> None:
-    place = two_days()
-    repository = place.repository(readable=False)
+    repo = two_days()
+    repository = repo.repository(readable=False)
     strangers = tuple(
         TrustedRecipient(identity_of(bytes((number,)) * 32).public, f"new-{number}", offline=True) for number in (8, 9)
     )
-    put_trust(repository, place.root, now=place.now, recipients=strangers)
-    sealed = place.repository(readable=False)
+    put_trust(repository, repo.root, now=repo.now, recipients=strangers)
+    sealed = repo.repository(readable=False)
     before = slot_names(sealed)
     done = rewrap(sealed, plan_rewrap(sealed, sealed.trust.recipients))
     assert (done.added, done.removed, sorted(done.kept)) == (0, 0, before)
@@ -115,15 +115,15 @@ def test_the_last_slot_of_an_epoch_is_never_deleted() -> None:
 
 
 def test_a_slot_that_the_storage_keeps_is_reported_and_no_error() -> None:
-    place = two_days()
-    repository = place.repository()
-    put_trust(repository, place.root, now=place.now, recipients=(*repository.trust.recipients[1:], AUDITOR))
-    keeping = open_repository(Keeping(place.store), (place.recovery,))
+    repo = two_days()
+    repository = repo.repository()
+    put_trust(repository, repo.root, now=repo.now, recipients=(*repository.trust.recipients[1:], AUDITOR))
+    keeping = open_repository(UndeletableStore(repo.store), (repo.recovery,))
     done = rewrap(keeping, plan_rewrap(keeping, keeping.trust.recipients))
     assert (done.added, done.removed, len(done.kept)) == (2, 0, 2)
 
 
-class Keeping:
+class UndeletableStore:
     """A store that deletes nothing, as under an object lock."""
 
     def __init__(self, inner: BlobStore) -> None:
@@ -138,48 +138,48 @@ class Keeping:
 
 def test_only_a_revoked_writers_later_backups_are_ignored() -> None:
     """Manifests of a revoked writer are ignored; they must not break the chain for later writers."""
-    place, cluster = two_days(), small_history()
-    first, second = place.writer, SigningKey(b"\7" * 32)
+    repo, cluster = two_days(), small_history()
+    first, second = repo.writer, SigningKey(b"\7" * 32)
     put_trust(
-        place.repository(), place.root, now=place.now,
-        writers=(*place.repository().trust.writers, TrustedWriter(second.public, "second")),
+        repo.repository(), repo.root, now=repo.now,
+        writers=(*repo.repository().trust.writers, TrustedWriter(second.public, "second")),
     )  # fmt: skip
-    place.writer, place.memory = second, None
-    place.back_up(cluster)
-    lineage = place.catalogue().points[0].lineage
-    stolen = place.repository().trust.writer(first.public)
+    repo.writer, repo.memory = second, None
+    repo.back_up(cluster)
+    lineage = repo.catalogue().points[0].lineage
+    stolen = repo.repository().trust.writer(first.public)
     assert stolen is not None
-    plan = plan_revocation(place.catalogue(), stolen, {lineage: 2})
+    plan = plan_revocation(repo.catalogue(), stolen, {lineage: 2})
     assert [each.sequence for each in plan.ignored if each.lineage == lineage] == [2]
     put_trust(
-        place.repository(), place.root, now=place.now,
+        repo.repository(), repo.root, now=repo.now,
         writers=(plan.writer, TrustedWriter(second.public, "second")),
     )  # fmt: skip
-    assert [(each.sequence, each.writer == second.public) for each in place.catalogue().points] == [
+    assert [(each.sequence, each.writer == second.public) for each in repo.catalogue().points] == [
         (1, False),
         (3, True),
     ]
-    assert reached(place, place.repository(), Level.REBUILT) == {Level.REBUILT}
+    assert reached(repo, repo.repository(), Level.REBUILT) == {Level.REBUILT}
     # A revocation only becomes stricter, and what is signed afterwards counts for nothing, in new lineages too.
-    again = plan_revocation(place.catalogue(), plan.writer, {})
+    again = plan_revocation(repo.catalogue(), plan.writer, {})
     assert again.writer.revoked == plan.writer.revoked
-    place.writer, place.memory = first, None
-    forged = place.back_up(cluster).manifest
-    assert forged in place.catalogue().ignored
-    assert forged not in place.catalogue().points
+    repo.writer, repo.memory = first, None
+    forged = repo.back_up(cluster).manifest
+    assert forged in repo.catalogue().ignored
+    assert forged not in repo.catalogue().points
 
 
 def test_only_the_root_changes_the_trust_and_never_to_a_single_key() -> None:
-    place = Place()
-    repository = place.repository()
+    repo = SampleRepository()
+    repository = repo.repository()
     with pytest.raises(BackstayError) as raised:
-        put_trust(repository, SigningKey(bytes(32)), now=place.now)
+        put_trust(repository, SigningKey(bytes(32)), now=repo.now)
     assert raised.value.kind is errors.SIGNING_KEY_INVALID
     for recipients in (repository.trust.recipients[:1], (repository.trust.recipients[0], AUDITOR), ()):
         with pytest.raises(BackstayError) as raised:
-            put_trust(repository, place.root, now=place.now, recipients=recipients)
+            put_trust(repository, repo.root, now=repo.now, recipients=recipients)
         assert raised.value.kind is errors.RECIPIENTS_TOO_FEW
-    put_trust(repository, place.root, now=place.now)
+    put_trust(repository, repo.root, now=repo.now)
     with pytest.raises(BackstayError) as raised:
-        put_trust(repository, place.root, now=place.now, writers=())
+        put_trust(repository, repo.root, now=repo.now, writers=())
     assert raised.value.kind is errors.COMMIT_LOST

@@ -92,7 +92,7 @@ class NotingHost:
         return lambda: Snapshot(len(self.file), iter((self.file[:50_000], self.file[50_000:])))
 
 
-class Served:
+class HandlerWithStore:
     """One store behind a handler; `journal` is every entry that it wanted written."""
 
     def __init__(self, *, quota_bytes: int = 0, read_only: bool = False, max_request_bytes: int = 1_572_864) -> None:
@@ -201,7 +201,7 @@ class Served:
         return [response.FromString(body) for body in self.transport.sent.pop(stream, [])]
 
 
-def grant_everything_to_root(served: Served) -> bytes:
+def grant_everything_to_root(served: HandlerWithStore) -> bytes:
     """Users root and alice (who may write and read a..b), access control on; root's token."""
     ask = served.ask
     ask(Op.USER_ADD, rpc.AuthUserAddRequest(name="root", password="r"), rpc.AuthUserAddResponse)
@@ -217,7 +217,7 @@ def grant_everything_to_root(served: Served) -> bytes:
     return log_in(served, "root", "r")
 
 
-def log_in(served: Served, name: str, password: str) -> bytes:
+def log_in(served: HandlerWithStore, name: str, password: str) -> bytes:
     """A token."""
     request = rpc.AuthenticateRequest(name=name, password=password)
     return served.ask(Op.AUTHENTICATE, request, rpc.AuthenticateResponse).token.encode()

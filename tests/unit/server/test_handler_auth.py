@@ -8,15 +8,15 @@ from backstay.etcd.pb import auth_pb2
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.server.calls.contract import CallId
 from backstay.server.calls.methods import Op
-from tests.unit.server.served import CONN, Served, grant_everything_to_root, log_in
+from tests.unit.server.served import CONN, HandlerWithStore, grant_everything_to_root, log_in
 
 
 @pytest.fixture
-def served() -> Served:
-    return Served()
+def served() -> HandlerWithStore:
+    return HandlerWithStore()
 
 
-def test_no_password_is_hashed_for_a_caller_without_permission(served: Served) -> None:
+def test_no_password_is_hashed_for_a_caller_without_permission(served: HandlerWithStore) -> None:
     """Hashing is slow on purpose."""
     grant_everything_to_root(served)
     alice = log_in(served, "alice", "a")
@@ -29,7 +29,7 @@ def test_no_password_is_hashed_for_a_caller_without_permission(served: Served) -
         assert reply == (7, "etcdserver: permission denied") and not served.host.work
 
 
-def test_a_user_without_a_name_is_refused_at_once(served: Served) -> None:
+def test_a_user_without_a_name_is_refused_at_once(served: HandlerWithStore) -> None:
     root = grant_everything_to_root(served)
     for options in (None, auth_pb2.UserAddOptions(no_password=True)):
         asked = rpc.AuthUserAddRequest(password="x", options=options)
@@ -37,7 +37,7 @@ def test_a_user_without_a_name_is_refused_at_once(served: Served) -> None:
         assert reply == (3, "etcdserver: user name is empty")
 
 
-def test_a_wrong_password_and_an_invalid_token_are_refused(served: Served) -> None:
+def test_a_wrong_password_and_an_invalid_token_are_refused(served: HandlerWithStore) -> None:
     grant_everything_to_root(served)
     for name, password in (("root", "wrong"), ("nobody", "r")):
         assert served.refused(Op.AUTHENTICATE, rpc.AuthenticateRequest(name=name, password=password))[0] == 3
@@ -46,7 +46,7 @@ def test_a_wrong_password_and_an_invalid_token_are_refused(served: Served) -> No
     assert status.enabled and status.authRevision > 1
 
 
-def test_a_role_and_a_permission_are_taken_away_by_their_names(served: Served) -> None:
+def test_a_role_and_a_permission_are_taken_away_by_their_names(served: HandlerWithStore) -> None:
     root, access = grant_everything_to_root(served), served.engine.state.access
     served.ask(
         Op.ROLE_REVOKE_PERMISSION,

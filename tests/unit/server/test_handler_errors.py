@@ -14,7 +14,7 @@ from backstay.formats.schema import AlarmType
 from backstay.server.calls.contract import IGNORE_LEASE, IGNORE_VALUE, Status
 from backstay.server.calls.methods import Op
 from backstay.store.membership_entry import MembershipEntry
-from tests.unit.server.served import MEMBER, Served, grant_everything_to_root, log_in
+from tests.unit.server.served import MEMBER, HandlerWithStore, grant_everything_to_root, log_in
 
 INVALID, DENIED, PRECONDITION, RANGE = 3, 7, 9, 11
 
@@ -192,10 +192,10 @@ TABLE: list[tuple[str, Op, Message, Status]] = [
 
 @pytest.mark.parametrize(("op", "request_message", "status"), [row[1:] for row in TABLE], ids=[row[0] for row in TABLE])
 def test_a_refusal_has_etcds_code_and_text(op: Op, request_message: Message, status: Status) -> None:
-    assert Served().refused(op, request_message) == status
+    assert HandlerWithStore().refused(op, request_message) == status
 
 
-HOT: list[tuple[str, Callable[[Served], object], Status]] = [
+HOT: list[tuple[str, Callable[[HandlerWithStore], object], Status]] = [
     ("put: no key", lambda served: served.put(b""), (INVALID, "etcdserver: key is not provided")),
     ("range: no key", lambda served: served.range(b"", b"\0"), (INVALID, "etcdserver: key is not provided")),
     ("put: no lease", lambda served: served.put(b"k", lease=3), (5, "etcdserver: requested lease not found")),
@@ -224,20 +224,20 @@ HOT: list[tuple[str, Callable[[Served], object], Status]] = [
 
 
 @pytest.mark.parametrize(("ask", "status"), [row[1:] for row in HOT], ids=[row[0] for row in HOT])
-def test_tuples_are_refused_with_the_same_words(ask: Callable[[Served], object], status: Status) -> None:
-    served = Served()
+def test_tuples_are_refused_with_the_same_words(ask: Callable[[HandlerWithStore], object], status: Status) -> None:
+    served = HandlerWithStore()
     assert ask(served) == status and not served.journal
 
 
 def test_a_read_below_the_compaction_is_refused() -> None:
-    served = Served()
+    served = HandlerWithStore()
     served.put(b"k"), served.put(b"k")
     served.ask(Op.COMPACT, rpc.CompactionRequest(revision=3), rpc.CompactionResponse)
     assert served.range(b"k", revision=2) == (RANGE, "etcdserver: mvcc: required revision has been compacted")
 
 
 def test_a_full_store_refuses_writes_that_take_space_and_raises_the_alarm_once() -> None:
-    served = Served(quota_bytes=10_000)
+    served = HandlerWithStore(quota_bytes=10_000)
     served.engine.size = 9_900
     full = (8, "etcdserver: mvcc: database space exceeded")
     assert served.put(b"k", b"v") == full
@@ -253,7 +253,7 @@ def test_a_full_store_refuses_writes_that_take_space_and_raises_the_alarm_once()
 
 
 def test_a_corrupt_store_is_read_only() -> None:
-    served = Served()
+    served = HandlerWithStore()
     served.engine.execute(Alarm(AlarmAction.ACTIVATE, MEMBER, AlarmType.CORRUPT))
     corrupt = (15, "etcdserver: corrupt cluster")
     assert served.put(b"k") == corrupt
@@ -263,7 +263,7 @@ def test_a_corrupt_store_is_read_only() -> None:
 
 
 def test_rights_decide_with_access_control_on() -> None:
-    served = Served()
+    served = HandlerWithStore()
     root = grant_everything_to_root(served)
     alice = log_in(served, "alice", "a")
     denied, nobody = (DENIED, "etcdserver: permission denied"), (INVALID, "etcdserver: user name is empty")
@@ -288,7 +288,7 @@ def test_rights_decide_with_access_control_on() -> None:
 
 
 def test_a_wrong_password_is_refused() -> None:
-    served = Served()
+    served = HandlerWithStore()
     grant_everything_to_root(served)
     wrong = (INVALID, "etcdserver: authentication failed, invalid user ID or password")
     assert served.refused(Op.AUTHENTICATE, rpc.AuthenticateRequest(name="root", password="x")) == wrong
@@ -296,7 +296,7 @@ def test_a_wrong_password_is_refused() -> None:
 
 
 def test_a_learner_on_paper_is_added_changed_and_removed() -> None:
-    served = Served()
+    served = HandlerWithStore()
     added = served.ask(
         Op.MEMBER_ADD,
         rpc.MemberAddRequest(peerURLs=["http://10.0.0.2:2380"], isLearner=True),
@@ -316,7 +316,7 @@ def test_a_learner_on_paper_is_added_changed_and_removed() -> None:
 
 
 def test_a_second_vote_on_paper_is_the_last() -> None:
-    served = Served()
+    served = HandlerWithStore()
     served.ask(Op.MEMBER_ADD, rpc.MemberAddRequest(peerURLs=["http://10.0.0.2:2380"]), rpc.MemberAddResponse)
     assert served.engine.state.cluster.version == "3.5.0"  # or nobody could join
     code, text = served.refused(Op.MEMBER_ADD, rpc.MemberAddRequest(peerURLs=["http://10.0.0.3:2380"]))
@@ -325,7 +325,7 @@ def test_a_second_vote_on_paper_is_the_last() -> None:
 
 
 def test_a_view_of_a_backup_refuses_every_write() -> None:
-    served = Served(read_only=True)
+    served = HandlerWithStore(read_only=True)
     read_only = (
         PRECONDITION,
         "backstay: this backup is served read-only; to change data, restore it and serve the result",

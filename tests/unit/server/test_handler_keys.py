@@ -16,7 +16,7 @@ from backstay.server.calls.methods import Op
 from backstay.server.handler.decoding import request_of
 from backstay.server.handler.encoding import range_response
 from backstay.store.answers import RangeAnswer
-from tests.unit.server.served import CLUSTER, CONN, MEMBER, TERM, Served, grant_everything_to_root
+from tests.unit.server.served import CLUSTER, CONN, MEMBER, TERM, HandlerWithStore, grant_everything_to_root
 
 
 def update(key: bytes, mod_revision: int, value: bytes) -> rpc.TxnRequest:
@@ -35,7 +35,7 @@ def in_general(request: rpc.TxnRequest) -> rpc.TxnRequest:
 
 
 def test_a_header_names_cluster_member_revision_and_term() -> None:
-    served = Served()
+    served = HandlerWithStore()
     served.put(b"a", b"1")
     deleted = served.ask(Op.DELETE_RANGE, rpc.DeleteRangeRequest(key=b"a", prev_kv=True), rpc.DeleteRangeResponse)
     header = rpc.ResponseHeader(cluster_id=CLUSTER, member_id=MEMBER, revision=3, raft_term=TERM)
@@ -46,7 +46,7 @@ def test_a_header_names_cluster_member_revision_and_term() -> None:
 
 
 def test_puts_and_ranges_as_tuples() -> None:
-    served = Served()
+    served = HandlerWithStore()
     assert served.put(b"a", b"1") == 2 and served.put(b"b", b"2") == 3
     replaced = served.put(b"a", b"3", bits=PREV_KV)
     assert isinstance(replaced, bytes)
@@ -70,7 +70,7 @@ def test_puts_and_ranges_as_tuples() -> None:
     ],
 )  # fmt: skip
 def test_gets_in_one_batch_are_answered_as_if_each_came_alone(last: tuple[object, ...], has_logins: bool) -> None:
-    served = Served()
+    served = HandlerWithStore()
     for key, value in ((b"a", b"1"), (b"b", b"2"), (b"a", b"3"), (b"gone", b"4")):
         served.put(key, value)
     served.ask(Op.DELETE_RANGE, rpc.DeleteRangeRequest(key=b"gone"), rpc.DeleteRangeResponse)
@@ -82,7 +82,7 @@ def test_gets_in_one_batch_are_answered_as_if_each_came_alone(last: tuple[object
 
 
 def test_the_list_is_handled_in_order() -> None:
-    served = Served()
+    served = HandlerWithStore()
     call = (Op.PUT, 1, None, b"a", b"1", 0, 0)
     read = (Op.RANGE, 1, None, b"a", b"", 0, 0, 0)
     replies = served.handle(read, call, read)  # type: ignore[arg-type]
@@ -91,7 +91,7 @@ def test_the_list_is_handled_in_order() -> None:
 
 @pytest.mark.parametrize("size", [0, 1, 100, 127, 128, 200, 20_000, 70_000])
 def test_kubernetes_update_answers_and_journals_as_any_transaction(size: int) -> None:
-    short, general = Served(), Served()
+    short, general = HandlerWithStore(), HandlerWithStore()
     key = b"/registry/" + b"k" * (size % 300)
     for mod_revision, value in [(0, b"a" * size), (2, b"b" * size), (1, b"c"), (3, b"")]:
         request = update(key, mod_revision, value)
@@ -109,7 +109,7 @@ def test_kubernetes_update_answers_and_journals_as_any_transaction(size: int) ->
 def test_only_the_exact_shape_goes_the_short_way() -> None:
     """Random variations: whatever is recognised must mean the same, so answers and contents stay equal."""
     chosen = random.Random(7)
-    short, general = Served(), Served()
+    short, general = HandlerWithStore(), HandlerWithStore()
     for _ in range(400):
         request = update(chosen.choice((b"a", b"b")), chosen.randrange(6), chosen.choice((b"", b"x", b"yy")))
         for change in chosen.sample(range(8), chosen.randrange(3)):
@@ -135,7 +135,7 @@ def test_only_the_exact_shape_goes_the_short_way() -> None:
 
 
 def test_a_nested_transaction_has_etcds_headers() -> None:
-    served = Served()
+    served = HandlerWithStore()
     inner = rpc.TxnRequest(success=[rpc.RequestOp(request_put=rpc.PutRequest(key=b"b"))])
     outer = rpc.TxnRequest(
         success=[
@@ -154,7 +154,7 @@ def test_a_nested_transaction_has_etcds_headers() -> None:
 
 
 def test_a_physical_compaction_is_answered_when_memory_is_clean() -> None:
-    served = Served()
+    served = HandlerWithStore()
     for number in range(5_000):
         served.put(b"%d" % (number % 2_500), b"v")
     request = rpc.CompactionRequest(revision=5_001, physical=True)
@@ -167,7 +167,7 @@ def test_a_physical_compaction_is_answered_when_memory_is_clean() -> None:
 
 
 def test_a_stream_of_chunks_is_the_range_cut_into_growing_pieces() -> None:
-    served = Served()
+    served = HandlerWithStore()
     for number in range(100):
         served.put(b"%03d" % number, b"v" * 50)
     stream = served.open(Op.RANGE_STREAM, rpc.RangeRequest(key=b"0", range_end=b"9"))
@@ -187,7 +187,7 @@ def test_a_stream_of_chunks_is_the_range_cut_into_growing_pieces() -> None:
 
 
 def test_a_stream_of_chunks_ends_with_a_compaction_that_passes_it_and_refuses_orders() -> None:
-    served = Served()
+    served = HandlerWithStore()
     for number in range(100):
         served.put(b"%03d" % number)
     stream = served.open(Op.RANGE_STREAM, rpc.RangeRequest(key=b"0", range_end=b"9"))
@@ -202,7 +202,7 @@ def test_a_stream_of_chunks_ends_with_a_compaction_that_passes_it_and_refuses_or
 
 
 def test_a_slow_reader_of_chunks_is_waited_for() -> None:
-    served = Served()
+    served = HandlerWithStore()
     for number in range(30):
         served.put(b"%03d" % number)
     served.transport.backlog = 64 << 20
@@ -217,7 +217,7 @@ def test_a_slow_reader_of_chunks_is_waited_for() -> None:
 
 
 def test_the_hash_at_a_physical_compaction_is_that_of_before() -> None:
-    served = Served()
+    served = HandlerWithStore()
     for number in range(20):
         served.put(b"%d" % (number % 3), b"v")
     served.call(Op.DELETE_RANGE, rpc.DeleteRangeRequest(key=b"1"))
@@ -238,12 +238,12 @@ def test_transactions_are_as_deep_as_operations_allow() -> None:
         return body
 
     for depth in (48, 49, 50, 127):
-        served = Served()
+        served = HandlerWithStore()
         reply = served.call(Op.TXN, nested(depth))
         assert isinstance(reply, bytes) and served.engine.state.revision == 2
         assert encode_request(decode_request(served.journal[0])) == served.journal[0]
-    assert Served().call(Op.TXN, nested(128)) == (3, "etcdserver: too many operations in txn request")
-    too_deep = Served().call(Op.TXN, nested(20_000))
+    assert HandlerWithStore().call(Op.TXN, nested(128)) == (3, "etcdserver: too many operations in txn request")
+    too_deep = HandlerWithStore().call(Op.TXN, nested(20_000))
     assert isinstance(too_deep, tuple) and too_deep[0] == 13
 
 
@@ -257,13 +257,13 @@ def test_a_deep_transaction_is_refused_before_the_one_thread_copies_its_levels(m
         deep = bytes_field(2, bytes_field(4, deep))
     monkeypatch.setattr("backstay.server.handler.kv.decode", None)
     for body in (deep, wide):
-        reply = Served().call(Op.TXN, body)
+        reply = HandlerWithStore().call(Op.TXN, body)
         assert isinstance(reply, tuple)
         assert reply[0] == 13
 
 
-def _filled(count: int) -> Served:
-    served = Served()
+def _filled(count: int) -> HandlerWithStore:
+    served = HandlerWithStore()
     for number in range(count):
         served.put(b"%05d" % number, b"%d" % number)
         if number % 3 == 0:
@@ -368,7 +368,7 @@ def _random_txn(chosen: random.Random, depth: int) -> rpc.TxnRequest:
 
 def test_entries_are_the_bytes_that_our_own_encoder_writes() -> None:
     chosen = random.Random(11)
-    served = Served()
+    served = HandlerWithStore()
     for lease in (7, -9):
         served.ask(Op.LEASE_GRANT, rpc.LeaseGrantRequest(TTL=600, ID=lease), rpc.LeaseGrantResponse)
     for _ in range(600):

@@ -13,11 +13,11 @@ from backstay.server.calls.contract import CallId, Conn, Peer, StreamId
 from backstay.server.calls.methods import Op
 from backstay.server.running.passwords import BcryptHashes
 from backstay.values import LeaseId
-from tests.unit.server.served import CONN, MEMBER, Served, grant_everything_to_root
+from tests.unit.server.served import CONN, MEMBER, HandlerWithStore, grant_everything_to_root
 
 
 def test_leases_are_granted_kept_alive_listed_and_revoked() -> None:
-    served = Served()
+    served = HandlerWithStore()
     granted = served.ask(Op.LEASE_GRANT, rpc.LeaseGrantRequest(TTL=1, ID=7), rpc.LeaseGrantResponse)
     assert (granted.ID, granted.TTL, granted.header.revision) == (7, 2, 1)
     served.put(b"k", lease=7)
@@ -41,7 +41,7 @@ def test_leases_are_granted_kept_alive_listed_and_revoked() -> None:
 
 
 def test_a_keep_alive_resets_an_inherited_lease_checkpoint_in_the_log() -> None:
-    served = Served()
+    served = HandlerWithStore()
     served.engine.state.cluster.version = "3.6.0"
     served.ask(Op.LEASE_GRANT, rpc.LeaseGrantRequest(TTL=60, ID=7), rpc.LeaseGrantResponse)
     leases = served.engine.state.leases.granted
@@ -57,7 +57,7 @@ def test_a_keep_alive_resets_an_inherited_lease_checkpoint_in_the_log() -> None:
 
 def test_a_flood_of_hashes_is_refused_before_each_holds_on_to_a_store_of_its_own() -> None:
     """Each waiting hash holds a list of all recent records."""
-    served = Served()
+    served = HandlerWithStore()
     body = rpc.HashKVRequest().SerializeToString()
     calls = [CallId(1_000 + number) for number in range(50)]
     replies = served.handle(*((Op.HASH_KV, CONN, None, body, call) for call in calls))
@@ -68,7 +68,7 @@ def test_a_flood_of_hashes_is_refused_before_each_holds_on_to_a_store_of_its_own
 
 
 def test_status_describes_a_single_member() -> None:
-    served = Served()
+    served = HandlerWithStore()
     status = served.ask(Op.STATUS, rpc.StatusRequest(), rpc.StatusResponse)
     assert (status.version, status.leader, status.storageVersion) == ("3.7.3", MEMBER, "3.7.0")
     assert (status.dbSize, status.dbSizeInUse, status.dbSizeQuota) == (40_960, 20_480, 2 << 30)
@@ -76,7 +76,7 @@ def test_status_describes_a_single_member() -> None:
 
 
 def test_a_downgrade_is_said_and_taken_back() -> None:
-    served = Served()
+    served = HandlerWithStore()
 
     def ask(action: int, version: str = "") -> rpc.DowngradeResponse:
         request = rpc.DowngradeRequest(action=action, version=version)  # type: ignore[arg-type]
@@ -91,7 +91,7 @@ def test_a_downgrade_is_said_and_taken_back() -> None:
 
 
 def test_defragmenting_is_answered_when_it_is_done() -> None:
-    served = Served()
+    served = HandlerWithStore()
     assert served.call(Op.DEFRAGMENT, rpc.DefragmentRequest()) is None
     served.host.defragmented[0](None)
     (reply,) = served.transport.answered.values()
@@ -99,7 +99,7 @@ def test_defragmenting_is_answered_when_it_is_done() -> None:
 
 
 def test_a_hash_at_the_revision_of_a_compaction_is_the_one_from_before_it() -> None:
-    served = Served()
+    served = HandlerWithStore()
     for number in range(5):
         served.put(b"k", b"%d" % number)
     asked = rpc.HashKVRequest(revision=4)
@@ -110,7 +110,7 @@ def test_a_hash_at_the_revision_of_a_compaction_is_the_one_from_before_it() -> N
 
 
 def test_a_hash_is_of_the_moment_it_was_asked_for() -> None:
-    served = Served()
+    served = HandlerWithStore()
     served.put(b"a", b"1")
     before = served.ask(Op.HASH_KV, rpc.HashKVRequest(), rpc.HashKVResponse)
     assert (before.hash_revision, before.compact_revision) == (2, -1)
@@ -126,7 +126,7 @@ def test_a_hash_is_of_the_moment_it_was_asked_for() -> None:
 
 
 def test_a_snapshot_is_sent_in_chunks_with_its_digest_at_the_end() -> None:
-    served = Served()
+    served = HandlerWithStore()
     stream = served.open(Op.SNAPSHOT, rpc.SnapshotRequest())
     served.run_posted()
     parts = [rpc.SnapshotResponse.FromString(body) for body in served.transport.produced[stream]]
@@ -138,7 +138,7 @@ def test_a_snapshot_is_sent_in_chunks_with_its_digest_at_the_end() -> None:
 
 
 def test_passwords_are_hashed_before_they_are_journalled() -> None:
-    served = Served()
+    served = HandlerWithStore()
     served.ask(Op.USER_ADD, rpc.AuthUserAddRequest(name="eve", password="secret-word"), rpc.AuthUserAddResponse)
     request = rpc.AuthUserChangePasswordRequest(name="eve", password="other-word")
     served.ask(Op.USER_CHANGE_PASSWORD, request, rpc.AuthUserChangePasswordResponse)
@@ -147,7 +147,7 @@ def test_passwords_are_hashed_before_they_are_journalled() -> None:
 
 
 def test_only_a_user_without_password_is_added_without_one() -> None:
-    served = Served()
+    served = HandlerWithStore()
     for name, no_password in (("eve", False), ("robot", True)):
         options = auth_pb2.UserAddOptions(no_password=no_password)
         asked = rpc.AuthUserAddRequest(name=name, password="x", options=options)
@@ -157,7 +157,7 @@ def test_only_a_user_without_password_is_added_without_one() -> None:
 
 
 def test_a_certificate_names_its_user() -> None:
-    served = Served()
+    served = HandlerWithStore()
     grant_everything_to_root(served)
     conn = Conn(77)
     served.transport.peers[conn] = Peer("127.0.0.1:2", "alice")
@@ -166,7 +166,7 @@ def test_a_certificate_names_its_user() -> None:
 
 
 def test_roles_and_users_are_shown() -> None:
-    served = Served()
+    served = HandlerWithStore()
     root = grant_everything_to_root(served)
     role = served.ask(Op.ROLE_GET, rpc.AuthRoleGetRequest(role="few"), rpc.AuthRoleGetResponse, root)
     assert [(each.permType, each.key, each.range_end) for each in role.perm] == [(2, b"a", b"b")]
@@ -177,7 +177,7 @@ def test_roles_and_users_are_shown() -> None:
 
 
 def test_a_hash_from_a_client_counts_for_nothing_and_any_kind_of_permission_is_kept() -> None:
-    served = Served()
+    served = HandlerWithStore()
     add = rpc.AuthUserAddRequest(name="eve", password="x", hashedPassword="***")
     served.ask(Op.USER_ADD, add, rpc.AuthUserAddResponse)
     assert served.engine.state.access.users["eve"].password == b"hash of x"
@@ -191,14 +191,14 @@ def test_a_hash_from_a_client_counts_for_nothing_and_any_kind_of_permission_is_k
 
 
 def test_health_knows_the_whole_only() -> None:
-    served = Served()
+    served = HandlerWithStore()
     assert served.call(Op.HEALTH_CHECK) == b"\x08\x01"
     assert served.call(Op.HEALTH_CHECK, b"\x0a\x01x") == (5, "unknown service")
     stream = served.open(Op.HEALTH_WATCH)
     assert served.transport.sent[stream] == [b"\x08\x01"]
 
 
-def _lock(served: Served, number: int, lease: int) -> None:
+def _lock(served: HandlerWithStore, number: int, lease: int) -> None:
     request = lock_pb2.LockRequest(name=b"l", lease=lease)
     (reply,) = served.handle((Op.LOCK, CONN, None, request.SerializeToString(), CallId(number)))
     if reply is not None:
@@ -206,7 +206,7 @@ def _lock(served: Served, number: int, lease: int) -> None:
 
 
 def test_a_lock_is_given_in_the_order_of_asking() -> None:
-    served = Served()
+    served = HandlerWithStore()
     for lease in (1, 2, 3):
         served.ask(Op.LEASE_GRANT, rpc.LeaseGrantRequest(TTL=60, ID=lease), rpc.LeaseGrantResponse)
         _lock(served, lease, lease)
@@ -223,7 +223,7 @@ def test_a_lock_is_given_in_the_order_of_asking() -> None:
 
 
 def test_a_waiting_lock_fails_when_its_lease_expires() -> None:
-    served = Served()
+    served = HandlerWithStore()
     for lease in (1, 2):
         served.ask(Op.LEASE_GRANT, rpc.LeaseGrantRequest(TTL=60, ID=lease), rpc.LeaseGrantResponse)
         _lock(served, lease, lease)
@@ -233,7 +233,7 @@ def test_a_waiting_lock_fails_when_its_lease_expires() -> None:
 
 
 def test_an_election_is_observed_proclaimed_and_handed_on() -> None:
-    served = Served()
+    served = HandlerWithStore()
     stream = served.open(Op.OBSERVE, election_pb2.LeaderRequest(name=b"e"))
     leaders = []
     for lease in (1, 2):
@@ -259,7 +259,7 @@ def test_an_election_is_observed_proclaimed_and_handed_on() -> None:
 
 
 def test_an_observer_that_reads_nothing_is_ended_rather_than_kept_for() -> None:
-    served = Served()
+    served = HandlerWithStore()
     stream = served.open(Op.OBSERVE, election_pb2.LeaderRequest(name=b"e"))
     served.put(b"e/1", b"first")
     assert stream not in served.transport.finished
@@ -272,7 +272,7 @@ def test_an_observer_that_reads_nothing_is_ended_rather_than_kept_for() -> None:
 
 
 def test_an_undecodable_request_gets_an_error() -> None:
-    served = Served()
+    served = HandlerWithStore()
     reply = served.call(Op.TXN, b"\xff\xff")
     assert isinstance(reply, tuple) and reply[0] == 13
     stream = served.open(Op.WATCH)
@@ -281,7 +281,7 @@ def test_an_undecodable_request_gets_an_error() -> None:
 
 
 def test_a_password_that_bcrypt_does_not_take_is_answered() -> None:
-    served = Served()
+    served = HandlerWithStore()
     served.engine.passwords = BcryptHashes(4)
     served.ask(Op.USER_ADD, rpc.AuthUserAddRequest(name="eve", password="x" * 72), rpc.AuthUserAddResponse)
     answer = served.refused(Op.USER_ADD, rpc.AuthUserAddRequest(name="mallory", password="x" * 73))
@@ -289,7 +289,7 @@ def test_a_password_that_bcrypt_does_not_take_is_answered() -> None:
 
 
 def test_bytes_that_are_no_request_are_refused_by_every_call_about_users_and_roles() -> None:
-    served = Served()
+    served = HandlerWithStore()
     wanted = [each for each in Op if each.name.startswith(("AUTH", "USER_", "ROLE_"))]
     assert len(wanted) == 17
     for op in wanted:

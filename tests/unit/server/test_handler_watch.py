@@ -14,12 +14,12 @@ from backstay.server.calls.methods import Op
 from backstay.server.handler.decoding import request_of
 from backstay.store.apply import apply_request
 from backstay.store.ranges import key_range
-from tests.unit.server.served import CONN, MEMBER, TERM, Served, grant_everything_to_root, log_in
+from tests.unit.server.served import CONN, MEMBER, TERM, HandlerWithStore, grant_everything_to_root, log_in
 
 SLOW = 64 << 20
 
 
-def create(served: Served, stream: StreamId, **fields: object) -> rpc.WatchResponse:
+def create(served: HandlerWithStore, stream: StreamId, **fields: object) -> rpc.WatchResponse:
     """Begin to watch; the answer."""
     request = rpc.WatchRequest(create_request=rpc.WatchCreateRequest(**fields))  # type: ignore[arg-type]
     served.message(stream, Op.WATCH, request)
@@ -36,13 +36,13 @@ def events(responses: Iterable[rpc.WatchResponse]) -> list[str]:
     ]
 
 
-def got(served: Served, stream: StreamId) -> list[rpc.WatchResponse]:
+def got(served: HandlerWithStore, stream: StreamId) -> list[rpc.WatchResponse]:
     served.run_posted()
     return served.received(stream, rpc.WatchResponse)
 
 
 def test_creation_is_answered_first_and_events_follow_one_response_per_revision() -> None:
-    served = Served()
+    served = HandlerWithStore()
     stream = served.open(Op.WATCH)
     created = create(served, stream, key=b"a", range_end=b"c", prev_kv=True)
     assert created.created and created.watch_id == 0 and created.header.revision == 1
@@ -59,7 +59,7 @@ def test_creation_is_answered_first_and_events_follow_one_response_per_revision(
 
 
 def test_history_is_replayed_in_batches_of_whole_revisions() -> None:
-    served = Served()
+    served = HandlerWithStore()
     for number in range(2_300):
         served.put(b"k", b"%d" % number)
     stream = served.open(Op.WATCH)
@@ -70,7 +70,7 @@ def test_history_is_replayed_in_batches_of_whole_revisions() -> None:
 
 
 def test_ids_filters_and_cancel() -> None:
-    served = Served()
+    served = HandlerWithStore()
     stream = served.open(Op.WATCH)
     assert create(served, stream, key=b"a", watch_id=7, filters=[1]).watch_id == 7
     twice = create(served, stream, key=b"b", watch_id=7)
@@ -87,7 +87,7 @@ def test_ids_filters_and_cancel() -> None:
 
 
 def test_a_watcher_overtaken_by_a_compaction_gets_the_compact_revision() -> None:
-    served = Served()
+    served = HandlerWithStore()
     served.put(b"a"), served.put(b"a"), served.put(b"a")
     served.ask(Op.COMPACT, rpc.CompactionRequest(revision=4), rpc.CompactionResponse)
     stream = served.open(Op.WATCH)
@@ -97,14 +97,14 @@ def test_a_watcher_overtaken_by_a_compaction_gets_the_compact_revision() -> None
 
 
 def test_fragments_stay_below_the_largest_message() -> None:
-    served = Served(max_request_bytes=100_000)
+    served = HandlerWithStore(max_request_bytes=100_000)
     stream = served.open(Op.WATCH)
     create(served, stream, key=b"k", range_end=b"l", fragment=True, start_revision=1)
     operations = [
         rpc.RequestOp(request_put=rpc.PutRequest(key=b"k%02d" % each, value=b"v" * 900)) for each in range(99)
     ]
     served.put(b"kx", b"x" * 40_000)
-    whole = Served(max_request_bytes=8 << 20)
+    whole = HandlerWithStore(max_request_bytes=8 << 20)
     big = whole.open(Op.WATCH)
     create(whole, big, key=b"k", range_end=b"l", fragment=True)
     value = b"v" * 1_000_000
@@ -112,7 +112,7 @@ def test_fragments_stay_below_the_largest_message() -> None:
     whole.ask(Op.TXN, rpc.TxnRequest(success=operations[:7]), rpc.TxnResponse)
     (single,) = got(whole, big)
     assert not single.fragment and len(single.events) == 7
-    small = Served(max_request_bytes=(2 << 20) - (512 << 10))
+    small = HandlerWithStore(max_request_bytes=(2 << 20) - (512 << 10))
     narrow = small.open(Op.WATCH)
     create(small, narrow, key=b"k", range_end=b"l", fragment=True)
     small.engine.execute(request_of(requests.Txn, rpc.TxnRequest(success=operations[:1])))
@@ -127,7 +127,7 @@ def test_fragments_stay_below_the_largest_message() -> None:
 
 
 def test_progress_is_sent_when_all_watchers_are_synced() -> None:
-    served = Served()
+    served = HandlerWithStore()
     stream = served.open(Op.WATCH)
     ask = rpc.WatchRequest(progress_request=rpc.WatchProgressRequest())
     served.message(stream, Op.WATCH, ask)
@@ -143,7 +143,7 @@ def test_progress_is_sent_when_all_watchers_are_synced() -> None:
 
 
 def test_notes_of_progress_come_after_the_events_they_speak_of() -> None:
-    served = Served()
+    served = HandlerWithStore()
     stream = served.open(Op.WATCH)
     create(served, stream, key=b"a", progress_notify=True)
     served.tick()
@@ -154,7 +154,7 @@ def test_notes_of_progress_come_after_the_events_they_speak_of() -> None:
 
 
 def test_a_client_that_does_not_read_is_stalled_and_misses_nothing() -> None:
-    served = Served()
+    served = HandlerWithStore()
     stream, other = served.open(Op.WATCH), served.open(Op.WATCH)
     create(served, stream, key=b"k", prev_kv=True)
     create(served, other, key=b"k")
@@ -176,7 +176,7 @@ def test_a_client_that_does_not_read_is_stalled_and_misses_nothing() -> None:
 
 
 def test_each_watcher_gets_every_change_once_while_others_join_leave_or_stall() -> None:
-    chosen, served = random.Random(11), Served()
+    chosen, served = random.Random(11), HandlerWithStore()
     streams = [served.open(Op.WATCH) for _ in range(6)]
     wanted: dict[tuple[StreamId, int], list[int]] = {}
     ranges: dict[tuple[StreamId, int], tuple[bytes, bytes]] = {}
@@ -224,7 +224,7 @@ def test_each_watcher_gets_every_change_once_while_others_join_leave_or_stall() 
 
 
 def test_rights_are_checked_when_a_watcher_is_created() -> None:
-    served = Served()
+    served = HandlerWithStore()
     grant_everything_to_root(served)
     alice = log_in(served, "alice", "a")
     stream = served.open(Op.WATCH, token=alice)
@@ -238,7 +238,7 @@ def test_rights_are_checked_when_a_watcher_is_created() -> None:
 
 
 def test_a_client_that_left_leaves_nothing_behind() -> None:
-    served = Served()
+    served = HandlerWithStore()
     stream = served.open(Op.WATCH)
     create(served, stream, key=b"a")
     served.handle((Op.HALF_CLOSE, CONN, None, stream, Op.WATCH, b""))
@@ -250,7 +250,7 @@ def test_a_client_that_left_leaves_nothing_behind() -> None:
 
 
 def test_a_stalled_client_still_learns_that_its_watcher_was_compacted() -> None:
-    served = Served()
+    served = HandlerWithStore()
     stream = served.open(Op.WATCH)
     served.put(b"a"), served.put(b"b"), served.put(b"a"), served.put(b"b"), served.put(b"a")
     served.ask(Op.COMPACT, rpc.CompactionRequest(revision=5), rpc.CompactionResponse)

@@ -32,7 +32,7 @@ def on_a_loop(test: Callable[..., Awaitable[None]]) -> Callable[..., None]:
     return run
 
 
-class Opened:
+class RunningInbox:
     """An inbox at work, and what came out of it."""
 
     def __init__(
@@ -65,7 +65,7 @@ def silent(calls: list[Call]) -> tuple[list[Reply], Sequence[bytes]]:
 
 @on_a_loop
 async def test_calls_of_one_turn_are_one_list_in_the_order_of_their_coming() -> None:
-    opened = Opened()
+    opened = RunningInbox()
     for body in (b"a", b"b", b"c"):
         opened.ask(body)
     await opened.turn()
@@ -76,7 +76,7 @@ async def test_calls_of_one_turn_are_one_list_in_the_order_of_their_coming() -> 
 
 @on_a_loop
 async def test_with_nothing_in_flight_an_answer_leaves_at_once() -> None:
-    opened = Opened()
+    opened = RunningInbox()
     opened.ask(b"read")
     await opened.turn()
     assert opened.replies == [b"0"]
@@ -85,7 +85,7 @@ async def test_with_nothing_in_flight_an_answer_leaves_at_once() -> None:
 
 @on_a_loop
 async def test_a_write_is_acknowledged_only_after_its_sync() -> None:
-    opened = Opened()
+    opened = RunningInbox()
     opened.ask(b"write")
     await opened.turn()
     assert opened.replies == []
@@ -97,7 +97,7 @@ async def test_a_write_is_acknowledged_only_after_its_sync() -> None:
 
 @on_a_loop
 async def test_a_read_waits_for_a_write_it_could_have_seen() -> None:
-    opened = Opened()
+    opened = RunningInbox()
     opened.ask(b"write")
     await opened.turn()
     opened.ask(b"read")
@@ -111,7 +111,7 @@ async def test_a_read_waits_for_a_write_it_could_have_seen() -> None:
 
 @on_a_loop
 async def test_responses_are_sent_up_to_the_synced_position() -> None:
-    opened = Opened()
+    opened = RunningInbox()
     for body in (b"write 1", b"write 2"):
         opened.ask(body)
         await opened.turn()
@@ -128,7 +128,7 @@ async def test_responses_are_sent_up_to_the_synced_position() -> None:
 
 @on_a_loop
 async def test_a_call_during_a_sync_is_handled_once_and_journalled_afterwards() -> None:
-    opened = Opened()
+    opened = RunningInbox()
     opened.ask(b"write 1")
     await opened.turn()
     opened.ask(b"write 2")
@@ -141,7 +141,7 @@ async def test_a_call_during_a_sync_is_handled_once_and_journalled_afterwards() 
 @on_a_loop
 async def test_messages_of_streams_are_held_as_answers_are() -> None:
     handler = RecordingHandler(silent)
-    opened = Opened(handler)
+    opened = RunningInbox(handler)
     stream, outgoing = opened.inbox.open(Op.WATCH, opened.conn, None, b"")
     await opened.turn()
     sent: list[bytes] = []
@@ -172,7 +172,7 @@ async def test_messages_of_streams_are_held_as_answers_are() -> None:
 
 @on_a_loop
 async def test_a_journal_that_fails_acknowledges_nothing_and_says_so_once() -> None:
-    opened = Opened()
+    opened = RunningInbox()
     opened.ask(b"write 1")
     await opened.turn()
     opened.ask(b"write 2")
@@ -191,7 +191,7 @@ async def test_a_journal_that_fails_acknowledges_nothing_and_says_so_once() -> N
 
 @on_a_loop
 async def test_a_journal_that_refuses_to_take_more_is_a_failure_too() -> None:
-    opened = Opened()
+    opened = RunningInbox()
     opened.journal.fail()
     opened.ask(b"write")
     await opened.turn()
@@ -205,7 +205,7 @@ async def test_a_handler_that_raises_stops_the_store(caplog: pytest.LogCaptureFi
     def defective(calls: list[Call]) -> tuple[list[Reply], Sequence[bytes]]:
         raise ZeroDivisionError("a defect")
 
-    opened = Opened(RecordingHandler(defective))
+    opened = RunningInbox(RecordingHandler(defective))
     opened.ask(b"read")
     await opened.turn()
     assert opened.replies == []
@@ -215,7 +215,7 @@ async def test_a_handler_that_raises_stops_the_store(caplog: pytest.LogCaptureFi
 
 @on_a_loop
 async def test_a_call_can_be_answered_later() -> None:
-    opened = Opened(RecordingHandler(silent))
+    opened = RunningInbox(RecordingHandler(silent))
     call = opened.ask(b"lock")
     await opened.turn()
     assert opened.replies == []
@@ -234,7 +234,7 @@ async def test_a_call_can_be_answered_later() -> None:
 
 @on_a_loop
 async def test_a_posted_call_is_journalled_before_its_response_is_sent() -> None:
-    opened = Opened(RecordingHandler(silent))
+    opened = RunningInbox(RecordingHandler(silent))
     call = opened.ask(b"add a user")
     await opened.turn()
 
@@ -256,7 +256,7 @@ async def test_a_posted_call_is_journalled_before_its_response_is_sent() -> None
 
 @on_a_loop
 async def test_a_client_that_leaves_before_a_late_answer_is_news_to_the_handler() -> None:
-    opened = Opened(RecordingHandler(silent))
+    opened = RunningInbox(RecordingHandler(silent))
     call = opened.ask(b"lock")
     await opened.turn()
     opened.inbox.abandon(call)
@@ -270,7 +270,7 @@ async def test_a_client_that_leaves_before_a_late_answer_is_news_to_the_handler(
 
 @on_a_loop
 async def test_a_client_that_leaves_after_its_answer_is_no_news() -> None:
-    opened = Opened()
+    opened = RunningInbox()
     call = opened.ask(b"read")
     await opened.turn()
     opened.inbox.abandon(call)
@@ -281,7 +281,7 @@ async def test_a_client_that_leaves_after_its_answer_is_no_news() -> None:
 
 @on_a_loop
 async def test_events_of_a_stream_come_in_order_and_end_with_its_end() -> None:
-    opened = Opened(RecordingHandler(silent))
+    opened = RunningInbox(RecordingHandler(silent))
     stream, _ = opened.inbox.open(Op.WATCH, opened.conn, b"token", b"")
     opened.inbox.event(Op.MESSAGE, stream, b"1")
     opened.inbox.event(Op.MESSAGE, stream, b"2")
@@ -302,7 +302,7 @@ async def test_events_of_a_stream_come_in_order_and_end_with_its_end() -> None:
 
 @on_a_loop
 async def test_a_stream_that_the_handler_ended_sends_no_more_events() -> None:
-    opened = Opened(RecordingHandler(silent))
+    opened = RunningInbox(RecordingHandler(silent))
     stream, outgoing = opened.inbox.open(Op.WATCH, opened.conn, None, b"")
     await opened.turn()
 
@@ -326,7 +326,7 @@ async def test_a_stream_that_the_handler_ended_sends_no_more_events() -> None:
 
 @on_a_loop
 async def test_a_producer_runs_elsewhere_no_faster_than_its_client() -> None:
-    opened = Opened(RecordingHandler(silent))
+    opened = RunningInbox(RecordingHandler(silent))
     made: list[int] = []
     threads: set[int] = set()
     closed = threading.Event()
@@ -364,7 +364,7 @@ async def test_a_producer_runs_elsewhere_no_faster_than_its_client() -> None:
 
 @on_a_loop
 async def test_a_producer_that_fails_ends_its_stream_with_the_reason() -> None:
-    opened = Opened(RecordingHandler(silent))
+    opened = RunningInbox(RecordingHandler(silent))
 
     def refused() -> Iterator[bytes]:
         yield b"one"
@@ -387,7 +387,7 @@ async def test_a_producer_that_fails_ends_its_stream_with_the_reason() -> None:
 
 @on_a_loop
 async def test_an_inbox_that_is_full_refuses_calls_and_holds_streams_back() -> None:
-    opened = Opened(limits=InboxLimits(calls=3))
+    opened = RunningInbox(limits=InboxLimits(calls=3))
     stream, _ = opened.inbox.open(Op.WATCH, opened.conn, None, b"")
     for _ in range(4):
         opened.ask(b"write")
@@ -405,7 +405,7 @@ async def test_an_inbox_that_is_full_refuses_calls_and_holds_streams_back() -> N
 
 @on_a_loop
 async def test_bytes_on_their_way_to_the_disk_fill_the_inbox_too() -> None:
-    opened = Opened(limits=InboxLimits(size_bytes=1000))
+    opened = RunningInbox(limits=InboxLimits(size_bytes=1000))
     opened.ask(b"write" + bytes(1000))
     await opened.turn()
     opened.ask(b"write")
@@ -420,7 +420,7 @@ async def test_bytes_on_their_way_to_the_disk_fill_the_inbox_too() -> None:
 
 @on_a_loop
 async def test_a_list_is_never_so_long_that_sockets_starve() -> None:
-    opened = Opened(journal=QuickJournal())
+    opened = RunningInbox(journal=QuickJournal())
     for _ in range(2 * LIST_LIMIT + 1):
         opened.ask(b"read")
     await opened.turn()
@@ -431,7 +431,7 @@ async def test_a_list_is_never_so_long_that_sockets_starve() -> None:
 
 @on_a_loop
 async def test_timed_work_is_journalled_and_completed() -> None:
-    opened = Opened()
+    opened = RunningInbox()
     opened.handler.due = [b"a lease has expired"]
     while not opened.journal.submitted:
         await asyncio.sleep(0.01)
@@ -442,7 +442,7 @@ async def test_timed_work_is_journalled_and_completed() -> None:
 
 @on_a_loop
 async def test_a_stopping_server_ends_its_streams_and_answers_accepted_calls() -> None:
-    opened = Opened()
+    opened = RunningInbox()
     _, outgoing = opened.inbox.open(Op.WATCH, opened.conn, None, b"")
     opened.ask(b"write")
     await opened.turn()
@@ -467,7 +467,7 @@ async def test_a_stopping_server_ends_its_streams_and_answers_accepted_calls() -
 
 @on_a_loop
 async def test_the_peer_is_known_while_it_is_connected() -> None:
-    opened = Opened()
+    opened = RunningInbox()
     assert opened.inbox.peer(opened.conn) == Peer("127.0.0.1:1")
     opened.inbox.disconnect(opened.conn)
     assert opened.inbox.peer(opened.conn) == Peer("")

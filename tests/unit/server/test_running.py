@@ -38,7 +38,7 @@ CONN, NUMBER = Conn(1), CallId(9)
 
 
 class PostingTransport(NotingTransport):
-    """Posts may come from any thread; `Running` runs them."""
+    """Posts may come from any thread; `RunningStore` runs them."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -48,7 +48,7 @@ class PostingTransport(NotingTransport):
         self.queue.put(wake)
 
 
-class Running:
+class RunningStore:
     """A runner, its handler, and the thread of the test as the store's."""
 
     def __init__(self, runner: StoreRunner, clock: HandClock) -> None:
@@ -94,14 +94,14 @@ def options(snapshot_count: int = 100_000) -> RunningOptions:
 
 
 @pytest.fixture
-def running(tmp_path: Path) -> Iterator[Running]:
+def running(tmp_path: Path) -> Iterator[RunningStore]:
     clock = HandClock()
-    made = Running(open_runner(tmp_path / "data", options(20), RunnerTools(clock, random.Random(1))), clock)
+    made = RunningStore(open_runner(tmp_path / "data", options(20), RunnerTools(clock, random.Random(1))), clock)
     yield made
     made.runner.close()
 
 
-def _base_index(running: Running) -> int:
+def _base_index(running: RunningStore) -> int:
     assert running.runner.store is not None
     return running.runner.store.base_index
 
@@ -109,13 +109,13 @@ def _base_index(running: Running) -> int:
 def test_writes_persist_after_closing(tmp_path: Path) -> None:
     clock = HandClock()
     for number in range(3):
-        running = Running(open_runner(tmp_path / "data", options(), RunnerTools(clock, random.Random(1))), clock)
+        running = RunningStore(open_runner(tmp_path / "data", options(), RunnerTools(clock, random.Random(1))), clock)
         assert running.get(b"k") == (b"%d" % (number - 1) if number else None)
         running.put(b"k", b"%d" % number)
         running.runner.close()
 
 
-def test_a_checkpoint_starts_by_entry_count_and_does_not_affect_clients(running: Running) -> None:
+def test_a_checkpoint_starts_by_entry_count_and_does_not_affect_clients(running: RunningStore) -> None:
     for number in range(25):
         running.put(b"k%d" % number, b"%d" % number)
     running.tick()
@@ -129,7 +129,7 @@ def test_a_checkpoint_starts_by_entry_count_and_does_not_affect_clients(running:
     assert running.transport.queue.empty(), "the next one is not due"
 
 
-def test_writes_go_on_while_a_checkpoint_is_made(running: Running) -> None:
+def test_writes_go_on_while_a_checkpoint_is_made(running: RunningStore) -> None:
     for number in range(30):
         running.put(b"k", b"%d" % number)
     running.tick()
@@ -141,7 +141,7 @@ def test_writes_go_on_while_a_checkpoint_is_made(running: Running) -> None:
     assert running.runner.sizes.total > 0
 
 
-def test_defragmenting_drops_compacted_history_from_the_file(running: Running) -> None:
+def test_defragmenting_drops_compacted_history_from_the_file(running: RunningStore) -> None:
     for number in range(200):
         running.put(b"k", b"x" * 2_000 + b"%d" % number)
     before = running.runner.sizes.total
@@ -152,7 +152,7 @@ def test_defragmenting_drops_compacted_history_from_the_file(running: Running) -
     assert running.runner.sizes.total < before / 5
 
 
-def test_a_compaction_lowers_the_size_in_use_at_once(running: Running) -> None:
+def test_a_compaction_lowers_the_size_in_use_at_once(running: RunningStore) -> None:
     for number in range(20):
         running.put(b"k", b"x" * 2_000 + b"%d" % number)
     running.handle((Op.DEFRAGMENT, CONN, None, b"", CallId(10)))  # so that half of it is in the base
@@ -169,7 +169,7 @@ def test_a_compaction_lowers_the_size_in_use_at_once(running: Running) -> None:
     assert running.runner.sizes.total == running.runner.sizes.in_use < before.total / 2
 
 
-def test_concurrent_snapshots_do_not_block_each_other(running: Running) -> None:
+def test_concurrent_snapshots_do_not_block_each_other(running: RunningStore) -> None:
     for number in range(2_000):
         running.put(b"k%04d" % number)
     for stream in (StreamId(5), StreamId(6)):
@@ -185,7 +185,7 @@ def test_concurrent_snapshots_do_not_block_each_other(running: Running) -> None:
         assert load_state(database).revision == revision
 
 
-def test_a_snapshot_has_all_acknowledged_writes_also_during_a_checkpoint(running: Running) -> None:
+def test_a_snapshot_has_all_acknowledged_writes_also_during_a_checkpoint(running: RunningStore) -> None:
     for number in range(30):
         running.put(b"k%02d" % number)
     running.tick()
@@ -199,7 +199,7 @@ def test_a_snapshot_has_all_acknowledged_writes_also_during_a_checkpoint(running
     running.until(lambda: _base_index(running) >= 30)
 
 
-def test_a_failed_checkpoint_is_reported_and_retried(running: Running, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_failed_checkpoint_is_reported_and_retried(running: RunningStore, monkeypatch: pytest.MonkeyPatch) -> None:
     assert running.runner.store is not None
     database = running.runner.store.member_directory / "snap" / "db"
     kept = database.read_bytes()
@@ -217,7 +217,7 @@ def test_a_failed_checkpoint_is_reported_and_retried(running: Running, monkeypat
     running.until(lambda: _base_index(running) >= 30)
 
 
-def test_an_unexpected_checkpoint_failure_is_reported(running: Running, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_unexpected_checkpoint_failure_is_reported(running: RunningStore, monkeypatch: pytest.MonkeyPatch) -> None:
     """Otherwise no later checkpoint starts, the log grows without limit, and `defrag` gets no response."""
 
     def defective(*_: object, **__: object) -> None:
@@ -237,12 +237,12 @@ def test_an_unexpected_checkpoint_failure_is_reported(running: Running, monkeypa
 
 def test_closing_ends_a_checkpoint_that_is_at_work(tmp_path: Path) -> None:
     clock = HandClock()
-    running = Running(open_runner(tmp_path / "data", options(1), RunnerTools(clock, random.Random(1))), clock)
+    running = RunningStore(open_runner(tmp_path / "data", options(1), RunnerTools(clock, random.Random(1))), clock)
     running.put(b"k", b"v")
     running.tick()
     running.submit(running.transport.queue.get(timeout=60)() or ())
     running.runner.close()
-    again = Running(open_runner(tmp_path / "data", options(), RunnerTools(clock, random.Random(1))), clock)
+    again = RunningStore(open_runner(tmp_path / "data", options(), RunnerTools(clock, random.Random(1))), clock)
     assert again.get(b"k") == b"v"
     again.runner.close()
 
@@ -254,7 +254,7 @@ def test_history_is_compacted_by_time(tmp_path: Path) -> None:
         options(),
         RunnerTools(clock, random.Random(1), compaction=PeriodicCompaction(600.0, clock.monotonic())),
     )
-    running = Running(runner, clock)
+    running = RunningStore(runner, clock)
     compacted = []
     for _ in range(130):
         running.put(b"k")
@@ -295,14 +295,14 @@ def test_history_is_compacted_by_count() -> None:
 
 def test_a_view_of_a_backup_serves_its_keys_and_its_file(tmp_path: Path) -> None:
     clock = HandClock()
-    running = Running(open_runner(tmp_path / "data", options(1), RunnerTools(clock, random.Random(1))), clock)
+    running = RunningStore(open_runner(tmp_path / "data", options(1), RunnerTools(clock, random.Random(1))), clock)
     running.put(b"k", b"v")
     running.tick()
     running.until(lambda: _base_index(running) >= 2)
     running.runner.close()
     file = tmp_path / "data/member/snap/db"
     database = open_base(file)
-    view = Running(view_runner(load_state(database), file, options(), RunnerTools(clock, random.Random(1))), clock)
+    view = RunningStore(view_runner(load_state(database), file, options(), RunnerTools(clock, random.Random(1))), clock)
     assert view.get(b"k") == b"v"
     refused = view.put(b"k")
     assert isinstance(refused, tuple) and refused[0] == 9
@@ -318,7 +318,7 @@ def test_a_view_of_a_backup_serves_its_keys_and_its_file(tmp_path: Path) -> None
 def test_space_that_a_compaction_freed_counts_again_under_a_tight_quota(tmp_path: Path) -> None:
     clock = HandClock()
     tight = RunningOptions(engine=EngineOptions(*NO_IDENTITY, quota_bytes=8 << 20))
-    running = Running(open_runner(tmp_path / "data", tight, RunnerTools(clock, random.Random(1))), clock)
+    running = RunningStore(open_runner(tmp_path / "data", tight, RunnerTools(clock, random.Random(1))), clock)
     engine, store, checkpointing = running.runner.engine, running.runner.store, running.runner._checkpointing
     assert store is not None and checkpointing is not None
     for number in range(23):
@@ -332,7 +332,7 @@ def test_space_that_a_compaction_freed_counts_again_under_a_tight_quota(tmp_path
     running.runner.close()
 
 
-def test_a_flood_of_logins_is_refused_before_it_waits_for_minutes(running: Running) -> None:
+def test_a_flood_of_logins_is_refused_before_it_waits_for_minutes(running: RunningStore) -> None:
     blocked = threading.Event()
     over: queue.Queue[bool] = queue.Queue()
     try:

@@ -13,12 +13,12 @@ from backstay.server.settings import (
     FLAGS,
     AutoCompaction,
     CompactionMode,
+    FlagSupport,
     Given,
     LogFormat,
     LogLevel,
     Resolved,
     ServerSettings,
-    Standing,
     Url,
     gather,
     resolve,
@@ -60,7 +60,7 @@ def test_every_default_can_be_written_out_without_being_refused() -> None:
 
 def test_refused_and_ineffective_settings_have_a_next_step() -> None:
     for flag in FLAGS.values():
-        assert bool(flag.remark) == (flag.standing is not Standing.SUPPORTED), flag.name
+        assert bool(flag.remark) == (flag.standing is not FlagSupport.SUPPORTED), flag.name
         assert flag.meaning.endswith("."), flag.name
 
 

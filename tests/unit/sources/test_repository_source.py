@@ -17,7 +17,7 @@ from backstay.sources import Selection
 from backstay.sources.repository import RepositorySource, open_point
 from backstay.sources.source import NEWEST
 from backstay.values import Revision
-from tests.support.backing_up import Cluster, Place
+from tests.support.backing_up import Cluster, SampleRepository
 from tests.support.maintenance_events import StoreWithEvents, nothing, ready
 from tests.support.retaining import copied
 
@@ -25,7 +25,7 @@ ALL = Selection.parse("")
 KEYS = [b"/registry/pods/a", b"/registry/pods/b", b"/registry/podsx", b"/registry/secrets/s", b"a", b"\xff\xff", b"z"]
 
 
-class Told:
+class RecordedCluster:
     """A cluster, and what its keys were at every revision."""
 
     def __init__(self, seed: int) -> None:
@@ -49,15 +49,15 @@ def told_by(source: RepositorySource, at: int) -> dict[bytes, bytes]:
 
 @pytest.mark.parametrize("seed", range(6))
 def test_every_stored_revision_reads_back_exactly(seed: int, tmp_path: Path) -> None:
-    place, told = Place(spill=tmp_path), Told(seed)
+    repo, told = SampleRepository(spill=tmp_path), RecordedCluster(seed)
     points = []
     for _ in range(5):
         told.live(8)
         if told.source.random() < 0.6:
             told.cluster.compact(told.source.randint(max(1, told.cluster.compact_revision), told.cluster.revision))
-        points.append((place.back_up(told.cluster).manifest.id, told.cluster.copy()))
+        points.append((repo.back_up(told.cluster).manifest.id, told.cluster.copy()))
     for point, cluster in points:
-        with open_point(place.repository(), at=point) as source:
+        with open_point(repo.repository(), at=point) as source:
             assert source.revision == cluster.revision
             for at in range(max(1, cluster.compact_revision), cluster.revision + 1):
                 wanted = told.at[at]
@@ -72,7 +72,7 @@ def test_every_stored_revision_reads_back_exactly(seed: int, tmp_path: Path) -> 
             everything = [(each.revision, each.item) for each in source.records(ALL)]
             held = [(decode_revision(key), decode_key_value(value)) for key, value in cluster.elements()]
             assert everything == [each for each in held if each in everything]
-            assert len(everything) == sum(1 for _ in place.reader(source.point.manifest).everything())
+            assert len(everything) == sum(1 for _ in repo.reader(source.point.manifest).everything())
             for key in KEYS:
                 assert [each.item for each in source.history(key)] == [
                     item for _, item in everything if item.key == key
@@ -80,13 +80,13 @@ def test_every_stored_revision_reads_back_exactly(seed: int, tmp_path: Path) -> 
 
 
 def test_a_revision_within_the_history_is_the_newest_where_it_was_chosen() -> None:
-    place, cluster = Place(), Cluster()
+    repo, cluster = SampleRepository(), Cluster()
     cluster.put(b"a", b"1")
-    place.back_up(cluster)
+    repo.back_up(cluster)
     cluster.put(b"a", b"2")
     cluster.put(b"a", b"3")
-    place.back_up(cluster)
-    with open_point(place.repository(), at="3") as source:
+    repo.back_up(cluster)
+    with open_point(repo.repository(), at="3") as source:
         assert source.revision == 3
         assert "at revision 3" in source.describe()
         assert told_by(source, 0) == {b"a": b"2"}
@@ -98,38 +98,38 @@ def test_a_revision_within_the_history_is_the_newest_where_it_was_chosen() -> No
 
 
 def test_a_point_without_an_identity_is_refused_as_sealed() -> None:
-    place, cluster = Place(), Cluster()
+    repo, cluster = SampleRepository(), Cluster()
     cluster.put(b"a", b"1")
-    place.back_up(cluster)
+    repo.back_up(cluster)
     with pytest.raises(BackstayError) as raised:
-        open_point(place.repository(readable=False))
+        open_point(repo.repository(readable=False))
     assert raised.value.kind is errors.KEY_UNAVAILABLE
 
 
 def test_an_object_swept_during_a_read_is_not_reported_as_missing() -> None:
     """Readers do not pin a backup, so a sweep can delete its objects meanwhile."""
-    place, _ = ready("sweep")
-    original, newest = place.store, place.catalogue().points[-1].id
+    repo, _ = ready("sweep")
+    original, newest = repo.store, repo.catalogue().points[-1].id
 
     def read(store: StoreWithEvents) -> int:
-        repository = place.opened(store)  # type: ignore[arg-type]
+        repository = repo.opened(store)  # type: ignore[arg-type]
         with explaining_sweeps(repository), open_point(repository, at=newest) as source:
             return len(list(source.items(ALL)))
 
     counting = StoreWithEvents(original, 0, nothing)
     count, overtaken = read(counting), 0
     for at in range(1, counting.calls + 1, 2):
-        place.store = copied(original, place.clock)
+        repo.store = copied(original, repo.clock)
         try:
-            assert read(StoreWithEvents(place.store, at, place.sweep)) == count
+            assert read(StoreWithEvents(repo.store, at, repo.sweep)) == count
         except BackstayError as problem:
             assert problem.kind is errors.SWEPT_MEANWHILE
             overtaken += 1
     assert overtaken
-    (run, *_) = place.catalogue().points[-1].runs
-    place.store.delete(run.name)
+    (run, *_) = repo.catalogue().points[-1].runs
+    repo.store.delete(run.name)
     with pytest.raises(BackstayError) as damage:
-        read(StoreWithEvents(place.store, 0, nothing))
+        read(StoreWithEvents(repo.store, 0, nothing))
     assert damage.value.kind is errors.OBJECT_MISSING
 
 
@@ -138,13 +138,13 @@ def test_backups_that_share_runs_are_compared_as_if_both_were_read(
     seed: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(view, "_NEAR_FRAMES", -1)  # so that each key is a range of its own
-    place, told, sources = Place(spill=tmp_path), Told(seed), []
+    repo, told, sources = SampleRepository(spill=tmp_path), RecordedCluster(seed), []
     told.cluster.put(b"large", told.source.randbytes(20_000))  # so that small changes do not cause a new base
     for _ in range(4):
         told.live(4)
         if told.source.random() < 0.6:
             told.cluster.compact(told.cluster.revision)  # deletions leave no tombstone
-        sources.append(open_point(place.repository(), at=place.back_up(told.cluster).manifest.id))
+        sources.append(open_point(repo.repository(), at=repo.back_up(told.cluster).manifest.id))
     for first, second in itertools.product(sources, repeat=2):
         old, new = ({item.key: item for item in each.items(ALL)} for each in (first, second))
         wanted = [(key, old.get(key), new.get(key)) for key in sorted(old | new) if old.get(key) != new.get(key)]

@@ -17,7 +17,7 @@ from obstore.store import S3Store
 
 from backstay import errors
 from backstay.blobs.contract import Answer, Features, locked
-from backstay.blobs.objects import PART_ATTEMPTS, ObjectBlobStore, client_options, patience
+from backstay.blobs.objects import PART_ATTEMPTS, ObjectBlobStore, client_options, retry_config
 from backstay.blobs.refusals import ServiceCodes
 from backstay.blobs.s3.locks import ObjectLocks
 from backstay.blobs.s3.requests import BucketRequests, bucket_address, listed, service_address, virtual_host
@@ -177,7 +177,7 @@ def _bucket(options: S3Options, relay: str, *, retries: int) -> S3Store:
     if options.checksum:
         config["checksum_algorithm"] = options.checksum
     client = client_options(allow_http=options.allow_http, authority=options.authority, relay=relay)
-    patient = patience(retries)
+    patient = retry_config(retries)
     own = options.credentials.own
     if own is None:
         provider = _credential_provider(options.credentials)

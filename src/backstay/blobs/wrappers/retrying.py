@@ -27,7 +27,7 @@ T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
-class Patience:
+class RetryPolicy:
     """The number of attempts and the pauses.
 
     The pause after attempt n is random: 50% to 100% of `min(first_pause_seconds * 2**(n-1), longest_pause_seconds)`.
@@ -66,8 +66,8 @@ class RetriesExhausted(errors.BackstayError):
 class _Trial:
     """The attempts of one call."""
 
-    def __init__(self, retry_policy: Patience, clock: Clock, source: random.Random) -> None:
-        self._patience, self._clock, self._random = retry_policy, clock, source
+    def __init__(self, retry_policy: RetryPolicy, clock: Clock, source: random.Random) -> None:
+        self._policy, self._clock, self._random = retry_policy, clock, source
         self._begun = clock.monotonic()
         self._attempts: list[Attempt] = []
 
@@ -82,9 +82,9 @@ class _Trial:
             raise error
         elapsed = self._clock.monotonic() - self._begun
         self._attempts.append(Attempt(elapsed, error.kind.code, str(error)))
-        ceiling = self._patience.first_pause_seconds * 2.0 ** min(len(self._attempts) - 1, 60)
-        pause = min(ceiling, self._patience.longest_pause_seconds) * (0.5 + self._random.random() / 2)
-        if len(self._attempts) >= self._patience.attempts or elapsed + pause > self._patience.total_seconds:
+        ceiling = self._policy.first_pause_seconds * 2.0 ** min(len(self._attempts) - 1, 60)
+        pause = min(ceiling, self._policy.longest_pause_seconds) * (0.5 + self._random.random() / 2)
+        if len(self._attempts) >= self._policy.attempts or elapsed + pause > self._policy.total_seconds:
             raise RetriesExhausted(error, self._attempts) from error
         self._clock.sleep(pause)
 
@@ -97,12 +97,12 @@ class RetryingStore(ForwardingStore):
         inner: BlobStore,
         clock: Clock,
         random_source: random.Random,
-        retry_policy: Patience | None = None,
+        retry_policy: RetryPolicy | None = None,
     ) -> None:
         super().__init__(inner)
         self._clock = clock
         self._random = random_source
-        self._patience = retry_policy or Patience()
+        self._policy = retry_policy or RetryPolicy()
 
     def put(self, name: str, content: Content, *, create_only: bool = True) -> int:
         trial = self._trial()
@@ -129,24 +129,24 @@ class RetryingStore(ForwardingStore):
                 trial.failed(error)
 
     def stat(self, name: str) -> Blob:
-        return self._patiently(lambda: self._inner.stat(name))
+        return self._with_retries(lambda: self._inner.stat(name))
 
     def list(self, prefix: str = "") -> Sequence[Blob]:
-        return self._patiently(lambda: self._inner.list(prefix))
+        return self._with_retries(lambda: self._inner.list(prefix))
 
     def delete(self, name: str) -> None:
-        self._patiently(lambda: self._inner.delete(name))
+        self._with_retries(lambda: self._inner.delete(name))
 
     def lock(self, name: str, until: datetime) -> None:
-        self._patiently(lambda: self._inner.lock(name, until))
+        self._with_retries(lambda: self._inner.lock(name, until))
 
     def locked_until(self, name: str) -> datetime | None:
-        return self._patiently(lambda: self._inner.locked_until(name))
+        return self._with_retries(lambda: self._inner.locked_until(name))
 
     def _trial(self) -> _Trial:
-        return _Trial(self._patience, self._clock, self._random)
+        return _Trial(self._policy, self._clock, self._random)
 
-    def _patiently(self, call: Callable[[], T]) -> T:
+    def _with_retries(self, call: Callable[[], T]) -> T:
         trial = self._trial()
         while True:
             try:

@@ -33,7 +33,7 @@ from backstay.errors import ExitStatus
 from backstay.values import size_text
 
 
-def place_options(function: CommandBody) -> CommandBody:
+def directory_options(function: CommandBody) -> CommandBody:
     """Add --directory and --name; the function gets `directory` and `name`, which are None if they are not given."""
     directory = Option(
         ["--directory"],
@@ -45,7 +45,7 @@ def place_options(function: CommandBody) -> CommandBody:
     return attach(function, [directory, name])
 
 
-def place_of(directory: Path | None, name: str | None) -> Path:
+def cluster_directory(directory: Path | None, name: str | None) -> Path:
     """The directory of the cluster."""
     return directory if directory is not None else Path(f"{name or DEFAULT_NAME}.cluster")
 
@@ -57,14 +57,14 @@ def place_of(directory: Path | None, name: str | None) -> Path:
     """
 )
 @connection_options
-@place_options
+@directory_options
 def status(call: Call, *, directory: Path | None, name: str | None, connection: ConnectionSettings) -> int:
     """Show the role, revision, raft index, lag, size and health of every member.
 
     The exit status is 0 when all members are healthy, 3 when the cluster serves without some of them, 12 when it does not serve,
     and 7 when the store has users and you gave none. Of the connection options, only --user and --password are used.
     """
-    cluster = load_cluster(place_of(directory, name))
+    cluster = load_cluster(cluster_directory(directory, name))
     settings = ask_password(connection)
     password = (settings.password or "") if settings.user else ""
     status = cluster_status(cluster, call.clock, user=settings.user or "", password=password)
@@ -119,14 +119,14 @@ def _number(value: int | None) -> int | str:
     """,
     changes=True,
 )
-@place_options
+@directory_options
 @click.argument("member", metavar="MEMBER")
 def kill(call: Call, *, member: str, directory: Path | None, name: str | None) -> None:
     """Kill the process of MEMBER (its name or number) at once, to see how the others continue.
 
     Only members that `backstay cluster up` started can be killed. `backstay cluster up` restarts the member on its data.
     """
-    plan = plan_kill(load_cluster(place_of(directory, name)), member)
+    plan = plan_kill(load_cluster(cluster_directory(directory, name)), member)
     report = report_of(plan) if call.dry_run else break_member(plan, call.clock, LocalDisk())
     call.show(report, lambda: _broken_text(report, is_done=not call.dry_run))
 
@@ -157,7 +157,7 @@ def _broken_text(report: BreakReport, *, is_done: bool) -> str:
     changes=True,
     asks=True,
 )
-@place_options
+@directory_options
 @click.argument("member", metavar="MEMBER")
 def empty(call: Call, *, member: str, directory: Path | None, name: str | None) -> None:
     """Kill MEMBER (its name or number) and move its data aside, as if it had a new, empty disk.
@@ -165,7 +165,7 @@ def empty(call: Call, *, member: str, directory: Path | None, name: str | None) 
     This works only for data that `backstay cluster up` created, and `cluster down --purge` deletes it later. An emptied member must
     not just start again, because it has lost its votes. `backstay cluster up` removes it and adds it as a new member.
     """
-    plan = plan_empty(load_cluster(place_of(directory, name)), member)
+    plan = plan_empty(load_cluster(cluster_directory(directory, name)), member)
     if call.dry_run:
         call.show(report_of(plan), lambda: _broken_text(report_of(plan), is_done=False))
         return
@@ -184,7 +184,7 @@ def empty(call: Call, *, member: str, directory: Path | None, name: str | None) 
     changes=True,
     asks=True,
 )
-@place_options
+@directory_options
 @switch_option("--purge", help="Delete the data, certificates and logs of the cluster.")
 def down(call: Call, *, directory: Path | None, name: str | None, purge: bool) -> None:
     """Stop every member with SIGTERM and wait; `backstay cluster up` starts them again.
@@ -192,7 +192,7 @@ def down(call: Call, *, directory: Path | None, name: str | None, purge: bool) -
     Only processes of the cluster get the signal, recognised by id, start time and boot. --purge deletes only files that the cluster
     created: a data directory that you gave with --from stays.
     """
-    plan = plan_down(load_cluster(place_of(directory, name)), purge=purge)
+    plan = plan_down(load_cluster(cluster_directory(directory, name)), purge=purge)
     if call.dry_run:
         planned = _as_report(plan)
         call.show(planned, lambda: f"Plan (nothing was changed)\n\n{_ended_text(planned, 'would end', 'would remove')}")

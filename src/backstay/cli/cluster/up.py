@@ -11,12 +11,12 @@ import click
 
 from backstay.assembly.connection_settings import ConnectionSettings
 from backstay.cli.call import Call, own_command
-from backstay.cli.cluster.members import place_of, place_options
+from backstay.cli.cluster.members import cluster_directory, directory_options
 from backstay.cli.options.shared import ask_password, connection_options, switch_option
 from backstay.cli.options.unpacking import unpacking_options
 from backstay.cli.render.tables import bullets, columns, pairs, printable
 from backstay.cluster.etcd_program import EtcdProgram, cached_etcds, find_etcd
-from backstay.cluster.local import UpPlan, UpReport, UpWish, bring_up, plan_up
+from backstay.cluster.local import UpOptions, UpPlan, UpReport, bring_up, plan_up
 from backstay.cluster.local.plan import DEFAULT_MEMBERS
 from backstay.cluster.local.up import UpTools
 from backstay.durable import LocalDisk
@@ -37,7 +37,7 @@ from backstay.suggest import suggest
     asks=True,
 )
 @connection_options
-@place_options
+@directory_options
 @click.option("--members", type=int, metavar="N", help=f"The number of members; {DEFAULT_MEMBERS} unless given.")
 @click.option(
     "--from",
@@ -74,11 +74,11 @@ def command(
     cluster, or to continue after an interruption. Of the connection options, only --user and --password are used.
     """
     environment = call.environment
-    cluster_dir = place_of(directory, name)
+    cluster_dir = cluster_directory(directory, name)
     settings = ask_password(connection)
     user, password = settings.user or "", (settings.password or "") if settings.user else ""
     program = _program(etcd, environment) if etcd is not None or not (cluster_dir / "cluster.json").exists() else None
-    options = UpWish(cluster_dir, program, name, members, source, True if tls else None, user, password, unpacking)
+    options = UpOptions(cluster_dir, program, name, members, source, True if tls else None, user, password, unpacking)
     progress = call.reporting.watch()
     try:
         plan = plan_up(options, random.SystemRandom(), progress)

@@ -25,7 +25,7 @@ from backstay.cli.run.alerts import send_test
 from backstay.cluster.host import systemd
 from backstay.config.reading import read
 from backstay.config.search import NAME
-from backstay.config.writing import Wish, text_of
+from backstay.config.writing import ClusterSettings, text_of
 from backstay.durable import LocalDisk, write_durable
 from backstay.etcd.discovery.installation import InstallationKind
 from backstay.jobs.automation.receivers import read_receiver
@@ -115,7 +115,7 @@ def command(
     repositories = _named(places)
     directory = (keys or file.parent).absolute()
     kept = Keys(directory / "operator.key", {name: directory / f"recovery-{name}.txt" for name in repositories})
-    settings = _wish(reached, cluster or _CLUSTER, tier or _TIER, repositories, kept.operator)
+    settings = _cluster_settings(reached, cluster or _CLUSTER, tier or _TIER, repositories, kept.operator)
     access = Access.from_arguments((), environment)
     text = text_of(replace(settings, alert=alert.strip(), state_directory=access.personal_state))
     read(text.encode()).require(str(file))
@@ -181,11 +181,13 @@ def _named(locations: Sequence[str]) -> dict[str, str]:
     return found
 
 
-def _wish(reached: Reached, cluster: str, tier: str, repositories: dict[str, str], identity: Path) -> Wish:
+def _cluster_settings(
+    reached: Reached, cluster: str, tier: str, repositories: dict[str, str], identity: Path
+) -> ClusterSettings:
     credentials, installation = reached.options.credentials, reached.installation
     # If etcd uses certificates, a restored etcd needs them too.
     layout = _COMPANIONS.get(installation.kind) if installation is not None and credentials.cert else None
-    return Wish(
+    return ClusterSettings(
         cluster,
         [str(endpoint) for endpoint in reached.options.endpoints],
         tier,

@@ -28,7 +28,7 @@ _COMPARED = 2000
 _MOST_NAMED = 5
 
 
-class Wish(NamedTuple):
+class ObjectRequest(NamedTuple):
     """One requested thing: all objects of a resource, one name, or one key."""
 
     resource: Resource | None = None
@@ -40,16 +40,16 @@ class Wish(NamedTuple):
 class Question:
     """Everything that one command line requests. `namespace` None means all namespaces."""
 
-    wishes: tuple[Wish, ...]
+    requests: tuple[ObjectRequest, ...]
     namespace: str | None
 
     @property
     def is_single(self) -> bool:
         """Whether one object was requested by its name or key. This object is then printed without a list around it."""
-        return len(self.wishes) == 1 and bool(self.wishes[0].name or self.wishes[0].key)
+        return len(self.requests) == 1 and bool(self.requests[0].name or self.requests[0].key)
 
-    def found(self, request: Wish, objects: Objects) -> Iterator[KubernetesObject]:
-        """The objects of one wish, in the order of their keys. Raises `OBJECT_NOT_FOUND` for a missing name or key."""
+    def found(self, request: ObjectRequest, objects: Objects) -> Iterator[KubernetesObject]:
+        """The objects of one request, in the order of their keys. Raises `OBJECT_NOT_FOUND` for a missing name or key."""
         from backstay.kube.objects import Choice
 
         if request.key:
@@ -82,7 +82,7 @@ def ask(words: Sequence[str], objects: Objects, *, namespace: str | None, everyw
         )
     where = None if everywhere else (namespace or DEFAULT_NAMESPACE)
     if any(word.startswith("/") for word in words):
-        return Question(tuple(Wish(key=word) for word in words), where)
+        return Question(tuple(ObjectRequest(key=word) for word in words), where)
     if any("/" in word for word in words):
         return Question(tuple(_slashed(word, objects) for word in words), where)
     resources = tuple(
@@ -95,11 +95,11 @@ def ask(words: Sequence[str], objects: Objects, *, namespace: str | None, everyw
         )
     names = tuple(dict.fromkeys(words[1:]))
     if not names:
-        return Question(tuple(Wish(resource) for resource in resources), where)
-    return Question(tuple(Wish(resource, name) for resource in resources for name in names), where)
+        return Question(tuple(ObjectRequest(resource) for resource in resources), where)
+    return Question(tuple(ObjectRequest(resource, name) for resource in resources for name in names), where)
 
 
-def _slashed(word: str, objects: Objects) -> Wish:
+def _slashed(word: str, objects: Objects) -> ObjectRequest:
     kind, slash, name = word.partition("/")
     if not slash or not kind or not name or "," in kind:
         raise errors.USAGE.error(
@@ -107,8 +107,8 @@ def _slashed(word: str, objects: Objects) -> Wish:
             next_step="write every object as TYPE/NAME, such as pods/web; or one type and then names, such as pods web db",
         )
     if "/" in name:
-        return Wish(key=word)  # `services/default/web`: a key without its prefix
-    return Wish(objects.find(kind), name)
+        return ObjectRequest(key=word)  # `services/default/web`: a key without its prefix
+    return ObjectRequest(objects.find(kind), name)
 
 
 def _meant(word: str, objects: Objects) -> tuple[Resource, ...]:
@@ -289,7 +289,7 @@ def say_none_found(
     """Report that nothing was found, and where such objects exist. `is_chosen` is true if the user gave labels or fields."""
     from backstay.kube.objects import Choice
 
-    asked = [request.resource for request in question.wishes if request.resource is not None]
+    asked = [request.resource for request in question.requests if request.resource is not None]
     if is_chosen:
         choices = (Choice(resource, question.namespace if resource.namespaced else None) for resource in asked)
         if rest := sum(1 for choice in choices for _ in objects.heads(choice)):

@@ -81,7 +81,7 @@ class DiffFormat(Enum):
 @click.option("--show-secrets", is_flag=True, help="Print the values of Secrets too.")
 @click.option("--exit-code", is_flag=True, help="Exit with status 1 if there are differences.")
 @click.option(
-    "--output", "-o", "output", type=click.Choice([diff_format.value for diff_format in DiffFormat]), default=DiffFormat.TABLE.value,
+    "--output", "-o", "output", type=click.Choice([form.value for form in DiffFormat]), default=DiffFormat.TABLE.value,
     show_default=True, help="`patch` is a unified diff of YAML.",
 )  # fmt: skip
 @click.argument("words", metavar="A [B] [TYPE | TYPE/NAME]...", nargs=-1, required=True)

@@ -17,7 +17,7 @@ import click
 
 from backstay import errors
 from backstay.cli.call import Call, own_command
-from backstay.cli.kube.asking import Question, Wish, ask, say_none_found
+from backstay.cli.kube.asking import ObjectRequest, Question, ask, say_none_found
 from backstay.cli.kube.choice import Choice, choice_options
 from backstay.cli.kube.options import KubeSettings, kube_options
 from backstay.cli.kube.output import Output, printing_options
@@ -121,7 +121,7 @@ class _Reading:
 
     def groups(self) -> Iterator[tuple[Resource | None, Iterable[KubernetesObject]]]:
         """The objects of each resource, read when they are iterated; a resource that is named twice in a row is one group."""
-        for resource, requests in itertools.groupby(self._question.wishes, lambda wish: wish.resource):
+        for resource, requests in itertools.groupby(self._question.requests, lambda asked: asked.resource):
             if resource is not None:
                 yield resource, itertools.chain.from_iterable(map(self._found, tuple(requests)))
                 continue
@@ -129,7 +129,7 @@ class _Reading:
                 found = list(self._found(request))
                 yield _resource(found, self._objects), found
 
-    def _found(self, request: Wish) -> Iterator[KubernetesObject]:
+    def _found(self, request: ObjectRequest) -> Iterator[KubernetesObject]:
         from backstay.kube.values import PROBLEMS
 
         if self.count == self._limit:
@@ -149,8 +149,8 @@ class _Reading:
             if self.count == self._limit:
                 return
 
-    def _there(self, request: Wish) -> Iterator[KubernetesObject]:
-        """The objects of a wish. If the user asked for several objects and one is missing, the others are still shown."""
+    def _there(self, request: ObjectRequest) -> Iterator[KubernetesObject]:
+        """The objects of a request. If the user asked for several objects and one is missing, the others are still shown."""
         try:
             yield from self._question.found(request, self._objects)
         except errors.ObjectNotFound as problem:

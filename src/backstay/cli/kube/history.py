@@ -87,7 +87,7 @@ def _key(words: tuple[str, ...], objects: Objects, namespace: str | None) -> byt
             "the command shows the history of only one object",
             next_step="name one object: TYPE NAME, TYPE/NAME or its key",
         )
-    request = question.wishes[0]
+    request = question.requests[0]
     if request.resource is not None:
         where = question.namespace or ""
         keys = [

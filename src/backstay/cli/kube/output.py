@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, TypeAlias
 
 from backstay import errors
 from backstay.cli.kube.forms import Form, form_option, text_of
-from backstay.cli.kube.spooled import Listing, Place
+from backstay.cli.kube.spooled import Listing, SortKey
 from backstay.cli.options.given import CommandBody, Family, attach
 from backstay.cli.options.shared import given_time
 from backstay.quick_dataclass import dataclass
@@ -124,7 +124,7 @@ def _output(
     )
 
 
-def _order(path: str) -> Callable[[JsonObject], Place] | None:
+def _order(path: str) -> Callable[[JsonObject], SortKey] | None:
     """The sort key for --sort-by; None for the order in which objects are read."""
     if not path:
         return None
@@ -137,10 +137,10 @@ def _order(path: str) -> Callable[[JsonObject], Place] | None:
         except errors.FormatError as problem:
             raise errors.USAGE.error(problem.what, where="--sort-by", why=problem.why) from problem
 
-    def place(item: JsonObject) -> Place:
+    def sort_key(item: JsonObject) -> SortKey:
         with explained():
             return key(item)
 
     with explained():
         key = sorting_key(path)
-    return place
+    return sort_key

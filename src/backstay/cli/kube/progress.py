@@ -66,18 +66,18 @@ class _Waiting:
         self._lock = threading.Lock()
         self._ended = threading.Event()
         self._progress: Progress | None = None
-        self._patience = 2
+        self._checks_left = 2
         """The number of checks before progress is shown; 0 while nobody waits."""
         self._thread = threading.Thread(target=self._look, daemon=True)
         self._thread.start()
 
     def pause(self) -> None:
         with self._lock:
-            self._patience = 0
+            self._checks_left = 0
             self._clear()
 
     def resume(self) -> None:
-        self._patience = 2
+        self._checks_left = 2
 
     def end(self) -> None:
         self._ended.set()
@@ -87,9 +87,9 @@ class _Waiting:
     def _look(self) -> None:
         while not self._ended.wait(PATIENCE_SECONDS / 2):
             with self._lock:
-                if self._patience > 1:
-                    self._patience -= 1
-                elif self._patience and self._progress is None:
+                if self._checks_left > 1:
+                    self._checks_left -= 1
+                elif self._checks_left and self._progress is None:
                     self._progress = self._reporting.watch()
                     self._progress.begin(self._phase, None)
 

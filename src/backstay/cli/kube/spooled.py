@@ -18,11 +18,11 @@ if TYPE_CHECKING:
     from backstay.kube.printing.tables import Row
     from backstay.kube.values import JsonObject
 
-Place: TypeAlias = tuple[int, float, str]
+SortKey: TypeAlias = tuple[int, float, str]
 """The sort key of an object."""
-_Piece: TypeAlias = tuple[Place, int, list[str]]
+_Piece: TypeAlias = tuple[SortKey, int, list[str]]
 
-_FIRST: Place = (0, 0, "")
+_FIRST: SortKey = (0, 0, "")
 _HELD_BYTES = 16 << 20
 _COST = 200
 """The bytes of memory that Python needs for each piece, besides those of its text."""
@@ -36,7 +36,7 @@ class Listing:
     `TARGET_FULL` if the disk of that directory is full.
     """
 
-    order: Callable[[JsonObject], Place] | None
+    order: Callable[[JsonObject], SortKey] | None
     spill: Callable[[], Path]
     held_bytes: int = _HELD_BYTES
 
@@ -48,10 +48,10 @@ class Listing:
         for row in heading:
             widths.learn(row)
 
-        def measured() -> Iterator[tuple[Place, Row]]:
+        def measured() -> Iterator[tuple[SortKey, Row]]:
             for item, row in rows:
                 widths.learn(row)
-                yield self._place(item), row
+                yield self._sort_key_of(item), row
 
         arranged = in_order(measured(), self.spill, self.held_bytes)
         first = next(arranged, None)  # sorting reads all rows, so `widths` is complete after this line
@@ -61,30 +61,30 @@ class Listing:
         """The objects, sorted."""
         if self.order is None:
             return items
-        pieces = ((self._place(item), [json.dumps(item)]) for item in items)
+        pieces = ((self._sort_key_of(item), [json.dumps(item)]) for item in items)
         return (json.loads(text) for (text,) in in_order(pieces, self.spill, self.held_bytes))
 
     def texts(self, texts: Iterable[tuple[JsonObject | None, str]]) -> Iterable[str]:
         """The texts, sorted by their objects. The object is None if it could not be decoded."""
         if self.order is None:
             return (text for _, text in texts)
-        pieces = ((self._place(item), [text]) for item, text in texts)
+        pieces = ((self._sort_key_of(item), [text]) for item, text in texts)
         return (text for (text,) in in_order(pieces, self.spill, self.held_bytes))
 
     def numbered(self, texts: Iterable[tuple[int, list[str]]]) -> Iterator[list[str]]:
         """The texts, sorted by their numbers. Callers pass this method as a `kube.printing.jsonpath.listed.Arrange`."""
         return in_order((((number, 0, ""), lines) for number, lines in texts), self.spill, self.held_bytes)
 
-    def _place(self, item: JsonObject | None) -> Place:
+    def _sort_key_of(self, item: JsonObject | None) -> SortKey:
         from backstay.kube.printing.tables import UNREADABLE
 
         return _FIRST if self.order is None or item is None or UNREADABLE in item else self.order(item)
 
 
 def in_order(
-    pieces: Iterable[tuple[Place, list[str]]], spill: Callable[[], Path], held_bytes: int = _HELD_BYTES
+    pieces: Iterable[tuple[SortKey, list[str]]], spill: Callable[[], Path], held_bytes: int = _HELD_BYTES
 ) -> Iterator[list[str]]:
-    """The texts of the pieces, sorted by `Place`. Pieces with the same `Place` keep their order. Raises `TARGET_FULL`."""
+    """The texts of the pieces, sorted by `SortKey`. Pieces with the same `SortKey` keep their order. Raises `TARGET_FULL`."""
     numbered = ((sort_key, number, piece) for number, (sort_key, piece) in enumerate(pieces))
     held: list[_Piece] = []
     size = 0
@@ -94,7 +94,7 @@ def in_order(
         if size >= held_bytes:
             break
     else:
-        held.sort(key=_place)
+        held.sort(key=_piece_sort_key)
         yield from (piece for _, _, piece in held)
         return
     yield from _spilled(itertools.chain(held, numbered), spill(), held_bytes)
@@ -107,7 +107,7 @@ def _spilled(pieces: Iterable[_Piece], spill: Path, held_bytes: int) -> Iterator
     from backstay.repository.sorting import Packing, Sorter
 
     packing = Packing[_Piece](lambda many: json.dumps(list(many)).encode(), _decode, _size)
-    with Sorter(_place, packing, spill, os.urandom, part_bytes=held_bytes) as sorter:
+    with Sorter(_piece_sort_key, packing, spill, os.urandom, part_bytes=held_bytes) as sorter:
         for part in pieces:
             sorter.add(part)
         yield from (piece for _, _, piece in sorter)
@@ -117,7 +117,7 @@ def _decode(content: bytes) -> Iterator[_Piece]:
     return (((kind, number, text), at, piece) for (kind, number, text), at, piece in json.loads(content))
 
 
-def _place(piece: _Piece) -> tuple[Place, int]:
+def _piece_sort_key(piece: _Piece) -> tuple[SortKey, int]:
     return piece[:2]
 
 

@@ -12,10 +12,10 @@ from backstay.cli.render.wrapping import paragraph, width, wrapped
 from backstay.cli.reporting import Reporting
 from backstay.lab.current import Current
 from backstay.lab.isolation import marks
-from backstay.lab.judging import Judgement, Standing
+from backstay.lab.judging import FactState, Judgement
 from backstay.lab.lab import NAMES, Words
 from backstay.lab.notes.attempt import Attempt, now
-from backstay.lab.notes.place import LabPlace, labs_place
+from backstay.lab.notes.place import LabDirectory, labs_directory
 from backstay.lab.notes.progress import Progress
 from backstay.lab.practice import Practice
 from backstay.telemetry import SilentProgress
@@ -23,7 +23,7 @@ from backstay.text.plural import counted, plural
 
 WIDTH = 100
 _INDENT = "  "
-_SIGNS = {Standing.YES: "yes", Standing.NO: "NO"}
+_SIGNS = {FactState.YES: "yes", FactState.NO: "NO"}
 
 
 class Steps(SilentProgress):
@@ -42,10 +42,10 @@ class Steps(SilentProgress):
 def practice() -> Practice:
     """The labs of the current user."""
     environment = invocation.current().environment
-    return Practice(labs_place(environment), environment)
+    return Practice(labs_directory(environment), environment)
 
 
-def is_inside(lab_dir: LabPlace) -> bool:
+def is_inside(lab_dir: LabDirectory) -> bool:
     """Whether this process runs in the shell of the lab at `lab_dir`."""
     return invocation.current().environment.get(marks.INSIDE) == str(lab_dir.behind)
 
@@ -98,7 +98,7 @@ def judgement_text(current: Current, judgement: Judgement, progress: Progress) -
         return solved_text(attempt, words, progress)
     lines, waiting = [], 0
     for row in judgement.rows:
-        if row.standing is Standing.WAITS:
+        if row.standing is FactState.WAITS:
             waiting += 1
             continue
         lines.append(paragraph(f"{_SIGNS[row.standing]:<4} {row.text}", indent=" " * 5))

@@ -75,7 +75,7 @@ def start(call: Call, *, name: str | None, etcd: Path | None, length: str, no_sh
     elif (before := practice.left().get(lab.name)) is not None and before.held:
         at = f"paused at {screen.clock(before.spent)}, with {counted(before.held, 'fact')}"
         call.confirm(f"{lab.name} is {at}; `backstay lab resume` continues it. Start it again?")
-    options = _wish(etcd, length, is_owned=not no_shell, is_blind=blind)
+    options = _start_options(etcd, length, is_owned=not no_shell, is_blind=blind)
     _begin(practice, lab, options, call)
 
 
@@ -90,7 +90,7 @@ def resume(call: Call, *, name: str | None, length: str, no_shell: bool) -> None
     if name and before is not None and before.lab.name != name:
         before = None
     is_inside = before is not None and screen.is_inside(before.place)
-    options = _wish(None, length, is_owned=not (no_shell or is_inside))
+    options = _start_options(None, length, is_owned=not (no_shell or is_inside))
     is_there = before is not None and find_supervisor(before.place) is not None
     current, supervisor = practice.resume(options, name or "")
     change = screen.last_change(current.place.host)
@@ -136,7 +136,7 @@ def _chosen(practice: Practice, is_blind: bool) -> str:
     return next((name for name in NAMES if not progress.is_solved(name)), NAMES[0])
 
 
-def _wish(etcd: Path | None, length: str, *, is_owned: bool, is_blind: bool = False) -> Start:
+def _start_options(etcd: Path | None, length: str, *, is_owned: bool, is_blind: bool = False) -> Start:
     return Start(_engine(etcd), _until(length), is_blind=is_blind, is_owned=is_owned)
 
 

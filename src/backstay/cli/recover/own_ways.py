@@ -20,7 +20,7 @@ from backstay.jobs.recover import RecoverOptions
 from backstay.jobs.recover.host.plan import ID_FORMAT
 from backstay.jobs.recover.own_ways import (
     Distribution,
-    OwnWay,
+    DistributionProcedure,
     Step,
     joining_steps,
     name_of_host,
@@ -57,7 +57,7 @@ def prepare_file(
         services=manager_of(host.root),
     )
     progress.finish()
-    call.show(way, lambda: _way_text(way))
+    call.show(way, lambda: _procedure_text(way))
     return ExitStatus.OK if call.dry_run else ExitStatus.WARNINGS
 
 
@@ -83,7 +83,7 @@ def prepare_join(call: Call, distribution: Distribution, url: str, host: Host, d
     return ExitStatus.OK if call.dry_run else ExitStatus.WARNINGS
 
 
-def _way_text(way: OwnWay) -> str:
+def _procedure_text(way: DistributionProcedure) -> str:
     rows: list[tuple[str, object]] = [("Distribution", way.distribution)]
     if way.file:
         rows += [("File", way.file), ("Revision", f"{way.revision_before}, raised to {way.revision_after}")]

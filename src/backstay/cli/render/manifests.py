@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from backstay.deploy.deployment import Deployment
-from backstay.deploy.pod import ClusterWish, KubernetesObject
+from backstay.deploy.pod import KubernetesObject, PodOptions
 from backstay.suggest import Command, suggest
 
 
@@ -27,7 +27,7 @@ def manifest_text(manifest: KubernetesObject) -> str:
     return yaml.dump(manifest, Dumper=Dumper, sort_keys=False, allow_unicode=True, width=120)
 
 
-def manifests_heading(deployment: Deployment, options: ClusterWish) -> str:
+def manifests_heading(deployment: Deployment, options: PodOptions) -> str:
     """The steps before `kubectl apply`, as comments."""
     where = suggest("-n {}", options.namespace)
     lines = [

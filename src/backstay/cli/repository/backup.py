@@ -33,7 +33,7 @@ from backstay.formats.hashkv import HashKV
 from backstay.freed_memory import keep_small_blocks
 from backstay.jobs.backup import run as backing_up
 from backstay.jobs.backup.computing import Computing
-from backstay.jobs.backup.run import BackupPlan, BackupReport, BackupWish
+from backstay.jobs.backup.run import BackupOptions, BackupPlan, BackupReport
 from backstay.jobs.retention.locking import lock
 from backstay.repository.lineage.manifest import require_cluster
 from backstay.repository.notes.tags import require_tag
@@ -159,7 +159,7 @@ def command(
         with opened_source(
             source, connection, scratch_dir, progress, call.reporting, None if call.dry_run else computing, unpacking
         ) as (store, described, proven):  # fmt: skip
-            options = BackupWish(cluster or USUAL_CLUSTER, described, tag, companions=companion_set)
+            options = BackupOptions(cluster or USUAL_CLUSTER, described, tag, companions=companion_set)
             if call.dry_run:
                 planned = backing_up.plan(store, options, state, clock=clock, progress=progress)
                 progress.finish()

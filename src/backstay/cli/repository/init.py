@@ -19,7 +19,7 @@ from backstay.cli.render.tables import columns, pairs
 from backstay.crypto.slots import identity_of
 from backstay.durable import LocalDisk, write_durable
 from backstay.jobs.backup import founding
-from backstay.jobs.backup.founding import Founded, FoundingWish
+from backstay.jobs.backup.founding import Founded, InitOptions
 
 
 @repository_command(
@@ -91,7 +91,7 @@ def command(
     recipients = [_labelled(text, f"recipient-{number}") for number, text in enumerate(recipient, 1)]
     if own is not None:
         recipients.append((new_identity.stem if new_identity is not None else "", own.public))
-    options = FoundingWish(
+    options = InitOptions(
         writer or socket.gethostname() or "this host",
         tuple(recipients),
         tuple(_labelled(text, f"offline-{number}") for number, text in enumerate(offline_recipient, 1)),

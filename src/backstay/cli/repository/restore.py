@@ -23,7 +23,7 @@ from backstay.errors import ExitStatus
 from backstay.formats.times import lacks_offset, read_time
 from backstay.jobs.points.archive import ARCHIVE_DAMAGED
 from backstay.jobs.points.keeping import kept_from_deletion
-from backstay.jobs.points.restore import DirectoryWish, PointPlan, RestoredPoint, plan_restore, restore
+from backstay.jobs.points.restore import DataDirOptions, PointPlan, RestoredPoint, plan_restore, restore
 from backstay.jobs.recover.host.ownership import give_restored
 from backstay.repository.archive.moments import open_chosen
 from backstay.repository.archive.timeline import State
@@ -135,7 +135,7 @@ def command(
         )
     if remark := utc_remark(at or "", call.now()):
         call.reporting.note(remark)
-    options = directory.wish(target) if target else None
+    options = directory.directory_options(target) if target else None
     with call.progress() as progress, call.opened() as opened:
         choice = _choose(call, opened, at, cluster)
         state, point = choice.state, open_chosen(opened, choice.state)
@@ -207,10 +207,10 @@ def _forecast(
     encryption_config: Path | None,
     progress: Progress,
 ) -> tuple[dict[str, Plain], str]:
-    from backstay.cli.repository.restore_plan import RestoreOutlook
+    from backstay.cli.repository.restore_plan import RestorePreview
 
     progress.begin("reading keys", None)
-    outlook = RestoreOutlook(repository, point, state, decryption_of(encryption_config))
+    outlook = RestorePreview(repository, point, state, decryption_of(encryption_config))
     return outlook.as_data(target), outlook.as_text(target)
 
 
@@ -229,7 +229,7 @@ def _restore(
     ) as watched:
         restored = restore(point, plan, disk=LocalDisk(), clock=call.clock, entropy=os.urandom, progress=watched)
         if plan.directory is not None:
-            give_restored(plan.directory.targets[0].directory, *_places(plan.directory))
+            give_restored(plan.directory.targets[0].directory, *_target_directories(plan.directory))
         if beside is not None:
             beside.run()
     return restored
@@ -349,7 +349,7 @@ def _plan_text(plan: PointPlan, state: State) -> str:
     )
 
 
-def _places(options: DirectoryWish) -> tuple[Path | None, ...]:
+def _target_directories(options: DataDirOptions) -> tuple[Path | None, ...]:
     """The directories that a restore creates."""
     return (
         (options.targets[0].directory, options.targets[0].wal_directory)
@@ -358,5 +358,5 @@ def _places(options: DirectoryWish) -> tuple[Path | None, ...]:
     )
 
 
-def _directories(options: DirectoryWish) -> str:
+def _directories(options: DataDirOptions) -> str:
     return "a data directory" if options.parent is None else f"{len(options.targets)} data directories"

@@ -1,7 +1,7 @@
 """The options of `backstay restore` for data directories.
 
 @directory_options      -> directory: DirectoryOptions
-directory.wish("DIR/")  the argument for `plan_restore`; None for a file
+directory.directory_options("DIR/")  the argument for `plan_restore`; None for a file
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ import click
 from backstay import errors
 from backstay.cli.groups import Option, SwitchOption
 from backstay.cli.options.given import CommandBody, Family, attach
-from backstay.jobs.points.restore import DirectoryWish, is_directory_target
+from backstay.jobs.points.restore import DataDirOptions, is_directory_target
 from backstay.snapshot.restore import Changes, LeaseTreatment, members
 from backstay.snapshot.restore.targets import all_targets, own_target
 from backstay.suggest import suggest
@@ -39,7 +39,7 @@ class DirectoryOptions:
     leases: str | None
     clear_alarms: bool
 
-    def wish(self, target: str) -> DirectoryWish | None:
+    def directory_options(self, target: str) -> DataDirOptions | None:
         """The directories to create for `--to target`; None if `target` is a file. Raises `USAGE`, `MEMBERSHIP_INVALID`."""
         if not is_directory_target(target) and not self.all_members:
             self._refuse_any(target)
@@ -63,14 +63,14 @@ class DirectoryOptions:
         )
         if not self.all_members:
             target_of_one = own_target(cluster, self.name, target, self.wal_dir, self.initial_advertise_peer_urls)
-            return DirectoryWish(cluster, (target_of_one,), changes)
+            return DataDirOptions(cluster, (target_of_one,), changes)
         if any(option is not None for option in (self.name, self.wal_dir, self.initial_advertise_peer_urls)):
             raise errors.USAGE.error(
                 "--all-members cannot be used together with --name, --wal-dir or --initial-advertise-peer-urls",
                 next_step="to restore only one member, leave out --all-members; else leave out the other options",
             )
         parent = Path(target)
-        return DirectoryWish(cluster, all_targets(cluster, parent), changes, parent)
+        return DataDirOptions(cluster, all_targets(cluster, parent), changes, parent)
 
     def _refuse_any(self, target: str) -> None:
         options = [

@@ -9,7 +9,7 @@ from pathlib import Path
 from backstay.cli.render.plain import Plain
 from backstay.cli.render.tables import Align, columns, pairs, printable
 from backstay.cli.repository.rendering import state_plain, state_rows, time_plain
-from backstay.jobs.points.outlook import NOT_IN_ETCD, Duration, Outlook, duration, look_ahead
+from backstay.jobs.points.outlook import NOT_IN_ETCD, Duration, RestoredContent, duration, look_ahead
 from backstay.kube.encryption import Decryption
 from backstay.kube.objects import Settings, open_objects
 from backstay.repository.archive.timeline import State
@@ -23,7 +23,7 @@ from backstay.text.plural import counted
 from backstay.values import size_text
 
 
-class RestoreOutlook:
+class RestorePreview:
     """The forecast of a restore."""
 
     def __init__(
@@ -41,7 +41,7 @@ class RestoreOutlook:
             entropy=os.urandom,
         )
         with open_objects(source, Settings(decryption=decryption)) as objects:
-            self.seen: Outlook = look_ahead(objects)
+            self.seen: RestoredContent = look_ahead(objects)
         self._keys = sum(self.seen.resources.values()) + self.seen.other_keys
 
     def as_data(self, target: str) -> dict[str, Plain]:
@@ -123,5 +123,5 @@ class RestoreOutlook:
         return "\n\n".join([*parts, "Nothing was changed."])
 
 
-def _namespaces(seen: Outlook) -> str:
+def _namespaces(seen: RestoredContent) -> str:
     return counted(len(seen.namespaces), "namespace")

@@ -55,10 +55,10 @@ from backstay.jobs.automation.promised import Promised
 from backstay.jobs.automation.publishing import push, series_beside, write_textfile
 from backstay.jobs.automation.repository_copy import Tools
 from backstay.jobs.automation.workers import ThreadedWorkers
-from backstay.jobs.backup.reading import CompanionsWish, ReadCluster, read_cluster
+from backstay.jobs.backup.reading import CompanionOptions, ReadCluster, read_cluster
 from backstay.jobs.points.drill import drill_point
 from backstay.jobs.points.verify import Drill
-from backstay.policy.copies import CopyPlace
+from backstay.policy.copies import CopyStorage
 
 if TYPE_CHECKING:
     from backstay.jobs.points.restore import RestoredPoint
@@ -281,7 +281,7 @@ def _opener(
             disk=LocalDisk(),
             clock=SystemClock(),
             progress=reporting.watch(),
-            companions=CompanionsWish(root, cluster.companions, cluster.companion_recipients),
+            companions=CompanionOptions(root, cluster.companions, cluster.companion_recipients),
         )
 
     return opened
@@ -329,7 +329,7 @@ def _remember(
 
 def _publish(
     promise: Promised,
-    storages: Mapping[str, CopyPlace],
+    storages: Mapping[str, CopyStorage],
     memory: RunMemory,
     now: datetime,
     role: str,

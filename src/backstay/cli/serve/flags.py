@@ -12,7 +12,7 @@ from typing import Any
 import click
 
 from backstay.cli.groups import Command, Option, SwitchOption
-from backstay.server.settings import FLAGS, GROUPS, RENAMED, Flag, FlagType, Standing
+from backstay.server.settings import FLAGS, GROUPS, RENAMED, Flag, FlagSupport, FlagType
 from backstay.server.settings.given import CONFIG_FILE
 
 _METAVARS = {
@@ -74,7 +74,7 @@ def etcd_options() -> list[click.Parameter]:
 
 
 def _option(flag: Flag, section: str) -> click.Parameter:
-    return _named(flag.name, flag, section, hidden=flag.standing is not Standing.SUPPORTED)
+    return _named(flag.name, flag, section, hidden=flag.standing is not FlagSupport.SUPPORTED)
 
 
 def _named(name: str, flag: Flag, section: str, *, hidden: bool) -> click.Parameter:

@@ -26,7 +26,7 @@ from backstay.durable import LocalDisk, scratch_place
 from backstay.errors import ExitStatus
 from backstay.formats.sizes import read_size
 from backstay.jobs.rotate.cleanup import Cleanup, clean
-from backstay.jobs.rotate.places import Place
+from backstay.jobs.rotate.places import Destination
 from backstay.jobs.rotate.run import Arrival, RotateOptions, Rotation, rotate
 from backstay.jobs.rotate.seal import Sealing
 from backstay.policy.plain_retention import DEFAULT_KEEP_LAST, Reason, Retention
@@ -196,7 +196,7 @@ def _cleanup_plain(location: str, cleanup: Cleanup) -> dict[str, Plain]:
     }
 
 
-def _plan_line(destination: Place, cleanup: Cleanup) -> str:
+def _plan_line(destination: Destination, cleanup: Cleanup) -> str:
     rows = [f"{destination.store.location}: would save a backup"]
     rows += [f"  would delete {name}: {cleanup.decision.why[name].value}" for name in cleanup.decision.remove]
     rows += [f"  not good: {name}: {flaw}" for name, flaw in cleanup.flaws.items()]
@@ -215,13 +215,13 @@ def _strangers(cleanup: Cleanup) -> list[str]:
     )
 
 
-def _open(text: str, environment: Mapping[str, str], stack: ExitStack) -> Place:
+def _open(text: str, environment: Mapping[str, str], stack: ExitStack) -> Destination:
     where = parse_location(text)
     store = open_store(where, environment)
     stack.callback(store.close)
     if where.scheme == "file":
-        return Place(store, Path(where.path))
-    return Place(RetryingStore(store, SystemClock(), random.Random()))
+        return Destination(store, Path(where.path))
+    return Destination(RetryingStore(store, SystemClock(), random.Random()))
 
 
 def _kept_for(text: str, reporting: Reporting) -> timedelta:

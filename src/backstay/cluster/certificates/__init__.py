@@ -12,7 +12,7 @@ a new plan.
 
 from backstay.cluster.certificates.issuing import Algorithm
 from backstay.cluster.certificates.layout import AUTHORITY, KINDS, CertificateKind, TlsFiles, files_for
-from backstay.cluster.certificates.plan import Action, PkiPlan, PkiWish, PlannedCertificate, make_plan
+from backstay.cluster.certificates.plan import Action, PkiOptions, PkiPlan, PlannedCertificate, make_plan
 from backstay.cluster.certificates.writing import write_certificates
 
 __all__ = [
@@ -21,6 +21,7 @@ __all__ = [
     "Action",
     "Algorithm",
     "CertificateKind",
+    "PkiOptions",
     "PkiPlan",
     "PkiWish",
     "PlannedCertificate",
@@ -29,3 +30,5 @@ __all__ = [
     "make_plan",
     "write_certificates",
 ]
+
+PkiWish = PkiOptions  # the released name

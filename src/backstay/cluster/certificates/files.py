@@ -55,7 +55,7 @@ class CertificateFile:
 
 
 @dataclass(frozen=True, slots=True)
-class CertificatePlace:
+class CertificatePaths:
     """The files of a certificate. For a server certificate, `wanted_names` are the names that clients use for the server."""
 
     what: str
@@ -65,7 +65,7 @@ class CertificatePlace:
     wanted_names: frozenset[str] = frozenset()
 
 
-def read(paths: CertificatePlace) -> CertificateFile:
+def read(paths: CertificatePaths) -> CertificateFile:
     """Read one certificate. An unreadable or invalid certificate raises no error: `problem` has the reason."""
     try:
         certificate, *chain = x509.load_pem_x509_certificates(_bytes(paths.certificate))
@@ -95,9 +95,9 @@ def read(paths: CertificatePlace) -> CertificateFile:
     )
 
 
-def places(
+def paths_from_flags(
     flags: Mapping[str, Path], wanted_names: frozenset[str], peer_names: frozenset[str] = frozenset()
-) -> list[CertificatePlace]:
+) -> list[CertificatePaths]:
     """The certificates that etcd's flags name; `flags` maps the names of flags to paths on this machine.
 
     Clients connect to `wanted_names`, and the other members to `peer_names`.
@@ -105,7 +105,7 @@ def places(
     found = []
     if "cert-file" in flags:
         found.append(
-            CertificatePlace(
+            CertificatePaths(
                 "server certificate",
                 flags["cert-file"],
                 flags.get("key-file"),
@@ -115,7 +115,7 @@ def places(
         )
     if "peer-cert-file" in flags:
         found.append(
-            CertificatePlace(
+            CertificatePaths(
                 "peer certificate",
                 flags["peer-cert-file"],
                 flags.get("peer-key-file"),
@@ -124,7 +124,7 @@ def places(
             )
         )
     authorities = dict.fromkeys(flags[name] for name in ("trusted-ca-file", "peer-trusted-ca-file") if name in flags)
-    return found + [CertificatePlace("certificate authority", path) for path in authorities]
+    return found + [CertificatePaths("certificate authority", path) for path in authorities]
 
 
 def _bytes(path: Path) -> bytes:

@@ -38,7 +38,7 @@ class Action(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class PkiWish:
+class PkiOptions:
     """The user's request. `hosts` are names and addresses of the servers; `LOOPBACK_HOSTS` are always added."""
 
     directory: Path
@@ -86,7 +86,7 @@ def checked_hosts(hosts: tuple[str, ...]) -> tuple[str, ...]:
     return tuple(dict.fromkeys([_checked_host(host) for host in hosts] + list(LOOPBACK_HOSTS)))
 
 
-def make_plan(wish: PkiWish, now: datetime) -> PkiPlan:
+def make_plan(wish: PkiOptions, now: datetime) -> PkiPlan:
     """The plan for `wish`. Raises `USAGE`, `PKI_UNFIT` and the errors of reading files."""
     for what, days in (("--days", wish.days), ("--ca-days", wish.authority_days)):
         if not 0 < days <= MOST_DAYS:

@@ -19,7 +19,7 @@ All members share one machine, so this is not high availability; otherwise the c
 from backstay.cluster.local.breaking import BreakPlan, BreakReport, break_member, plan_empty, plan_kill, report_of
 from backstay.cluster.local.description import LocalCluster, LocalMember, Origin, load_cluster
 from backstay.cluster.local.down import DownPlan, DownReport, plan_down, take_down
-from backstay.cluster.local.plan import UpPlan, UpWish, plan_up
+from backstay.cluster.local.plan import UpOptions, UpPlan, plan_up
 from backstay.cluster.local.status import ClusterStatus, MemberReport, cluster_status
 from backstay.cluster.local.up import UpReport, bring_up
 
@@ -33,6 +33,7 @@ __all__ = [
     "LocalMember",
     "MemberReport",
     "Origin",
+    "UpOptions",
     "UpPlan",
     "UpReport",
     "UpWish",
@@ -47,3 +48,5 @@ __all__ = [
     "report_of",
     "take_down",
 ]
+
+UpWish = UpOptions  # the released name

@@ -42,7 +42,7 @@ _PORT_ATTEMPTS = 1000
 
 
 @dataclass(frozen=True, slots=True)
-class UpWish:
+class UpOptions:
     """The user's request; None means no preference. `user` is needed if the store in the source directory has users."""
 
     directory: Path
@@ -74,7 +74,7 @@ class UpPlan:
         return self.is_new and self.cluster.origin is Origin.DIRECTORY
 
 
-def plan_up(wish: UpWish, chance: random.Random, progress: Progress) -> UpPlan:
+def plan_up(wish: UpOptions, chance: random.Random, progress: Progress) -> UpPlan:
     """The plan for `wish`. Raises `CLUSTER_DIFFERS`, `ETCD_PROGRAM_MISSING`, `USAGE`, and the errors of reading the source."""
     directory = wish.directory.absolute()
     if (directory / FILE_NAME).exists():
@@ -116,7 +116,7 @@ def targets_of(cluster: LocalCluster) -> tuple[NewCluster, tuple[Target, ...]]:
 
 def _cluster(
     directory: Path,
-    options: UpWish,
+    options: UpOptions,
     name: str,
     count: int,
     chance: random.Random,
@@ -140,7 +140,7 @@ def _cluster(
     return LocalCluster(directory, name, token, options.program, bool(options.tls), origin, source, tuple(members))
 
 
-def _founding(cluster: LocalCluster, options: UpWish) -> UpPlan:
+def _founding(cluster: LocalCluster, options: UpOptions) -> UpPlan:
     if options.user:
         raise errors.USAGE.error(
             "a new cluster has no users yet, so nobody can log in", where="--user", next_step="leave out --user"
@@ -164,7 +164,7 @@ def _restoring(cluster: LocalCluster, unpacking: Unpacking | None, progress: Pro
     return UpPlan(cluster, True, restore, None, tuple(steps), (*restore.changes, *restore.notices))
 
 
-def _growing(cluster: LocalCluster, grown: GrownDirectory, options: UpWish) -> UpPlan:
+def _growing(cluster: LocalCluster, grown: GrownDirectory, options: UpOptions) -> UpPlan:
     if grown.has_users and not options.user:
         raise errors.USAGE.error(
             f"the data in `{cluster.source}` has etcd users, so only the user root can add members",
@@ -184,7 +184,7 @@ def _growing(cluster: LocalCluster, grown: GrownDirectory, options: UpWish) -> U
     return UpPlan(cluster, True, None, grown.promise, tuple(steps), tuple(notices))
 
 
-def _going_on(cluster: LocalCluster, options: UpWish) -> UpPlan:
+def _going_on(cluster: LocalCluster, options: UpOptions) -> UpPlan:
     """The plan for an existing cluster; a contradicting request is refused."""
     source = options.source.absolute() if options.source is not None else cluster.source
     differences = [

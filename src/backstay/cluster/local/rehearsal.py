@@ -15,12 +15,12 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from backstay.clock import Clock
-from backstay.cluster.certificates import PkiWish, make_plan, write_certificates
+from backstay.cluster.certificates import PkiOptions, make_plan, write_certificates
 from backstay.cluster.etcd_program import EtcdProgram
 from backstay.cluster.local import growing
 from backstay.cluster.local.description import LocalCluster
 from backstay.cluster.local.members import Starter
-from backstay.cluster.local.plan import UpWish, plan_up
+from backstay.cluster.local.plan import UpOptions, plan_up
 from backstay.durable import Disk, translated
 from backstay.telemetry import Progress
 
@@ -44,14 +44,14 @@ def rehearsed(
 
     `scratch_dir` is a new directory for the other files. Raises the errors of `plan_up` and `growing.grow`.
     """
-    options = UpWish(
+    options = UpOptions(
         scratch_dir, program, "drill", member_count, data_directory, tls=True, user=user, password=password
     )
     cluster = plan_up(options, random.SystemRandom(), progress).cluster
     with translated(scratch_dir):
         for directory in (scratch_dir, cluster.data):
             disk.make_directory(directory, _DIRECTORY_MODE)
-    write_certificates(make_plan(PkiWish(cluster.pki), clock.now()), disk, os.urandom)
+    write_certificates(make_plan(PkiOptions(cluster.pki), clock.now()), disk, os.urandom)
     held: list[subprocess.Popen[bytes]] = []
     try:
         growing.grow(Starter(cluster, disk, clock, progress, user, password, held))

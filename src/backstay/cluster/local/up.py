@@ -16,7 +16,7 @@ from datetime import datetime
 from backstay import errors
 from backstay.clock import Clock
 from backstay.cluster.agreement import HashPromise, agreed
-from backstay.cluster.certificates import PkiWish, make_plan, write_certificates
+from backstay.cluster.certificates import PkiOptions, make_plan, write_certificates
 from backstay.cluster.local import growing
 from backstay.cluster.local.description import FILE_NAME, LocalCluster, Origin, encode_cluster
 from backstay.cluster.local.grown_directory import promise_of
@@ -76,7 +76,7 @@ def bring_up(plan: UpPlan, tools: UpTools, *, user: str = "", password: str = ""
             write_durable(tools.disk, cluster.directory / FILE_NAME, encode_cluster(cluster))
         if cluster.is_tls:
             tools.progress.begin("making certificates", None)
-            write_certificates(make_plan(PkiWish(cluster.pki), began), tools.disk, tools.entropy)
+            write_certificates(make_plan(PkiOptions(cluster.pki), began), tools.disk, tools.entropy)
         restored = _restored(cluster, tools)
         promise = plan.promise or restored
         starter = Starter(cluster, tools.disk, clock, tools.progress, user, password)

@@ -85,7 +85,7 @@ def contents(visit: Visit, before: State, after: State, first: Moment, last: Mom
         "rows": [row for row in found.rows if row.change is not Change.DELETED],
         "left": max(0, found.counts.total() - len(found.deleted) - MOST_ROWS),
         "gone": len(found.deleted),
-        "restore": _way_back(visit, after, found.deleted, first, last) if found.deleted else "",
+        "restore": _restore_command(visit, after, found.deleted, first, last) if found.deleted else "",
         "words": _same(visit, first, last),
     }
 
@@ -138,7 +138,7 @@ def _folders(visit: Visit, first: Moment, deleted: Sequence[bytes]) -> list[Fold
     ]
 
 
-def _way_back(visit: Visit, after: State, deleted: Sequence[bytes], first: Moment, last: Moment) -> str:
+def _restore_command(visit: Visit, after: State, deleted: Sequence[bytes], first: Moment, last: Moment) -> str:
     """The command that restores the keys as they were before the first of them was deleted."""
     source, wanted = after.objects.source, frozenset(deleted)
     found = [key for key in deleted_keys(source, Selection(), after.objects.settings.at) if key.key in wanted]

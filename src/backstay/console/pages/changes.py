@@ -251,7 +251,7 @@ def _groups(visit: Visit, first: Moment, gone: Sequence[Difference], namespace: 
     counts = Counter(difference.identity.group_resource for difference in gone)
     for identity in sorted(
         (difference.identity for difference in gone),
-        key=lambda deleted: (_place(deleted), -counts[deleted.group_resource]),
+        key=lambda deleted: (_sort_key(deleted), -counts[deleted.group_resource]),
     ):
         kinds.setdefault((identity.kind or identity.resource, identity.group_resource), []).append(identity.name)
     found = []
@@ -263,7 +263,7 @@ def _groups(visit: Visit, first: Moment, gone: Sequence[Difference], namespace: 
     return found
 
 
-def _place(identity: Identity) -> tuple[bool, int]:
+def _sort_key(identity: Identity) -> tuple[bool, int]:
     """The sort key: namespaces first, then workloads, services, configuration and so on."""
     return identity.resource != "namespaces", list(Category).index(category_of(identity, is_custom=False))
 

@@ -29,7 +29,7 @@ class Line(NamedTuple):
 
 def page(site: Site) -> Page:
     """The page `/` of a console with several clusters."""
-    lines = sorted(of_all_clusters(partial(_line, site, book) for book in site.books.values()), key=_place)
+    lines = sorted(of_all_clusters(partial(_line, site, book) for book in site.books.values()), key=_sort_key)
     return Page("clusters.html", {"lines": lines, "title": _title(lines), "now": site.clock.now()})
 
 
@@ -43,7 +43,7 @@ def _title(lines: Sequence[Line]) -> str:
     return f"All {len(lines)} clusters have good backups"
 
 
-def _place(line: Line) -> tuple[int, float, str]:
+def _sort_key(line: Line) -> tuple[int, float, str]:
     """The sort key: the worst verdict first. Clusters with equally bad verdicts are sorted by the time of their newest backup."""
     newest = line.newest.time.timestamp() if line.newest is not None else 0.0
     return -line.verdict.rank, newest if line.verdict.rank else 0.0, line.book.name

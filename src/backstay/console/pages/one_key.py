@@ -78,9 +78,9 @@ def page(visit: Visit) -> Answer:
             "back": "",
         }
         if shown[-1].revision.tombstone and puts:
-            values["back"] = _way_back(visit, state, key, holding(puts[-1].revision.main), overwrites=False)
+            values["back"] = _restore_command(visit, state, key, holding(puts[-1].revision.main), overwrites=False)
         elif len(puts) > 1:
-            values["back"] = _way_back(visit, state, key, holding(puts[-2].revision.main), overwrites=True)
+            values["back"] = _restore_command(visit, state, key, holding(puts[-2].revision.main), overwrites=True)
         ruler = ruler_of(visit, state)
     if before is not None and present is not None and not visit.given("only"):
         values["pairs"] = side_by_side(before.lines, present.lines)
@@ -104,7 +104,7 @@ def _lease_time(state: State, record: Record) -> str:
     )
 
 
-def _way_back(visit: Visit, state: State, key: bytes, moment: Moment, *, overwrites: bool) -> str:
+def _restore_command(visit: Visit, state: State, key: bytes, moment: Moment, *, overwrites: bool) -> str:
     """The command that writes the value at an earlier moment into the running cluster."""
     identity = state.objects.layout.identify(key)
     if identity is not None and identity.resource:

@@ -12,7 +12,7 @@ from backstay.clock import Clock
 from backstay.https.address import is_loopback
 from backstay.https.connection import HttpResponse
 from backstay.https.exchange import NoAnswer, exchange
-from backstay.https.patience import patiently
+from backstay.https.patience import with_retries
 
 _ELSEWHERE = (307, 308)
 _NEXT_STEP = "write the address of the key service as https://HOST:PORT"
@@ -48,7 +48,7 @@ def post(address: str, body: bytes, headers: Mapping[str, str], clock: Clock, *,
     parts = urlsplit(address)
 
     def ask(url: str) -> HttpResponse:
-        return patiently(lambda: exchange("POST", url, body, headers, authority=authority), clock)
+        return with_retries(lambda: exchange("POST", url, body, headers, authority=authority), clock)
 
     try:
         answer = ask(address)

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from itertools import combinations
 
 from backstay import findings
-from backstay.cluster.sealing import EXISTING, MEMBERS, STATE, is_sealed
+from backstay.cluster.sealing import EXISTING, MEMBERS, STATE, is_guarded
 from backstay.doctor.check import Check
 from backstay.doctor.facts import Facts, OtherMember
 from backstay.findings import Finding, Severity
@@ -51,7 +51,7 @@ MANIFEST_UNSEALED = findings.declare(
 def examine(facts: Facts) -> Iterator[Finding]:
     """Compare the answers of other hosts, and judge what etcd's flags do on an empty disk."""
     endpoints = facts.live.by_endpoint if facts.live is not None else ()
-    if apart := _two_apart(endpoints) or _two_apart((facts.own_member, *facts.others)):
+    if apart := _two_of_different_clusters(endpoints) or _two_of_different_clusters((facts.own_member, *facts.others)):
         yield TWO_CLUSTERS.at("the members", "; ".join(map(_described, apart)))
     elif facts.earlier is not None:
         own, earlier = facts.own_member, facts.earlier
@@ -72,14 +72,14 @@ def examine(facts: Facts) -> Iterator[Finding]:
     installation = facts.installation
     if installation is None or installation.data_dir is None or MEMBERS not in installation.flags:
         return
-    if (len(facts.own_member.lists) > 1 or installation.member_count > 1) and not is_sealed(installation.flags):
+    if (len(facts.own_member.lists) > 1 or installation.member_count > 1) and not is_guarded(installation.flags):
         state = installation.flags.get(STATE, "not set, which means new")
         yield MANIFEST_UNSEALED.at(str(installation.found_in), f"--{STATE} is {state}")
 
 
-def _two_apart(members: Iterable[OtherMember]) -> tuple[OtherMember, ...]:
+def _two_of_different_clusters(members: Iterable[OtherMember]) -> tuple[OtherMember, ...]:
     """Two of `members` that belong to different clusters; empty if they all belong to the same."""
-    return next((pair for pair in combinations(members, 2) if pair[0].is_apart_from(pair[1])), ())
+    return next((pair for pair in combinations(members, 2) if pair[0].is_in_other_cluster_than(pair[1])), ())
 
 
 def _described(member: OtherMember) -> str:

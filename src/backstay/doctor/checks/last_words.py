@@ -12,7 +12,7 @@ from backstay.doctor.checks.refusals import NOBODY_TO_JOIN, is_solved, reason_in
 from backstay.doctor.checks.sync_latency import SYNC_CRITICAL
 from backstay.doctor.facts import Facts
 from backstay.doctor.last_words import BEGINS
-from backstay.doctor.log_lines import LONGEST, last_error, message_of, told_at
+from backstay.doctor.log_lines import LONGEST, last_error, message_of, time_prefix
 from backstay.findings import Finding, Severity
 
 LAST_ERROR = findings.declare(
@@ -77,7 +77,7 @@ def examine(facts: Facts) -> Iterator[Finding]:
             return
         has_started_since = any(BEGINS.search(later) for later in words.lines[number + 1 :])
         if is_solved(line, facts, written) and not has_started_since and not facts.etcd_processes:
-            yield SOLVED.at(words.place, f"{told_at(written)}{message_of(line)}")
+            yield SOLVED.at(words.place, f"{time_prefix(written)}{message_of(line)}")
             return
     slow = [line for line in words.lines[-_NEWEST:] if _SLOW in line]
     if len(slow) >= FEWEST_ELECTIONS and facts.etcd_processes and all(member.is_running for member in facts.others):

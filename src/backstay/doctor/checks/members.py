@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from urllib.parse import urlsplit
 
 from backstay import findings
-from backstay.cluster.sealing import is_sealed
+from backstay.cluster.sealing import is_guarded
 from backstay.doctor.check import Check
 from backstay.doctor.facts import Facts, LiveFacts
 from backstay.etcd.messages.results import Member
@@ -73,7 +73,9 @@ def examine(facts: Facts) -> Iterator[Finding]:
     wanted = (facts.installation.flags.get("initial-cluster", "") if facts.installation is not None else "").split(",")
     named = {url.partition("=")[2] for url in wanted if "=" in url}
     present = {url for member in live.members for url in member.peer_urls}
-    is_own_alone = is_sealed(facts.installation.flags) and named <= present if facts.installation is not None else False
+    is_own_alone = (
+        is_guarded(facts.installation.flags) and named <= present if facts.installation is not None else False
+    )
     if named and named != present and not is_own_alone:
         yield MEMBERS_DIFFER_FROM_MANIFEST.at(
             "the cluster",

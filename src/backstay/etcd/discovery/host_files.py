@@ -41,14 +41,14 @@ class HostFiles:
         """The reverse of `path()`: the path as the host sees it."""
         return f"/{path.relative_to(self.root)}"
 
-    def place(self, host_path: str) -> Path:
+    def readable_path(self, host_path: str) -> Path:
         """The file that is read for `host_path`. `FilesOfStoppedHost` overrides this method."""
         return self.path(host_path)
 
     def presence(self, host_path: str) -> Presence:
         """Whether `host_path` exists."""
         try:
-            self.place(host_path).stat()
+            self.readable_path(host_path).stat()
         except PermissionError:
             return Presence.FORBIDDEN
         except (OSError, ValueError):  # missing, or not a valid file name
@@ -65,7 +65,7 @@ class HostFiles:
 
     def read_bytes(self, host_path: str) -> bytes:
         """The content of a file. Raises `OSError`, and `ValueError` for a file that is too large."""
-        with self.place(host_path).open("rb") as file:
+        with self.readable_path(host_path).open("rb") as file:
             content = file.read(SIZE_LIMIT_BYTES + 1)
         if len(content) > SIZE_LIMIT_BYTES:
             raise ValueError(f"the file is larger than {SIZE_LIMIT_BYTES} bytes")
@@ -82,7 +82,7 @@ class HostFiles:
     def why_unreadable(self, host_path: str) -> OSError | None:
         """The error on opening the file for reading; None if it can be read."""
         try:
-            self.place(host_path).open("rb").close()
+            self.readable_path(host_path).open("rb").close()
         except OSError as problem:
             return problem
         return None
@@ -98,7 +98,7 @@ class HostFiles:
     def is_file(self, host_path: str) -> bool:
         """Whether `host_path` is a regular file or a link to one."""
         try:
-            return self.place(host_path).is_file()
+            return self.readable_path(host_path).is_file()
         except OSError:
             return False
 
@@ -114,7 +114,7 @@ class FilesOfStoppedHost(HostFiles):
         self._manifests = manifests
         self._aside = aside
 
-    def place(self, host_path: str) -> Path:
+    def readable_path(self, host_path: str) -> Path:
         belongs = self.path(host_path)
         waits = self._aside / belongs.name
         return waits if belongs.parent == self._manifests and not belongs.exists() and waits.exists() else belongs

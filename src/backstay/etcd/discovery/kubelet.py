@@ -21,7 +21,7 @@ _CONFIGURATIONS = ("/var/lib/kubelet/config.yaml", "/etc/kubernetes/kubelet.conf
 """The kubelet's configuration file on hosts of kubeadm, and on hosts of OpenShift."""
 
 
-def manifests_place(files: HostFiles) -> str:
+def manifests_path(files: HostFiles) -> str:
     """The directory (or the one file) that the kubelet reads manifests from."""
     settings = _flags_of_kubelet(files)
     if named := settings.get("pod-manifest-path"):

@@ -42,7 +42,7 @@ def discover(root: Path = Path("/"), *, files: HostFiles | None = None) -> EtcdH
         _unreadable(files, path, problem) for candidate in servers for path, problem in candidate.unreadable.items()
     ]
     looked_at: list[str] = []
-    for origin, reader in _places(files, servers, manifests, pods):
+    for origin, reader in _readers(files, servers, manifests, pods):
         looked_at.append(origin)
         if reader is None or _is_known(origin, found):
             continue
@@ -67,7 +67,7 @@ def discover(root: Path = Path("/"), *, files: HostFiles | None = None) -> EtcdH
         findings=tuple(findings),
         static_pods=pods,
         server=server,
-        manifests=files.path(kubelet.manifests_place(files)),
+        manifests=files.path(kubelet.manifests_path(files)),
     )
 
 
@@ -81,7 +81,7 @@ def _unreadable(files: HostFiles, path: str, problem: OSError | ValueError) -> F
 
 def _manifests(files: HostFiles, servers: Sequence[rancher.Server]) -> list[str]:
     """All manifests that a kubelet of this host reads. Files with the usual names come first."""
-    directories = [kubelet.manifests_place(files), *(posixpath.dirname(server.etcd_manifest) for server in servers)]
+    directories = [kubelet.manifests_path(files), *(posixpath.dirname(server.etcd_manifest) for server in servers)]
     paths = [path for directory in dict.fromkeys(directories) for path in kubelet.manifests_in(files, directory)]
     return sorted(paths, key=lambda path: _rank_of_name(posixpath.basename(path)))
 
@@ -92,13 +92,13 @@ def _rank_of_name(name: str) -> tuple[int, bool]:
     return rank, name.removesuffix(".yaml") not in CONTROL_PLANE
 
 
-def _places(
+def _readers(
     files: HostFiles, servers: Sequence[rancher.Server], manifests: Sequence[str], pods: Sequence[StaticPod]
 ) -> Iterator[tuple[str, Reader | None]]:
     """Every place to search, with the function that reads it, or with None if the place does not exist."""
     running_etcd = {pod.path for pod in pods if "etcd" in pod.programs}
     if not any(posixpath.basename(path) in ETCD_MANIFESTS for path in manifests):
-        yield f"{kubelet.manifests_place(files)}/{ETCD_MANIFESTS[0]}", None
+        yield f"{kubelet.manifests_path(files)}/{ETCD_MANIFESTS[0]}", None
     for path in manifests:
         if posixpath.basename(path) in ETCD_MANIFESTS or files.path(path) in running_etcd:
             is_rke2 = any(path == server.etcd_manifest for server in servers)

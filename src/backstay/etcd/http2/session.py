@@ -205,7 +205,7 @@ class Session:
             else:
                 self.out += frame(frames.PING, frames.ACK, 0, bytes(payload))
         elif kind == frames.GOAWAY:
-            self._say_farewell(payload)
+            self._on_goaway(payload)
         elif kind == frames.WINDOW_UPDATE:
             self._open_window(stream, _number(payload))
         elif kind == frames.PUSH_PROMISE:
@@ -264,7 +264,7 @@ class Session:
         self._push_all()
         self._start_waiting()
 
-    def _say_farewell(self, payload: memoryview) -> None:
+    def _on_goaway(self, payload: memoryview) -> None:
         """Handle GOAWAY: the server finishes the calls up to a stream number, and accepts no new calls."""
         last, text = _number(payload) & 0x7FFFFFFF, bytes(payload[8:]).decode(errors="replace")
         self.farewell = f"the server closes the connection ({text})" if text else "the server closes the connection"

@@ -11,7 +11,7 @@ from backstay.etcd.connection import ConnectionOptions
 from backstay.jobs.backup import run as backing_up
 from backstay.jobs.backup.computing import Computing
 from backstay.jobs.backup.reading import saved_cluster
-from backstay.jobs.backup.run import BackupReport, BackupWish
+from backstay.jobs.backup.run import BackupOptions, BackupReport
 from backstay.jobs.backup.state import WriterState
 from backstay.repository.points.continuing import BaseRule
 from backstay.repository.repository import Entropy, Repository
@@ -52,7 +52,7 @@ def make_base(
         open_file(saved.path) as store,
     ):
         return backing_up.run(
-            repository, store, BackupWish(cluster, described, rule=rule), state,
+            repository, store, BackupOptions(cluster, described, rule=rule), state,
             clock=clock, entropy=entropy, spill=scratch_dir, progress=silent, proven=saved.hash_kv, taken=taken,
             computing=computing, waits_for_archive=waits_for_archive, differs=differs,
         )  # fmt: skip

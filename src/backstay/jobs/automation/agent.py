@@ -137,7 +137,7 @@ class Agent(Generic[Source]):
     def plan(self, memory: RunMemory) -> AgentPlan:
         """Find the copies that are due now. Changes nothing. If `memory` has no run for a place, the place is asked."""
         now = self._clock.now()
-        memory, unreachable = self._ask_unknown_places(memory, now)
+        memory, unreachable = self._ask_unknown_copies(memory, now)
         return self._decide(memory, now, unreachable)
 
     def run(self, memory: RunMemory, *, at_once: bool = False) -> AgentReport:
@@ -150,7 +150,7 @@ class Agent(Generic[Source]):
             serve = dict.fromkeys(self._copies, Why.REQUESTED)
             plan = replace(plan, serve=serve, memory=replace(plan.memory, copies={**plan.memory.copies, **unverified}))
         elif plan.serve:
-            plan, outcomes = self._ask_due_places(plan)
+            plan, outcomes = self._ask_due_copies(plan)
         memory, source_failure = plan.memory, None
         ready = [name for name in plan.serve if name not in outcomes]
         taken, read_from = self._clock.now(), self._clock.monotonic()
@@ -185,7 +185,7 @@ class Agent(Generic[Source]):
         )
 
     def _decide(self, memory: RunMemory, now: datetime, unreachable: Mapping[str, errors.BackstayError]) -> AgentPlan:
-        promised, timeout = self._promised, self._promised.patience
+        promised, timeout = self._promised, self._promised.copy_timeout
         plans = plans_of(promised, {name: memory.of(name) for name in self._copies}, now)
         due = {name: plan.why for name, plan in plans.items() if plan.due(now)}
         away = min((plan.start - now for name, plan in plans.items() if name not in due), default=promised.interval)
@@ -203,7 +203,7 @@ class Agent(Generic[Source]):
         interval = self._promised.interval_of(name)
         return interval <= self._promised.interval or away < interval / _JOINS_EARLY
 
-    def _ask_due_places(self, plan: AgentPlan) -> tuple[AgentPlan, dict[str, CopyOutcome]]:
+    def _ask_due_copies(self, plan: AgentPlan) -> tuple[AgentPlan, dict[str, CopyOutcome]]:
         """Ask the due places for their newest point.
 
         Returns the plan without the places that another host has served, and the outcomes of places that did not answer.
@@ -232,7 +232,7 @@ class Agent(Generic[Source]):
         tolerance = self._promised.interval_of(name) / _SAME_POINT
         return newest <= now and (memory.seen is None or newest - memory.seen > tolerance)
 
-    def _ask_unknown_places(
+    def _ask_unknown_copies(
         self, memory: RunMemory, now: datetime
     ) -> tuple[RunMemory, Mapping[str, errors.BackstayError]]:
         """Ask the places for which `memory` has no run.

@@ -55,7 +55,7 @@ ARCHIVE = Topic(
 
 
 @dataclass(frozen=True, slots=True)
-class Told:
+class LastAlert:
     """The last message: the codes that it was about, and its time."""
 
     codes: tuple[str, ...] = ()
@@ -93,7 +93,7 @@ def trouble_with(problem: errors.BackstayError) -> Trouble:
 
 
 def due_message(
-    cluster: str, trouble: Trouble | None, told: Told, now: datetime, topic: Topic = BACKUPS
+    cluster: str, trouble: Trouble | None, told: LastAlert, now: datetime, topic: Topic = BACKUPS
 ) -> Message | None:
     """The message that is due now, if any."""
     if trouble is None:
@@ -119,16 +119,16 @@ class Alarm:
 
     def tell(self, trouble: Trouble | None, now: datetime, environment: Mapping[str, str]) -> None:
         """Send the message that is due, if any. Raises `ALERT_UNSENT`; then the next run tries again."""
-        message = due_message(self._cluster, trouble, self._told(), now, self._topic)
+        message = due_message(self._cluster, trouble, self._last_alert(), now, self._topic)
         if message is None:
             return
         send(self._receiver, message, environment)
-        codes: Sequence[str] = trouble.codes if trouble is not None else self._told().codes
+        codes: Sequence[str] = trouble.codes if trouble is not None else self._last_alert().codes
         rewrite(self._disk, self._file, json.dumps({"codes": codes, "time": now.isoformat()}).encode(), mode=0o600)
 
-    def _told(self) -> Told:
+    def _last_alert(self) -> LastAlert:
         try:
             said = json.loads(self._file.read_bytes())
-            return Told(tuple(map(str, said["codes"])), datetime.fromisoformat(said["time"]))
+            return LastAlert(tuple(map(str, said["codes"])), datetime.fromisoformat(said["time"]))
         except (OSError, ValueError, TypeError, KeyError):
-            return Told()  # no message was sent yet, or the file is damaged: one message too many does no harm
+            return LastAlert()  # no message was sent yet, or the file is damaged: one message too many does no harm

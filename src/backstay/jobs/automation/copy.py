@@ -16,7 +16,7 @@ from datetime import datetime, timedelta
 from typing import Protocol, TypeVar
 
 from backstay.findings import Finding, Severity, declare
-from backstay.policy.copies import CopyPlace
+from backstay.policy.copies import CopyStorage
 from backstay.quick_dataclass import dataclass
 
 Source = TypeVar("Source", contravariant=True)
@@ -166,7 +166,7 @@ class Copy(Protocol[Source]):
         ...
 
     @property
-    def place(self) -> CopyPlace:
+    def place(self) -> CopyStorage:
         """The site of the copy and its kind of storage, for the 3-2-1 rule."""
         ...
 
@@ -175,7 +175,7 @@ class Copy(Protocol[Source]):
         ...
 
 
-class MaintainablePlace(Protocol):
+class OpenMaintainableCopy(Protocol):
     """An open place that a maintainer can maintain."""
 
     def maintain(self, now: datetime, *, rebuild: bool, within: timedelta) -> MaintenanceResult:

@@ -45,7 +45,7 @@ def read_heads(repository: Repository, cluster: str = "") -> Heads:
     """
     numbers: dict[str, list[int]] = {}
     for blob in repository.store.list(names.MANIFESTS):
-        if position := names.manifest_place(blob.name):
+        if position := names.parse_manifest_name(blob.name):
             numbers.setdefault(position[0], []).append(position[1])
     found = []
     for lineage, own in sorted(numbers.items()):

@@ -15,7 +15,7 @@ from backstay import errors
 from backstay.clock import Clock
 from backstay.errors import ExitStatus
 from backstay.findings import Severity, worst
-from backstay.jobs.automation.copy import MaintainablePlace, MaintenanceResult, compared
+from backstay.jobs.automation.copy import MaintenanceResult, OpenMaintainableCopy, compared
 from backstay.jobs.automation.journal import CopyMemory, RunMemory
 from backstay.jobs.automation.promised import Promised
 from backstay.jobs.automation.workers import unexpected
@@ -31,7 +31,7 @@ class MaintainedCopy(Protocol):
         """The name of the copy in the configuration."""
         ...
 
-    def open_for_maintenance(self) -> AbstractContextManager[MaintainablePlace]:
+    def open_for_maintenance(self) -> AbstractContextManager[OpenMaintainableCopy]:
         """Open the place, with the identities of this host."""
         ...
 

@@ -15,7 +15,7 @@ from backstay.jobs.automation.agent import plans_of
 from backstay.jobs.automation.journal import RunMemory
 from backstay.jobs.automation.promised import Promised
 from backstay.jobs.automation.status import is_current
-from backstay.policy.copies import CopyPlace, missing
+from backstay.policy.copies import CopyStorage, missing
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,7 +100,7 @@ METRICS = (
 
 def samples(
     promised: Promised,
-    storages: Mapping[str, CopyPlace],
+    storages: Mapping[str, CopyStorage],
     memory: RunMemory,
     now: datetime,
     role: str,

@@ -18,10 +18,10 @@ from backstay.jobs.automation.copy import Care, CopyState, MaintenanceResult, St
 from backstay.jobs.rotate.cleanup import clean
 from backstay.jobs.rotate.names import PREFIX, free_time, parse_name, record_name
 from backstay.jobs.rotate.origin import Origin
-from backstay.jobs.rotate.places import Place, examine, flaw_of_bytes, origin_at
+from backstay.jobs.rotate.places import Destination, examine, flaw_of_bytes, origin_at
 from backstay.jobs.rotate.seal import Sealing
 from backstay.jobs.rotate.sending import bring, pack
-from backstay.policy.copies import CopyPlace
+from backstay.policy.copies import CopyStorage
 from backstay.policy.plain_retention import Retention, Whose
 from backstay.telemetry import SilentProgress
 
@@ -46,11 +46,11 @@ class PlainCopy:
     """A configured copy. `opened` opens its place; `cluster` is the name of the cluster in `backstay.toml`."""
 
     name: str
-    place: CopyPlace
+    place: CopyStorage
     keep: timedelta
     sealing: Sealing
     within: timedelta
-    opened: Callable[[], AbstractContextManager[Place]]
+    opened: Callable[[], AbstractContextManager[Destination]]
     disk: Disk
     cluster: str
 
@@ -66,7 +66,7 @@ class PlainCopy:
 class OpenPlainCopy:
     """An open place with plain files."""
 
-    def __init__(self, copy: PlainCopy, destination: Place) -> None:
+    def __init__(self, copy: PlainCopy, destination: Destination) -> None:
         self._copy, self._place = copy, destination
         self._names = [blob.name for blob in destination.store.list(PREFIX)]
         self._cluster = Origin(name=copy.cluster)

@@ -73,7 +73,7 @@ class Promised:
         return max(usual / 6, LEAST_REACH)
 
     @property
-    def patience(self) -> timedelta:
+    def copy_timeout(self) -> timedelta:
         """How long a run waits for its slowest copy. The run must end before the next one is due."""
         return max(min(self.rpo / 2, LONGEST_PATIENCE), LEAST_PATIENCE)
 

@@ -13,9 +13,9 @@ from backstay.crypto.slots import identity_of
 from backstay.durable import LocalDisk
 from backstay.jobs.automation.repository_copy import Tools
 from backstay.jobs.backup import run as backing_up
-from backstay.jobs.backup.founding import FoundingWish, found
+from backstay.jobs.backup.founding import InitOptions, found
 from backstay.jobs.backup.reading import ReadCluster
-from backstay.jobs.backup.run import BackupWish
+from backstay.jobs.backup.run import BackupOptions
 from backstay.jobs.backup.state import WriterState
 from backstay.jobs.points.restore import RestoredPoint, plan_restore, restore
 from backstay.repository.points.reading import PointReader
@@ -32,13 +32,13 @@ def restore_as_test(source: ReadCluster, tools: Tools) -> RestoredPoint:
     (directory / "repository").mkdir(parents=True)
     store = LocalStore(directory / "repository")
     made = found(
-        store, FoundingWish(_NAME, ((_NAME, operator.public),)),
+        store, InitOptions(_NAME, ((_NAME, operator.public),)),
         clock=tools.clock, entropy=tools.entropy, random_source=random.Random(),
     )  # fmt: skip
     repository = open_repository(store, (operator,))
     with open_file(source.path) as opened:
         report = backing_up.run(
-            repository, opened, BackupWish(_NAME, source.described),
+            repository, opened, BackupOptions(_NAME, source.described),
             WriterState(directory / "state", repository.id, disk, made.writer),
             clock=tools.clock, entropy=tools.entropy, spill=source.scratch, progress=SilentProgress(),
             proven=source.saved.hash_kv, computing=source.computing,

@@ -22,13 +22,13 @@ from backstay.jobs.automation.copy_state import copy_state_of, newest_time
 from backstay.jobs.automation.heads import Heads, read_heads
 from backstay.jobs.automation.scheduled_retention import Done, mark, merge, sweep
 from backstay.jobs.backup import run as backing_up
-from backstay.jobs.backup.run import BackupWish
+from backstay.jobs.backup.run import BackupOptions
 from backstay.jobs.backup.state import WriterState
 from backstay.jobs.points.verify import Drill, RepositoryVerification, verify
 from backstay.jobs.retention.elsewhere import Opened, held_elsewhere
 from backstay.jobs.retention.judging import disputed_points
 from backstay.jobs.retention.locking import extend, lock
-from backstay.policy.copies import CopyPlace
+from backstay.policy.copies import CopyStorage
 from backstay.policy.retention.policy import Policy
 from backstay.policy.verification import Checked, due, oldest
 from backstay.quick_dataclass import dataclass
@@ -82,7 +82,7 @@ class RepositoryCopy:
     """
 
     name: str
-    place: CopyPlace
+    place: CopyStorage
     cluster: str
     retention: Policy
     within: timedelta
@@ -119,7 +119,7 @@ class OpenRepositoryCopy:
             report = backing_up.run(
                 self._repository,
                 store,
-                BackupWish(self._copy.cluster, source.described, companions=source.companions),
+                BackupOptions(self._copy.cluster, source.described, companions=source.companions),
                 self._state,
                 clock=tools.clock,
                 entropy=tools.entropy,

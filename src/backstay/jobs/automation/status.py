@@ -16,7 +16,7 @@ from backstay.errors import ExitStatus
 from backstay.findings import Finding, Severity, declare
 from backstay.jobs.automation.copy import POINTS_DISPUTED, CopyState, Verified
 from backstay.jobs.automation.promised import Promised
-from backstay.policy.copies import CopyPlace, missing
+from backstay.policy.copies import CopyStorage, missing
 from backstay.policy.schedule import Run
 from backstay.quick_dataclass import dataclass
 from backstay.repository.points.name_conflicts import NAME_SHARED
@@ -152,7 +152,7 @@ class CopyStatus:
     name: str
     form: str
     location: str
-    place: CopyPlace
+    place: CopyStorage
     state: CopyState | None
     failure: errors.BackstayError | None = None
     attempts: FailedAttempts | None = None

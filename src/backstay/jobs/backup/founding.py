@@ -29,7 +29,7 @@ RECOVERY_LABEL = "recovery"
 
 
 @dataclass(frozen=True, slots=True)
-class FoundingWish:
+class InitOptions:
     """The owner's choices. Recipients are (label, text); the text is `age1...` or a key of a service (`crypto.key_services`).
 
     Offline recipients must be age keys, because a service is never offline. If there is a `passphrase`, it becomes a recipient too.
@@ -80,7 +80,7 @@ def require_answer(recipient: TrustedRecipient, services: KeyServices, entropy: 
         )
 
 
-def planned_recipients(options: FoundingWish, entropy: Entropy) -> tuple[list[TrustedRecipient], AgeIdentity | None]:
+def planned_recipients(options: InitOptions, entropy: Entropy) -> tuple[list[TrustedRecipient], AgeIdentity | None]:
     """The recipients of a new repository, and the recovery identity if one must be made.
 
     Raises `RECIPIENT_INVALID`, and `USAGE` for an invalid label, including the label of this host.
@@ -108,7 +108,7 @@ def planned_recipients(options: FoundingWish, entropy: Entropy) -> tuple[list[Tr
 
 
 def require_usable(
-    store: BlobStore, options: FoundingWish, clock: Clock, random_source: random.Random
+    store: BlobStore, options: InitOptions, clock: Clock, random_source: random.Random
 ) -> tuple[Finding, ...]:
     """Test whether a repository can be created in `store`, and return what else the test found.
 
@@ -132,7 +132,7 @@ def require_usable(
 
 def found(
     store: BlobStore,
-    options: FoundingWish,
+    options: InitOptions,
     *,
     clock: Clock,
     entropy: Entropy,

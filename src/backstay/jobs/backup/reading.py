@@ -39,7 +39,7 @@ class ReadCluster:
 
 
 @dataclass(frozen=True, slots=True)
-class CompanionsWish:
+class CompanionOptions:
     """Files of the host below `root` that are stored with each point: see `jobs.companions`."""
 
     root: Path
@@ -104,7 +104,7 @@ def read_cluster(
     disk: Disk,
     clock: Clock,
     progress: Progress,
-    companions: CompanionsWish | None = None,
+    companions: CompanionOptions | None = None,
 ) -> Iterator[ReadCluster]:
     """Save a snapshot for several copies. Raises as `saved_cluster` does.
 

@@ -70,7 +70,7 @@ _HARMLESS = frozenset(("bbolt-freelist-damaged", "bbolt-page-lost"))
 
 
 @dataclass(frozen=True, slots=True)
-class BackupWish:
+class BackupOptions:
     """The options of a backup. `source` describes where the store came from, and is stored with the point."""
 
     cluster: str
@@ -104,7 +104,7 @@ class BackupPlan:
 
 
 def plan(
-    store: OpenedStore, options: BackupWish, state: WriterState, *, clock: Clock, progress: Progress
+    store: OpenedStore, options: BackupOptions, state: WriterState, *, clock: Clock, progress: Progress
 ) -> BackupPlan:
     """Predict what `run` would do with this store; writes nothing. Raises `SOURCE_UNSOUND`, `STATE_UNUSABLE`."""
     inspection, found = examine(store, progress)
@@ -127,7 +127,7 @@ def plan(
 def run(
     repository: Repository,
     store: OpenedStore,
-    options: BackupWish,
+    options: BackupOptions,
     state: WriterState,
     *,
     clock: Clock,
@@ -208,7 +208,7 @@ def _store_keys(store: OpenedStore) -> tuple[str, ...]:
 
 
 def _remember(
-    state: WriterState, committed: CommittedPoint, options: BackupWish, entropy: Entropy
+    state: WriterState, committed: CommittedPoint, options: BackupOptions, entropy: Entropy
 ) -> tuple[Finding, ...]:
     """Remember a point. A failure is only a finding: as an error, it would make the host repeat the backup again and again."""
     try:

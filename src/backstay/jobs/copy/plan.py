@@ -131,7 +131,7 @@ def _refuse_diverged(catalogue: Catalogue, target: BlobStore, there: Mapping[str
     for lineage, sequence in known:
         first[lineage] = min(first.get(lineage, sequence), sequence)
     for name in sorted(there):
-        position = names.manifest_place(name)
+        position = names.parse_manifest_name(name)
         if position is None or (position[0] in first and position[1] < first[position[0]]):
             continue
         if position not in known:

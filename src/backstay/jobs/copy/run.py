@@ -78,7 +78,7 @@ def _copy(source: BlobStore, target: BlobStore, name: str, size: int, sha256: st
             # This error reaches `put`, which then stores nothing.
             raise damaged(name, f"it has {seen} bytes and the SHA-256 {digest.hexdigest()}")
 
-    if names.manifest_place(name) is not None:
+    if names.parse_manifest_name(name) is not None:
         # Another process may have stored this manifest meanwhile. Then both must be equal.
         if not put_once(target, name, b"".join(checked())):
             raise errors.COPY_DIVERGED.error(

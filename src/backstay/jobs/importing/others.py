@@ -43,7 +43,9 @@ class OtherImports:
             )
 
     def _listed(self) -> set[tuple[str, int]]:
-        positions = (names.manifest_place(manifest.name) for manifest in self._repository.store.list(names.MANIFESTS))
+        positions = (
+            names.parse_manifest_name(manifest.name) for manifest in self._repository.store.list(names.MANIFESTS)
+        )
         return {position for position in positions if position is not None}
 
 

@@ -166,7 +166,9 @@ def run(
         lineage = "" if memory is not None else _lineage(repository, catalogue, options.cluster, file.time)
         own = Writer(key, epoch, file.time, entropy, unpacking.directory, progress)
         try:
-            committed = _import(repository, file, BackupPlace(options.cluster, lineage, others), memory, own, unpacking)
+            committed = _import(
+                repository, file, ImportDestination(options.cluster, lineage, others), memory, own, unpacking
+            )
         except _BAD_FILE as problem:
             files.append(replace(file, fate=Fate.REFUSED, why=str(problem)))
             continue
@@ -185,7 +187,7 @@ def run(
 
 
 @dataclass(frozen=True, slots=True)
-class BackupPlace:
+class ImportDestination:
     """The cluster and the first lineage of the new points. `others` detects other imports."""
 
     cluster: str
@@ -209,7 +211,7 @@ _BAD_FILE = (
 def _import(
     repository: Repository,
     file: ImportFile,
-    destination: BackupPlace,
+    destination: ImportDestination,
     memory: WriterMemory | None,
     writer: Writer,
     unpacking: Unpacking,

@@ -73,7 +73,7 @@ class Volume:
 
 
 @dataclass(frozen=True, slots=True)
-class Outlook:
+class RestoredContent:
     """The content of a restored cluster. `resources` and `namespaces` count objects."""
 
     release: str
@@ -93,7 +93,7 @@ class Duration:
     level: str = ""
 
 
-def look_ahead(objects: Objects) -> Outlook:
+def look_ahead(objects: Objects) -> RestoredContent:
     """Count the `objects` of a point, and describe its volumes. Raises the errors of reading."""
     resources, namespaces, others = Counter[str](), Counter[str](), 0
     for head in objects.heads():
@@ -107,7 +107,7 @@ def look_ahead(objects: Objects) -> Outlook:
         _volume(obj.json, obj.identity.name, str(obj.problem or ""))
         for obj in objects.objects(Choice(objects.find("persistentvolumes")))
     )
-    return Outlook(
+    return RestoredContent(
         str(objects.release),
         dict(sorted(resources.items())),
         dict(sorted(namespaces.items())),

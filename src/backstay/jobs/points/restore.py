@@ -31,7 +31,7 @@ FILE_MODE = 0o600
 
 
 @dataclass(frozen=True, slots=True)
-class DirectoryWish:
+class DataDirOptions:
     """Restore data directories instead of a file: the cluster, the targets and the changes. All targets are below `parent`."""
 
     cluster: NewCluster
@@ -51,7 +51,7 @@ class PointPlan:
     facts: PointFacts
     revision: int
     target: Path
-    directory: DirectoryWish | None
+    directory: DataDirOptions | None
     read_objects: int
     read_bytes: int
     written_bytes: int
@@ -87,7 +87,7 @@ def is_directory_target(text: str) -> bool:
 
 
 def plan_restore(
-    point: PointReader, target: Path, *, directory: DirectoryWish | None = None, revision: int | None = None
+    point: PointReader, target: Path, *, directory: DataDirOptions | None = None, revision: int | None = None
 ) -> PointPlan:
     """The plan. Raises `TARGET_EXISTS`, and `POINT_NOT_FOUND` for a revision that the point does not hold."""
     manifest, facts = point.manifest, point.facts

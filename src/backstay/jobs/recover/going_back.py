@@ -49,7 +49,7 @@ def refuse_going_back_alone(plan: HostPlan, clock: Clock, next_step: str = "") -
             )
 
 
-def two_ways_back(plan: HostPlan, *, has_ended: bool) -> BackstayError:
+def ambiguous_rollback(plan: HostPlan, *, has_ended: bool) -> BackstayError:
     """The error for a host that stands by and can return to two different states.
 
     `plan` is the earlier recovery of this host. It has ended (`has_ended`) and made the host a member, or it is unfinished.

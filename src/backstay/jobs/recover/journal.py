@@ -92,7 +92,7 @@ class RecoveryJournal:
         return self._has("old-data-back")
 
     @property
-    def is_standing_by(self) -> bool:
+    def is_on_standby(self) -> bool:
         """Whether the control plane is stopped by this plan, and nobody has started it since."""
         return self.task == "stand-by" and not self.is_rolled_back and not self.is_over
 
@@ -214,7 +214,7 @@ def _read(path: Path, disk: Disk, clock: Clock) -> RecoveryJournal:
 def option_to_finish(host: Host, disk: Disk, clock: Clock) -> str:
     """The option of `recover` that finishes the open recovery of this host; "" if there is none. Raises as `newest` does."""
     journal = newest(host.path(DIRECTORY), disk, clock)
-    if journal is not None and journal.is_standing_by:
+    if journal is not None and journal.is_on_standby:
         return STANDING_BY
     if journal is None or journal.is_finished or journal.is_rolled_back:
         return ""

@@ -59,7 +59,7 @@ class Step:
 
 
 @dataclass(frozen=True, slots=True)
-class OwnWay:
+class DistributionProcedure:
     """The commands to type (`steps`), and the path of the file that the reset needs (`file`, empty if it needs no file)."""
 
     distribution: str
@@ -107,7 +107,7 @@ def prepare(
     server: rancher.Server | None = None,
     here: str = "",
     services: ServiceManager = ServiceManager.SYSTEMD,
-) -> OwnWay:
+) -> DistributionProcedure:
     """Make the file `target` from `source`, and list the commands. Without `writes`, only list the commands.
 
     `here` is the name of this host, which is reset first because it has the file. `server` has the settings of k3s or RKE2.
@@ -122,7 +122,9 @@ def prepare(
         facts = restoring.examine(store, skip_hash_check=skip_hash_check, progress=progress)
         hosts = _hosts(facts.members, here)
         if distribution is Distribution.OPENSHIFT:
-            return OwnWay(distribution.value, "", facts.revision, facts.revision, 0, tuple(_openshift(hosts, source)))
+            return DistributionProcedure(
+                distribution.value, "", facts.revision, facts.revision, 0, tuple(_openshift(hosts, source))
+            )
         cluster = restoring.new_cluster()
         plan = restoring.make_plan(facts, CHANGES, cluster, ())
         keys = 0
@@ -138,7 +140,9 @@ def prepare(
         if distribution is Distribution.TALOS
         else _rancher(distribution.value, hosts, target, server, services)
     )
-    return OwnWay(distribution.value, str(target), plan.revision_before, plan.revision_after, keys, tuple(steps))
+    return DistributionProcedure(
+        distribution.value, str(target), plan.revision_before, plan.revision_after, keys, tuple(steps)
+    )
 
 
 def joining_steps(

@@ -30,9 +30,9 @@ from backstay.jobs.recover.founding.survivors import Survivor
 from backstay.jobs.recover.going_back import (
     AS_IT_IS,
     TO_ITS_END,
+    ambiguous_rollback,
     is_of_several,
     refuse_going_back_alone,
-    two_ways_back,
     what_remains,
 )
 from backstay.jobs.recover.host import control
@@ -80,7 +80,7 @@ class Recovery:
     def refuse_unfinished(self) -> None:
         """Raise `RECOVERY_UNFINISHED` if a recovery must be resumed or rolled back first. Changes nothing."""
         found = self._newest(self._tools.host.path(journals.DIRECTORY))
-        if found is not None and not (found.is_finished or found.is_rolled_back or found.is_standing_by):
+        if found is not None and not (found.is_finished or found.is_rolled_back or found.is_on_standby):
             source = f" from {found.plan.snapshot}" if isinstance(found.plan, RecoverPlan) else ""
             raise errors.RECOVERY_UNFINISHED.error(
                 f"the recovery {found.plan.id}{source} is not finished", where=str(found.path)
@@ -120,7 +120,7 @@ class Recovery:
     def stopped(self) -> HostPlan | None:
         """The plan that has stopped the control plane, to stand by or in an unfinished recovery; None if the control plane runs."""
         found = self._newest(self._tools.host.path(journals.DIRECTORY))
-        if found is None or found.is_rolled_back or (found.is_finished and not found.is_standing_by):
+        if found is None or found.is_rolled_back or (found.is_finished and not found.is_on_standby):
             return None
         return found.plan
 
@@ -131,7 +131,7 @@ class Recovery:
     def with_vote(self, survivor: Survivor) -> Survivor:
         """Add the vote of this host to its line. If it has not voted, add its answer to the hosts that have voted for it."""
         found = self._newest(self._tools.host.path(journals.DIRECTORY))
-        is_waiting = found is not None and found.is_standing_by and found.is_finished
+        is_waiting = found is not None and found.is_on_standby and found.is_finished
         if found is not None and is_waiting and found.plan.cluster_name != getattr(found.plan, "founder", ""):
             assert isinstance(found.plan, StandByPlan)
             return voted(survivor, found.plan)
@@ -160,7 +160,7 @@ class Recovery:
     def stands_by(self) -> bool:
         """Whether this host waits for its cluster to be recovered elsewhere."""
         found = self._newest(self._tools.host.path(journals.DIRECTORY))
-        return found is not None and found.is_standing_by
+        return found is not None and found.is_on_standby
 
     def aside(self) -> Path | None:
         """The directory into which the newest recovery has moved manifests; None without a recovery, or if it was rolled back."""
@@ -210,7 +210,7 @@ class Recovery:
         """
         with journals.exclusive(self._tools.host, self._tools.disk) as directory:
             journal = self._newest(directory)
-            if journal is not None and journal.is_standing_by and journal.is_finished:
+            if journal is not None and journal.is_on_standby and journal.is_finished:
                 return self._start_again(journal, answers)
             if journal is None or journal.is_finished or journal.is_rolled_back:
                 raise errors.RECOVERY_ABSENT.error(
@@ -297,7 +297,7 @@ class Recovery:
                 else "",
             )
         if found is not None and found is not newest and not before and not found.is_rolling_back:
-            raise two_ways_back(found.plan, has_ended=found.is_finished)
+            raise ambiguous_rollback(found.plan, has_ended=found.is_finished)
         return found, standing_by
 
     def _start_again(self, journal: RecoveryJournal, answers: Answers) -> Any:

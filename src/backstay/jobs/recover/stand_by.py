@@ -85,7 +85,7 @@ def plan_stand_by(
             ),
             PlannedStep("look", "examine the data of this host", 2.0),
         ),
-        notices=leaving.notices if leaving is not None else (_ways_back(recovered, founder),),
+        notices=leaving.notices if leaving is not None else (_rollback_notice(recovered, founder),),
         founder=founder,
         is_founding=is_founding,
         leaving=leaving.member if leaving is not None else "",
@@ -99,7 +99,7 @@ def _copies_in(aside: Path, facts: HostFacts) -> tuple[str, ...]:
     return tuple(sorted(path.name for path in aside.iterdir() if path.name not in own)) if aside.is_dir() else ()
 
 
-def _ways_back(recovered: str, founder: str) -> str:
+def _rollback_notice(recovered: str, founder: str) -> str:
     if founder:
         return (
             f"the control plane of this host stays stopped until {founder} has created the new cluster and this host joins it; if "

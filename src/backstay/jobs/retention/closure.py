@@ -143,7 +143,7 @@ def plan_lineage(lineage: Lineage, around: Circumstances) -> LineageSweep:
     # The first manifest that names a run also lists the run's key slots. Without this list, nobody would notice a damaged slot.
     wanted |= set(_first_named(needed, by_number).values())
     floor, is_new, above = _floor(lineage, min(wanted, default=lineage.last), by_number, around)
-    numbers = ((blob.name, names.manifest_place(blob.name)) for blob in stored)
+    numbers = ((blob.name, names.parse_manifest_name(blob.name)) for blob in stored)
     below = sorted(name for name, position in numbers if position is not None and position[1] < above)
     return LineageSweep(
         lineage.id,

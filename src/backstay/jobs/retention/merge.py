@@ -29,7 +29,7 @@ from backstay.repository.lineage.catalogue import Lineage, read_catalogue
 from backstay.repository.lineage.changes import Merge, Row
 from backstay.repository.lineage.commit import put_slots, require_runs
 from backstay.repository.lineage.manifest import Manifest, RunReference
-from backstay.repository.lineage.point_states import MergedRow, place_of, resolve, rows_by_first_run
+from backstay.repository.lineage.point_states import MergedRow, index_of_runs, resolve, rows_by_first_run
 from backstay.repository.points.reading import PointReader
 from backstay.repository.repository import Entropy, Repository, new_epoch
 from backstay.repository.retention.lease import MaintenanceLease, maintaining
@@ -230,7 +230,7 @@ def _merge_lineage(
 def _points_with(points: Sequence[Manifest], runs: Sequence[RunReference]) -> list[Manifest]:
     """The points that contain all of `runs` in this order, with no other run in between."""
     names_of = [run.name for run in runs]
-    return [point for point in points if place_of(names_of, point.runs) is not None]
+    return [point for point in points if index_of_runs(names_of, point.runs) is not None]
 
 
 def _require_coherent(

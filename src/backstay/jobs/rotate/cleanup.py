@@ -14,7 +14,7 @@ from datetime import datetime, timedelta
 from backstay import errors
 from backstay.jobs.rotate.names import parse_name, record_name
 from backstay.jobs.rotate.origin import ANY, Origin
-from backstay.jobs.rotate.places import Held, Place, examine, flaw_of_bytes
+from backstay.jobs.rotate.places import Destination, Held, examine, flaw_of_bytes
 from backstay.policy.plain_retention import Decision, Retention, decide
 
 _LONGEST_UPLOAD = timedelta(days=2)
@@ -39,7 +39,7 @@ class Cleanup:
 
 
 def clean(
-    destination: Place,
+    destination: Destination,
     now: datetime,
     retention: Retention,
     cluster: Origin = ANY,
@@ -80,7 +80,9 @@ def _earlier(now: datetime, storage: datetime) -> datetime:
     return storage if now - storage > _CLOCKS_AGREE else now
 
 
-def _proven_decision(destination: Place, backups: dict[str, Held], now: datetime, retention: Retention) -> Decision:
+def _proven_decision(
+    destination: Destination, backups: dict[str, Held], now: datetime, retention: Retention
+) -> Decision:
     """Decide what to remove, after verifying each backup that justifies a removal. Marks bad backups in `backups`."""
     proven: set[str] = set()
     while True:

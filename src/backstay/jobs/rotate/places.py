@@ -22,7 +22,7 @@ from backstay.snapshot.verify import Level, verify
 
 
 @dataclass(frozen=True, slots=True)
-class Place:
+class Destination:
     """A store of plain backups. `directory` is its directory on this machine, None for a remote store."""
 
     store: BlobStore
@@ -50,7 +50,7 @@ class Holdings:
     orphans: tuple[str, ...]
 
 
-def examine(destination: Place, cluster: Origin = ANY) -> Holdings:
+def examine(destination: Destination, cluster: Origin = ANY) -> Holdings:
     """List the backups at `destination`. Raises the errors of the store.
 
     Each backup is compared with its record. The result also shows whether the backup belongs to `cluster`.
@@ -71,7 +71,7 @@ def examine(destination: Place, cluster: Origin = ANY) -> Holdings:
     return Holdings(tuple(judged), tuple(orphans))
 
 
-def _held(destination: Place, blob: Blob, *, has_record: bool) -> Held:
+def _held(destination: Destination, blob: Blob, *, has_record: bool) -> Held:
     parsed = parse_name(blob.name)
     assert parsed is not None
     if not has_record:
@@ -88,12 +88,12 @@ def _held(destination: Place, blob: Blob, *, has_record: bool) -> Held:
     return Held(BackupFile(blob.name, parsed.saved, good=True, revision=record.revision), record, origin=origin)
 
 
-def origin_at(destination: Place, backup: str) -> Origin:
+def origin_at(destination: Destination, backup: str) -> Origin:
     """The cluster that the record of `backup` names. Raises the errors of the store."""
     return origin_of(_fetched(destination, record_name(backup)))
 
 
-def _fetched(destination: Place, name: str) -> bytes:
+def _fetched(destination: Destination, name: str) -> bytes:
     """The bytes of a record; empty if it was deleted, or is too large for a record."""
     try:
         return read_all(destination.store, name, limit_bytes=LONGEST_BYTES)
@@ -137,7 +137,7 @@ def flaw_of_bytes(store: BlobStore, record: BackupRecord) -> str:
 
 
 def deliver(
-    destination: Place, record: BackupRecord, content: Content, record_bytes: bytes, *, reads_back: bool
+    destination: Destination, record: BackupRecord, content: Content, record_bytes: bytes, *, reads_back: bool
 ) -> None:
     """Store the record of a backup, then the backup, and check that it is complete.
 

@@ -13,7 +13,7 @@ from backstay.clock import Clock
 from backstay.durable import Disk, scratch_directory
 from backstay.jobs.rotate.cleanup import Cleanup, clean
 from backstay.jobs.rotate.names import PREFIX, free_time
-from backstay.jobs.rotate.places import Place
+from backstay.jobs.rotate.places import Destination
 from backstay.jobs.rotate.record import BackupRecord
 from backstay.jobs.rotate.seal import Sealing
 from backstay.jobs.rotate.sending import Parcel, bring, pack
@@ -55,7 +55,7 @@ class Rotation:
 
 
 def rotate(
-    destinations: tuple[Place, ...],
+    destinations: tuple[Destination, ...],
     source: SnapshotSource,
     options: RotateOptions,
     *,
@@ -101,7 +101,7 @@ def rotate(
     return Rotation(parcel.record, report, arrivals)
 
 
-def _brought(destination: Place, parcel: Parcel, options: RotateOptions, clock: Clock) -> Arrival:
+def _brought(destination: Destination, parcel: Parcel, options: RotateOptions, clock: Clock) -> Arrival:
     location = destination.store.location
     try:
         bring(destination, parcel, clock.now(), options.retention, verify_copy=options.verify_copies)

@@ -16,7 +16,7 @@ from backstay.durable import Disk
 from backstay.jobs.rotate.cleanup import clean
 from backstay.jobs.rotate.names import make_name
 from backstay.jobs.rotate.origin import Origin
-from backstay.jobs.rotate.places import Place, deliver
+from backstay.jobs.rotate.places import Destination, deliver
 from backstay.jobs.rotate.record import BackupRecord, encode_record
 from backstay.jobs.rotate.seal import Sealing, digest_of, seal
 from backstay.policy.plain_retention import Retention
@@ -64,7 +64,7 @@ def pack(
 
 
 def bring(
-    destination: Place, parcel: Parcel, now: datetime, retention: Retention, *, verify_copy: bool = False
+    destination: Destination, parcel: Parcel, now: datetime, retention: Retention, *, verify_copy: bool = False
 ) -> None:
     """Store the packed backup at `destination`. Raises as `deliver` does."""
     record = parcel.record

@@ -9,7 +9,7 @@ from backstay.findings import Finding
 from backstay.kube.audit.certificates import CertificateAudit
 from backstay.kube.audit.encryption import EncryptionAudit
 from backstay.kube.audit.kms_keys import KmsKeys
-from backstay.kube.audit.places import Places
+from backstay.kube.audit.places import KeyChecks
 from backstay.kube.audit.relations import Relations
 from backstay.kube.audit.versions import Versions
 from backstay.kube.encryption import Decryption
@@ -36,7 +36,7 @@ class Audit:
             self._encryption,
             Versions(terms.target),
             Relations(terms.now),
-            Places(),
+            KeyChecks(),
             CertificateAudit(terms.now),
         )
 

@@ -43,7 +43,7 @@ _BOOTSTRAP = re.compile(rb"/bootstrap/[0-9a-f]{12}\Z")
 _KNOWN = re.compile(rb"(?:k3s|rke2)/|/bootstrap/")
 
 
-class Places:
+class KeyChecks:
     """Checks keys, and whether each value matches its key."""
 
     def __init__(self) -> None:

@@ -18,7 +18,7 @@ from typing import Any, Final, NamedTuple
 
 from backstay.kube.compare.merge_keys import SETS, by_names
 from backstay.kube.compare.noise import Noise
-from backstay.kube.quantities import is_quantity_place, same_quantity
+from backstay.kube.quantities import is_quantity_field, same_quantity
 from backstay.kube.resources import is_of_kubernetes
 from backstay.kube.values import JsonObject
 
@@ -73,7 +73,7 @@ class _Comparison:
             self._lists(path, before, after)
         elif not _same(before, after) and not (
             self._has_quantities
-            and is_quantity_place(parent, path[-1] if path else "")
+            and is_quantity_field(parent, path[-1] if path else "")
             and same_quantity(before, after)
         ):
             self._note(path, before, after)

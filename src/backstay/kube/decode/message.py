@@ -175,7 +175,7 @@ class MessageReader:
         """One entry of a map: {1 key, 2 value}; a missing part is empty."""
         kind, name, how = step
         key, value_at = "", (0, 0)
-        for number, at, stop in _places(data, start, end):
+        for number, at, stop in _field_spans(data, start, end):
             if number == 1:
                 key = self._text(plan, name, data[at:stop])
             elif number == 2:
@@ -256,7 +256,7 @@ def _packed(data: bytes, position: int, end: int, bits: int) -> list[int]:
     return found
 
 
-def _places(data: bytes, position: int, end: int) -> list[tuple[int, int, int]]:
+def _field_spans(data: bytes, position: int, end: int) -> list[tuple[int, int, int]]:
     """(number, start, end) of the length-delimited fields of a map's entry."""
     found = []
     while position < end:

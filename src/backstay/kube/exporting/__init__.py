@@ -1,7 +1,7 @@
 """Prepares objects for `kubectl apply`: removes the server's fields, and leaves out objects that are created again by themselves.
 
-    left_out(each, surroundings)      why an object is not exported; None if it is exported
-    applicable(each, surroundings)    its JSON as a person would have written it
+    left_out(obj, context)      why an object is not exported; None if it is exported
+    applicable(obj, context)    its JSON as a person would have written it
     stage_of(identity)                when to apply it: namespaces and definitions first, webhooks last
 
 The rules follow what the API server does on create. A new object gets a new uid, so the garbage collector would delete objects
@@ -11,6 +11,8 @@ that still name the old uid of their owner. These modules do not hide secrets.
 from backstay.kube.exporting.leaving_out import Left, left_out
 from backstay.kube.exporting.order import Stage, sort_key, stage_of
 from backstay.kube.exporting.stripping import applicable
-from backstay.kube.exporting.surroundings import Surroundings
+from backstay.kube.exporting.surroundings import ExportContext
 
-__all__ = ["Left", "Stage", "Surroundings", "applicable", "left_out", "sort_key", "stage_of"]
+__all__ = ["ExportContext", "Left", "Stage", "Surroundings", "applicable", "left_out", "sort_key", "stage_of"]
+
+Surroundings = ExportContext  # the released name

@@ -9,11 +9,11 @@ import re
 from collections.abc import Callable
 from typing import Any
 
-from backstay.kube.exporting.surroundings import Surroundings
+from backstay.kube.exporting.surroundings import ExportContext
 from backstay.kube.reading import is_made_token, is_true, mapping, mappings, text
 from backstay.kube.values import JsonObject
 
-Rule = Callable[[JsonObject, JsonObject, Surroundings], None]
+Rule = Callable[[JsonObject, JsonObject, ExportContext], None]
 
 _BINDING = frozenset(
     (
@@ -32,14 +32,14 @@ _NODE_PORTS = ("nodePort", "healthCheckNodePort")
 _ADDRESSES = ("clusterIP", *_NODE_PORTS)
 
 
-def _namespace(made: JsonObject, json: JsonObject, context: Surroundings) -> None:
+def _namespace(made: JsonObject, json: JsonObject, context: ExportContext) -> None:
     spec = {name: value for name, value in mapping(json, "spec").items() if name != "finalizers"}
     made.pop("spec", None)
     if spec:
         made["spec"] = spec
 
 
-def _service(made: JsonObject, json: JsonObject, context: Surroundings) -> None:
+def _service(made: JsonObject, json: JsonObject, context: ExportContext) -> None:
     spec = dict(mapping(json, "spec"))
     made["spec"] = spec
     if context.keeps_addresses:
@@ -81,7 +81,7 @@ def has_unknown_origin(json: JsonObject) -> bool:
     return not has_owners and not text(json, "metadata", "annotations", LAST_APPLIED)
 
 
-def _claim(made: JsonObject, json: JsonObject, context: Surroundings) -> None:
+def _claim(made: JsonObject, json: JsonObject, context: ExportContext) -> None:
     _drop_annotations(made, _BINDING)
     spec = dict(mapping(json, "spec"))
     claim = text(json, "metadata", "namespace"), text(json, "metadata", "name")
@@ -90,7 +90,7 @@ def _claim(made: JsonObject, json: JsonObject, context: Surroundings) -> None:
     made["spec"] = spec
 
 
-def _volume(made: JsonObject, json: JsonObject, context: Surroundings) -> None:
+def _volume(made: JsonObject, json: JsonObject, context: ExportContext) -> None:
     spec = dict(mapping(json, "spec"))
     claim = spec.get("claimRef")
     if isinstance(claim, dict):
@@ -99,7 +99,7 @@ def _volume(made: JsonObject, json: JsonObject, context: Surroundings) -> None:
     _drop_annotations(made, frozenset({"pv.kubernetes.io/bound-by-controller"}))
 
 
-def _pod(made: JsonObject, json: JsonObject, context: Surroundings) -> None:
+def _pod(made: JsonObject, json: JsonObject, context: ExportContext) -> None:
     gone = ("nodeName", "priority", "ephemeralContainers", "serviceAccount")
     spec = {name: value for name, value in mapping(json, "spec").items() if name not in gone}
     if "serviceAccountName" not in spec and text(json, "spec", "serviceAccount"):
@@ -127,7 +127,7 @@ def _without_mounts(container: JsonObject, names: set[str]) -> JsonObject:
     return {**_without(container, "volumeMounts"), **({"volumeMounts": mounts} if mounts else {})}
 
 
-def _job(made: JsonObject, json: JsonObject, context: Surroundings) -> None:
+def _job(made: JsonObject, json: JsonObject, context: ExportContext) -> None:
     spec = dict(mapping(json, "spec"))
     if not is_true(spec, "manualSelector"):
         spec.pop("selector", None)
@@ -143,7 +143,7 @@ def _job(made: JsonObject, json: JsonObject, context: Surroundings) -> None:
     made["spec"] = spec
 
 
-def _stateful_set(made: JsonObject, json: JsonObject, context: Surroundings) -> None:
+def _stateful_set(made: JsonObject, json: JsonObject, context: ExportContext) -> None:
     spec = dict(mapping(json, "spec"))
     if isinstance(spec.get("volumeClaimTemplates"), list):
         spec["volumeClaimTemplates"] = [
@@ -152,7 +152,7 @@ def _stateful_set(made: JsonObject, json: JsonObject, context: Surroundings) -> 
     made["spec"] = spec
 
 
-def _service_account(made: JsonObject, json: JsonObject, context: Surroundings) -> None:
+def _service_account(made: JsonObject, json: JsonObject, context: ExportContext) -> None:
     account = text(json, "metadata", "name")
     kept = [secret for secret in mappings(json, "secrets") if not is_made_token(text(secret, "name"), account)]
     made.pop("secrets", None)
@@ -160,7 +160,7 @@ def _service_account(made: JsonObject, json: JsonObject, context: Surroundings) 
         made["secrets"] = kept
 
 
-def _secret(made: JsonObject, json: JsonObject, context: Surroundings) -> None:
+def _secret(made: JsonObject, json: JsonObject, context: ExportContext) -> None:
     if text(json, "type") != "kubernetes.io/service-account-token":
         return
     _drop_annotations(made, frozenset({"kubernetes.io/service-account.uid"}))
@@ -171,12 +171,12 @@ def _secret(made: JsonObject, json: JsonObject, context: Surroundings) -> None:
         made["data"] = data
 
 
-def _cluster_role(made: JsonObject, json: JsonObject, context: Surroundings) -> None:
+def _cluster_role(made: JsonObject, json: JsonObject, context: ExportContext) -> None:
     if mapping(json, "aggregationRule"):
         made.pop("rules", None)
 
 
-def _endpoint_slice(made: JsonObject, json: JsonObject, context: Surroundings) -> None:
+def _endpoint_slice(made: JsonObject, json: JsonObject, context: ExportContext) -> None:
     """Remove `deprecatedTopology`, which a server returns but does not accept. Its node name moves to `nodeName`."""
     if not isinstance(json.get("endpoints"), list):
         return

@@ -22,7 +22,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence, Set
 from typing import NamedTuple
 
-from backstay.kube.exporting import Left, Stage, Surroundings, applicable, left_out, sort_key, stage_of
+from backstay.kube.exporting import ExportContext, Left, Stage, applicable, left_out, sort_key, stage_of
 from backstay.kube.exporting.facts import selects_pods, status_is_data
 from backstay.kube.exporting.references import Reference, needs, uses
 from backstay.kube.exporting.remarks import Remark, remark
@@ -83,7 +83,7 @@ class Export:
         # An undefined resource can still be applied if it is stored as JSON.
         self._objects.learn(self._objects.undefined)
         self._survey()
-        context = self._surroundings()
+        context = self._export_context()
         only = self._missing if self._missing_in is not None else self._keys or None
         for resource in self._in_order():
             for obj in self._objects.objects(self._choice(resource), only=only):
@@ -124,7 +124,7 @@ class Export:
             reference: needed_by for reference, needed_by in self._needed.items() if reference not in self._exported
         }
 
-    def _left_out(self, obj: KubernetesObject, context: Surroundings) -> Left | None:
+    def _left_out(self, obj: KubernetesObject, context: ExportContext) -> Left | None:
         if obj.problem is not None and obj.problem.code == "unknown-type":
             return Left.UNKNOWN
         why = left_out(obj.identity, obj.json, context)
@@ -164,13 +164,13 @@ class Export:
             return Choice(resource, "", self._namespace)  # the export includes the namespace itself
         return Choice(resource, self._namespace if resource.namespaced else None)
 
-    def _surroundings(self) -> Surroundings:
+    def _export_context(self) -> ExportContext:
         takes_volumes = self._namespace is None and (not self._wanted or ("", "persistentvolumes") in self._wanted)
         has_custom = any(
             resource.is_custom and (resource.group, resource.resource) in self._kinds
             for resource in self._objects.resources
         )
-        return Surroundings(
+        return ExportContext(
             exists=self._source.has,
             has_selector=selects_pods(self._objects),
             lives_in_target=self._lives_in_target if self._missing_in is not None else lambda *_: False,
@@ -213,4 +213,4 @@ class Export:
             held = mapping(there, "spec", "claimRef")
             return not held or (text(held, "namespace"), text(held, "name")) == (namespace, claim)
         found = self._objects.get(resource, name) if takes_volumes else None
-        return found is not None and left_out(found.identity, found.json, Surroundings()) is None
+        return found is not None and left_out(found.identity, found.json, ExportContext()) is None

@@ -9,7 +9,7 @@ from __future__ import annotations
 from enum import Enum
 
 from backstay.kube.conversion.versions import in_served_version
-from backstay.kube.exporting.surroundings import Surroundings
+from backstay.kube.exporting.surroundings import ExportContext
 from backstay.kube.reading import (
     group_of,
     has_condition,
@@ -81,7 +81,7 @@ def is_always_made(resource: Resource) -> bool:
     return is_of_kubernetes(resource.group) and resource.resource in _MADE
 
 
-def left_out(identity: Identity, json: JsonObject | None, surroundings: Surroundings) -> Left | None:
+def left_out(identity: Identity, json: JsonObject | None, surroundings: ExportContext) -> Left | None:
     """Why the object is not exported; None if it is exported."""
     if json is None or UNDECODED in json or not text(json, "kind") or not identity.resource:
         return Left.NOT_READ
@@ -99,7 +99,7 @@ def left_out(identity: Identity, json: JsonObject | None, surroundings: Surround
     return _by_kind(identity, json)
 
 
-def _is_made(identity: Identity, json: JsonObject, context: Surroundings) -> bool:
+def _is_made(identity: Identity, json: JsonObject, context: ExportContext) -> bool:
     resource, metadata = identity.resource, mapping(json, "metadata")
     if resource in _MADE or (resource, identity.namespace, identity.name) in _SERVERS_OWN:
         return True
@@ -128,7 +128,7 @@ def _is_made(identity: Identity, json: JsonObject, context: Surroundings) -> boo
     return is_default and text(annotations, "rbac.authorization.kubernetes.io/autoupdate") != _OURS
 
 
-def _is_owned(identity: Identity, json: JsonObject, context: Surroundings) -> bool:
+def _is_owned(identity: Identity, json: JsonObject, context: ExportContext) -> bool:
     """Whether a controller that exists, or will exist again, creates the object."""
     for owner in mappings(json, "metadata", "ownerReferences"):
         kind, name, group = text(owner, "kind"), text(owner, "name"), group_of(text(owner, "apiVersion"))

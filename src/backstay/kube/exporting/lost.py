@@ -20,7 +20,7 @@ from typing import NamedTuple
 from backstay.kube.compare import Change, FieldChange, ObjectChange, compare_objects
 from backstay.kube.compare.changes import changes
 from backstay.kube.compare.noise import STANDARD
-from backstay.kube.exporting import Left, Surroundings, applicable, left_out
+from backstay.kube.exporting import ExportContext, Left, applicable, left_out
 from backstay.kube.exporting.facts import selects_pods
 from backstay.kube.objects.cluster import Objects
 from backstay.kube.objects.names import Names
@@ -79,7 +79,7 @@ def _judged(
     answer: Lost, found: Iterator[ObjectChange], before: Objects, after: Objects, *, by_key: bool
 ) -> Iterator[ObjectChange]:
     release = max(before.release, after.release)
-    at_first, at_last = (_surroundings(objects, release, by_key=by_key) for objects in (before, after))
+    at_first, at_last = (_export_context(objects, release, by_key=by_key) for objects in (before, after))
     for change in found:
         _note_volume(answer, change, before, after)
         if change.change is Change.DELETED:
@@ -101,15 +101,15 @@ def _judged(
         yield change
 
 
-def _surroundings(objects: Objects, release: Release, *, by_key: bool) -> Surroundings:
-    return Surroundings(exists=Names(objects, by_key=by_key).has, has_selector=selects_pods(objects), release=release)
+def _export_context(objects: Objects, release: Release, *, by_key: bool) -> ExportContext:
+    return ExportContext(exists=Names(objects, by_key=by_key).has, has_selector=selects_pods(objects), release=release)
 
 
-def _comes_by_itself(obj: KubernetesObject | None, context: Surroundings) -> bool:
+def _comes_by_itself(obj: KubernetesObject | None, context: ExportContext) -> bool:
     return obj is not None and left_out(obj.identity, obj.json, context) in _BY_ITSELF
 
 
-def _written_fields(change: ObjectChange, at_first: Surroundings, at_last: Surroundings) -> tuple[FieldChange, ...]:
+def _written_fields(change: ObjectChange, at_first: ExportContext, at_last: ExportContext) -> tuple[FieldChange, ...]:
     before, after = change.before, change.after
     if before is None or after is None or before.json is None or after.json is None:
         return change.fields

@@ -12,7 +12,7 @@ from typing import Any
 from backstay.kube.conversion.versions import in_served_version
 from backstay.kube.exporting.accepted import as_accepted
 from backstay.kube.exporting.by_kind import LAST_APPLIED, RULES
-from backstay.kube.exporting.surroundings import Surroundings
+from backstay.kube.exporting.surroundings import ExportContext
 from backstay.kube.reading import group_of, mapping, mappings, text
 from backstay.kube.values import Identity, JsonObject
 
@@ -42,7 +42,7 @@ _FINALIZERS = frozenset(
 """Finalizers that Kubernetes' own controllers add to every new object that needs them."""
 
 
-def applicable(identity: Identity, json: JsonObject, surroundings: Surroundings) -> JsonObject:
+def applicable(identity: Identity, json: JsonObject, surroundings: ExportContext) -> JsonObject:
     """What to apply to get the object back; `json` stays unchanged."""
     if surroundings.release is not None:
         json = in_served_version(json, surroundings.release, prefers_stable=True)
@@ -59,7 +59,7 @@ def applicable(identity: Identity, json: JsonObject, surroundings: Surroundings)
     return {name: _without_empty_times(value) for name, value in made.items()}
 
 
-def _metadata(metadata: JsonObject, context: Surroundings) -> JsonObject:
+def _metadata(metadata: JsonObject, context: ExportContext) -> JsonObject:
     made = {name: value for name, value in metadata.items() if name not in _SERVERS}
     if text(made, "name"):
         made.pop("generateName", None)
@@ -75,7 +75,7 @@ def _metadata(metadata: JsonObject, context: Surroundings) -> JsonObject:
     return made
 
 
-def _lives(owner: JsonObject, namespace: str, context: Surroundings) -> bool:
+def _lives(owner: JsonObject, namespace: str, context: ExportContext) -> bool:
     """Whether the target has the owner with exactly this uid: for the garbage collector, any other uid is a missing owner."""
     group, kind, name, uid = (
         group_of(text(owner, "apiVersion")), text(owner, "kind"), text(owner, "name"), text(owner, "uid"),

@@ -13,7 +13,7 @@ def _nothing(*_: str) -> bool:
 
 
 @dataclass(frozen=True, slots=True)
-class Surroundings:
+class ExportContext:
     """Facts about the exported source and about the target."""
 
     exists: Callable[[str, str, str, str], bool] = _nothing

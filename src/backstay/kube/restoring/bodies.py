@@ -11,7 +11,7 @@ import json
 from collections.abc import Iterable, Mapping
 
 from backstay.kube.compare import FieldChange
-from backstay.kube.exporting import Surroundings, applicable
+from backstay.kube.exporting import ExportContext, applicable
 from backstay.kube.exporting.by_kind import LAST_APPLIED
 from backstay.kube.reading import mapping, mappings, text
 from backstay.kube.restoring.judging import UNFINISHED
@@ -30,7 +30,7 @@ _FIXED: Mapping[str, tuple[str, ...]] = {
 """Fields of a specification that no update can change."""
 
 
-def body(identity: Identity, stored: JsonObject, context: Surroundings) -> JsonObject:
+def body(identity: Identity, stored: JsonObject, context: ExportContext) -> JsonObject:
     """The object to create, without owners."""
     made = applicable(identity, stored, context)
     annotations = mapping(stored, "metadata", "annotations")

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 
 from backstay.kube.compare import MISSING, FieldChange, compare_objects
 from backstay.kube.compare.noise import STANDARD
-from backstay.kube.exporting import Surroundings, applicable
+from backstay.kube.exporting import ExportContext, applicable
 from backstay.kube.reading import mapping, mappings, text
 from backstay.kube.resources import is_of_kubernetes
 from backstay.kube.restoring.steps import Action
@@ -39,8 +39,8 @@ class Verdict(NamedTuple):
     fields: tuple[FieldChange, ...] = ()
 
 
-def judge(identity: Identity, stored: JsonObject, living: JsonObject | None, context: Surroundings) -> Verdict:
-    """What to do about `stored`. `living` is the cluster's object of this name. `surroundings.keeps_addresses` must be False."""
+def judge(identity: Identity, stored: JsonObject, living: JsonObject | None, context: ExportContext) -> Verdict:
+    """What to do about `stored`. `living` is the cluster's object of this name. `context.keeps_addresses` must be False."""
     if living is None:
         return Verdict(Action.CREATE)
     metadata = mapping(living, "metadata")
@@ -65,7 +65,7 @@ def judge(identity: Identity, stored: JsonObject, living: JsonObject | None, con
 
 
 def differences(
-    identity: Identity, stored: JsonObject, living: JsonObject, context: Surroundings
+    identity: Identity, stored: JsonObject, living: JsonObject, context: ExportContext
 ) -> tuple[FieldChange, ...]:
     """The fields that differ, without those that the server fills in."""
     before, after = (applicable(identity, obj, context) for obj in (stored, living))

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Set
 from dataclasses import replace
 
 from backstay.kube.api_server import Endpoint, Served
-from backstay.kube.exporting import Left, Surroundings, left_out
+from backstay.kube.exporting import ExportContext, Left, left_out
 from backstay.kube.exporting.facts import selects_pods, status_is_data
 from backstay.kube.exporting.references import Reference, needs, owners, uses
 from backstay.kube.objects.cluster import Choice, Objects
@@ -48,7 +48,7 @@ class Planner:
         self._overwrite = overwrite
         self._is_other_cluster = is_other_cluster
         self._volumes = Volumes(self._living_volume, self._stored_volume, is_other_cluster=is_other_cluster)
-        self.surroundings = Surroundings(
+        self.context = ExportContext(
             exists=Names(objects).has,
             has_selector=selects_pods(objects),
             has_volume=self._volumes.is_kept,
@@ -56,7 +56,7 @@ class Planner:
             status_is_data=status_is_data(objects),
             release=served.release,
         )
-        self._compared = replace(self.surroundings, keeps_addresses=False)
+        self._compared = replace(self.context, keeps_addresses=False)
         self._steps: dict[Reference, Step] = {}
         self._referred: dict[Reference, None] = {}
         """The objects that other objects need, in the order in which they were found."""
@@ -117,7 +117,7 @@ class Planner:
         if why is not None and not is_named:
             self._steps[reference] = Step(identity, Action.LEAVE, str(why))
             return
-        made = body(identity, stored, self.surroundings)
+        made = body(identity, stored, self.context)
         endpoint = self._endpoint(identity, made)
         if endpoint is None and not self._will_be_defined(identity):
             self._give_up(identity, f"the server has no {identity.kind} in version {text(made, 'apiVersion')}")
@@ -156,7 +156,7 @@ class Planner:
             return Left.UNKNOWN
         if obj.identity.namespace in self._ending:
             return Left.ENDING
-        why = left_out(obj.identity, obj.json, self.surroundings)
+        why = left_out(obj.identity, obj.json, self.context)
         if why is Left.OWNED and obj.identity.group_resource != "pods":
             # The operator of a custom object may be gone, or would create a Secret with another password.
             found = mappings(obj.json, "metadata", "ownerReferences")

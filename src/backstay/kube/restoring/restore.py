@@ -87,7 +87,7 @@ class Restore:
         require_rights(self._api, plan)
         writer = Writer(self._api, self._served, self._living, plan, self._planner.judge)
         self._may_work_later = carry_out(plan, writer, wait_seconds=self._wait_seconds)
-        whole = verify(plan, self._living, self._served, self._planner.surroundings, wait_seconds=self._wait_seconds)
+        whole = verify(plan, self._living, self._served, self._planner.context, wait_seconds=self._wait_seconds)
         self._may_work_later |= any(step.problem for step in plan.steps if step.is_done)
         return whole
 

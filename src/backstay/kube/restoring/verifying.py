@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 from backstay.kube.api_server import Served
 from backstay.kube.compare import FieldChange, compare_objects
-from backstay.kube.exporting import Surroundings
+from backstay.kube.exporting import ExportContext
 from backstay.kube.reading import text
 from backstay.kube.resources import is_of_kubernetes
 from backstay.kube.restoring.judging import differences
@@ -22,7 +22,7 @@ def verify(
     plan: Plan,
     living: Living,
     served: Served,
-    context: Surroundings,
+    context: ExportContext,
     *,
     wait_seconds: float,
     pause: Callable[[float], None] = time.sleep,
@@ -57,7 +57,7 @@ def verify(
         pause(_PAUSE_SECONDS)
 
 
-def _differences(step: Step, found: JsonObject, context: Surroundings) -> tuple[FieldChange, ...]:
+def _differences(step: Step, found: JsonObject, context: ExportContext) -> tuple[FieldChange, ...]:
     fields = differences(step.identity, step.stored, found, context)
     if is_of_kubernetes(step.identity.group) or "status" not in step.stored:
         return fields

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from cryptography import x509
 
-from backstay.cluster.certificates import PkiWish, issuing, make_plan, write_certificates
+from backstay.cluster.certificates import PkiOptions, issuing, make_plan, write_certificates
 from backstay.cluster.certificates.issuing import Algorithm, Issuer, PrivateKey, Validity
 from backstay.cluster.certificates.layout import AUTHORITY, HEALTHCHECK, KINDS, LOOPBACK_HOSTS, CertificateKind
 from backstay.durable import LocalDisk
@@ -33,7 +33,7 @@ YEAR = timedelta(days=365)
 def make_certificates(directory: Path) -> None:
     """Create all files of kubeadm's pki/ that etcd and the API server use."""
     now = datetime.now(UTC)
-    write_certificates(make_plan(PkiWish(directory), now), LocalDisk(), os.urandom)
+    write_certificates(make_plan(PkiOptions(directory), now), LocalDisk(), os.urandom)
     validity = Validity(now - issuing.BACKDATED, now + 10 * YEAR)
     key = issuing.new_key(Algorithm.ECDSA_P256)
     certificate = issuing.issue(CLUSTER_AUTHORITY, key, (), validity, None, os.urandom)

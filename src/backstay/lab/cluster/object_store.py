@@ -44,7 +44,7 @@ class ObjectStore:
 
     def apply(self, wanted: JsonObject, namespace: str) -> str:
         """Like `kubectl apply`: create the object, or change the fields that differ from `wanted`."""
-        resource, name, where = self.place_of(wanted, namespace)
+        resource, name, where = self.address_of(wanted, namespace)
         found = self._find(resource, name, where)
         if found is None:
             self._create(resource, wanted, name, where)
@@ -57,7 +57,7 @@ class ObjectStore:
 
     def create(self, wanted: JsonObject, namespace: str) -> str:
         """Like `kubectl create`. Raises `Refused` if the object exists."""
-        resource, name, where = self.place_of(wanted, namespace)
+        resource, name, where = self.address_of(wanted, namespace)
         if self._find(resource, name, where) is not None:
             raise Refused(f'Error from server (AlreadyExists): {resource.group_resource} "{name}" already exists')
         self._create(resource, wanted, name, where)
@@ -65,7 +65,7 @@ class ObjectStore:
 
     def replace(self, wanted: JsonObject, namespace: str) -> str:
         """Like `kubectl replace`: write the whole object again. Raises `Refused` if it does not exist."""
-        resource, name, where = self.place_of(wanted, namespace)
+        resource, name, where = self.address_of(wanted, namespace)
         found = self._find(resource, name, where)
         if found is None:
             raise Refused(f'Error from server (NotFound): {resource.group_resource} "{name}" not found')
@@ -84,7 +84,7 @@ class ObjectStore:
                     self._client.kv.delete_range(head.key)
         self._client.kv.delete_range(self.objects.layout.key(resource, name, where))
 
-    def place_of(self, wanted: JsonObject, namespace: str) -> tuple[Resource, str, str]:
+    def address_of(self, wanted: JsonObject, namespace: str) -> tuple[Resource, str, str]:
         """The resource, name and namespace of a document. Raises `Refused`."""
         metadata = wanted.get("metadata") or {}
         group, _, _ = str(wanted.get("apiVersion", "")).rpartition("/")

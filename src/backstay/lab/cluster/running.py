@@ -16,7 +16,7 @@ from backstay.children import open_process, send_signal
 from backstay.lab.cluster.settings import read_settings
 from backstay.lab.cluster.supervisor import FILE, read_supervisor
 from backstay.lab.isolation import enclosure, marks
-from backstay.lab.notes.place import LabPlace
+from backstay.lab.notes.place import LabDirectory
 
 START_SECONDS = 20.0
 STOP_SECONDS = 40.0
@@ -37,7 +37,7 @@ class Supervisor:
     has_disk: bool
 
 
-def find_supervisor(lab_dir: LabPlace) -> Supervisor | None:
+def find_supervisor(lab_dir: LabDirectory) -> Supervisor | None:
     """The supervisor of a lab; None if it does not run."""
     supervisor = read_supervisor(lab_dir)
     if supervisor is None or not _is_it(int(supervisor["pid"]), lab_dir):
@@ -47,7 +47,7 @@ def find_supervisor(lab_dir: LabPlace) -> Supervisor | None:
     )
 
 
-def start_supervisor(lab_dir: LabPlace, *, is_owned: bool) -> Supervisor:
+def start_supervisor(lab_dir: LabDirectory, *, is_owned: bool) -> Supervisor:
     """Start the supervisor and join its namespaces. If `is_owned`, the supervisor ends with this process. Raises `LAB_FAILED`."""
     before = read_supervisor(lab_dir)
     is_inside = before is not None and bool(before["room"]) and before["room"] == enclosure.room_of()
@@ -86,7 +86,7 @@ _OWNED: list[subprocess.Popen[bytes]] = []
 """The supervisors whose standard input this process holds open. Each supervisor ends when its standard input is closed."""
 
 
-def stop_supervisor(lab_dir: LabPlace) -> bool:
+def stop_supervisor(lab_dir: LabDirectory) -> bool:
     """Stop the supervisor of a lab, and all processes of the lab that are left over. Returns whether anything ran."""
     found = find_supervisor(lab_dir)
     if found is not None:
@@ -115,7 +115,7 @@ def wait_for(condition: Callable[[], bool], seconds: float) -> bool:
     return True
 
 
-def _is_it(pid: int, lab_dir: LabPlace) -> bool:
+def _is_it(pid: int, lab_dir: LabDirectory) -> bool:
     """Whether the process `pid` is the supervisor of the lab at `lab_dir`, and not a later process with the same id."""
     for process in _OWNED:
         if process.pid == pid:

@@ -22,7 +22,7 @@ from backstay.lab.cluster.kubelet import CONTAINERS, MANIFESTS, RUNNING, Contain
 from backstay.lab.cluster.pods import read_pods
 from backstay.lab.cluster.running import wait_for
 from backstay.lab.cluster.settings import LabSettings
-from backstay.lab.notes.place import LabPlace
+from backstay.lab.notes.place import LabDirectory
 
 ASK_SECONDS = 1.5
 _GIVEN_UP = 2
@@ -34,7 +34,7 @@ _TRUTH = "truth.json"
 class Scene:
     """One inspection of a lab. Answers of etcd are cached, so create a new scene for a new inspection."""
 
-    def __init__(self, lab_dir: LabPlace, settings: LabSettings, *, host: str = "") -> None:
+    def __init__(self, lab_dir: LabDirectory, settings: LabSettings, *, host: str = "") -> None:
         self.place = lab_dir
         self.settings = settings
         self.host = lab_dir.host / host

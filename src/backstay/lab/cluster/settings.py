@@ -20,7 +20,7 @@ import backstay
 from backstay.children import python_environment
 from backstay.cluster.etcd_program import EtcdProgram, version_numbers
 from backstay.lab.isolation import fence
-from backstay.lab.notes.place import LabPlace, write_whole
+from backstay.lab.notes.place import LabDirectory, write_whole
 
 ETCD, BACKSTAY = "etcd", "backstay"
 """What runs as etcd: the real one, or backstay's embedded store."""
@@ -55,7 +55,7 @@ class LabSettings:
 
 
 def make_settings(
-    lab_dir: LabPlace,
+    lab_dir: LabDirectory,
     engine: EtcdProgram | None,
     *,
     port_names: Iterable[str],
@@ -88,12 +88,12 @@ def make_settings(
     return settings
 
 
-def write_settings(lab_dir: LabPlace, settings: LabSettings) -> None:
+def write_settings(lab_dir: LabDirectory, settings: LabSettings) -> None:
     """Write the settings to `behind/lab.json`."""
     write_whole(lab_dir.behind / fence.FILE, json.dumps(asdict(settings), indent=1))
 
 
-def read_settings(lab_dir: LabPlace) -> LabSettings | None:
+def read_settings(lab_dir: LabDirectory) -> LabSettings | None:
     """The settings of the last start; None if they are missing or unreadable."""
     try:
         stored = json.loads((lab_dir.behind / fence.FILE).read_bytes())

@@ -28,7 +28,7 @@ from backstay.lab.cluster.kubelet import Kubelet
 from backstay.lab.cluster.settings import ETCD, LabSettings, read_settings
 from backstay.lab.isolation import enclosure, marks
 from backstay.lab.notes.attempt import Beat, write_beat
-from backstay.lab.notes.place import LabPlace, write_whole
+from backstay.lab.notes.place import LabDirectory, write_whole
 
 FILE = "supervisor.json"
 OPEN_DOOR = "open-door"
@@ -44,7 +44,7 @@ _IDLE = "import signal; signal.pause()"
 
 def main(directory: str, *, is_owned: bool, is_inside: bool) -> int:
     """Run the lab until it ends."""
-    lab_dir = LabPlace(Path(directory))
+    lab_dir = LabDirectory(Path(directory))
     settings = read_settings(lab_dir)
     if settings is None:
         return 1
@@ -70,7 +70,7 @@ def main(directory: str, *, is_owned: bool, is_inside: bool) -> int:
     return 0
 
 
-def _bring_disk(lab_dir: LabPlace, settings: LabSettings, disk: Path) -> bool:
+def _bring_disk(lab_dir: LabDirectory, settings: LabSettings, disk: Path) -> bool:
     """Mount a small disk with the files that it held when the lab ended; returns False if the lab has no disk."""
     if not settings.disk_mebibytes:
         return False
@@ -83,7 +83,7 @@ def _bring_disk(lab_dir: LabPlace, settings: LabSettings, disk: Path) -> bool:
 
 
 @contextlib.contextmanager
-def _guard(lab_dir: LabPlace, settings: LabSettings, disk: Path | None) -> Iterator[None]:
+def _guard(lab_dir: LabDirectory, settings: LabSettings, disk: Path | None) -> Iterator[None]:
     """Run a second process, which cleans up when the supervisor ends for any reason."""
     saved = [str(disk), str(lab_dir.disk)] if disk is not None else []
     command = python_command(marks.__name__, settings.mark, *saved)
@@ -94,7 +94,7 @@ def _guard(lab_dir: LabPlace, settings: LabSettings, disk: Path | None) -> Itera
         guard.wait()
 
 
-def _kubelet(lab_dir: LabPlace, settings: LabSettings, host: str) -> Kubelet:
+def _kubelet(lab_dir: LabDirectory, settings: LabSettings, host: str) -> Kubelet:
     root, behind = lab_dir.host / host, lab_dir.behind / host
     behind.mkdir(parents=True, exist_ok=True)
     return Kubelet(
@@ -108,7 +108,7 @@ def _kubelet(lab_dir: LabPlace, settings: LabSettings, host: str) -> Kubelet:
     )
 
 
-def _pod_programs(root: Path, lab_dir: LabPlace, settings: LabSettings) -> dict[str, list[str]]:
+def _pod_programs(root: Path, lab_dir: LabDirectory, settings: LabSettings) -> dict[str, list[str]]:
     """Programs below the host's root, under their real names: `doctor` and `recover` identify processes by name."""
     programs = root / "usr/local/bin"
     programs.mkdir(parents=True, exist_ok=True)
@@ -133,7 +133,7 @@ def _pod_programs(root: Path, lab_dir: LabPlace, settings: LabSettings) -> dict[
     }
 
 
-def _start_beside(lab_dir: LabPlace, settings: LabSettings) -> None:
+def _start_beside(lab_dir: LabDirectory, settings: LabSettings) -> None:
     """Start the lab's extra process besides the pods; the guard ends it with all others."""
     if settings.beside:
         with (lab_dir.behind / "beside.log").open("ab") as log:
@@ -147,13 +147,13 @@ def _start_beside(lab_dir: LabPlace, settings: LabSettings) -> None:
             ).returncode = 0  # otherwise Python warns that the process still runs
 
 
-def _pod_environment(lab_dir: LabPlace, settings: LabSettings) -> dict[str, str]:
+def _pod_environment(lab_dir: LabDirectory, settings: LabSettings) -> dict[str, str]:
     kept = {name: text for name, text in os.environ.items() if name in ("PATH", "HOME", "LANG", "TZ", "TMPDIR")}
     own = {marks.INSIDE: str(lab_dir.behind), marks.PROCESS: settings.mark, "ETCD_UNSUPPORTED_ARCH": os.uname().machine}
     return {**kept, **own, **(settings.python if settings.engine != ETCD else {})}
 
 
-def read_supervisor(lab_dir: LabPlace) -> dict[str, str | int | bool] | None:
+def read_supervisor(lab_dir: LabDirectory) -> dict[str, str | int | bool] | None:
     """What the last supervisor recorded about itself: pid, room, refused, disk."""
     try:
         stored: dict[str, str | int | bool] = json.loads((lab_dir.behind / FILE).read_bytes())
@@ -162,13 +162,13 @@ def read_supervisor(lab_dir: LabPlace) -> dict[str, str | int | bool] | None:
     return stored
 
 
-def _write_state(lab_dir: LabPlace, refused: str, has_disk: bool) -> None:
+def _write_state(lab_dir: LabDirectory, refused: str, has_disk: bool) -> None:
     write_beat(lab_dir, Beat(time.time()))
     stored = {"pid": os.getpid(), "room": "" if refused else enclosure.room_of(), "refused": refused, "disk": has_disk}
     write_whole(lab_dir.behind / FILE, json.dumps(stored))
 
 
-def _wait(lab_dir: LabPlace, settings: LabSettings, ends: list[str], is_owned: bool) -> str:
+def _wait(lab_dir: LabDirectory, settings: LabSettings, ends: list[str], is_owned: bool) -> str:
     """Wait until the lab has to end; returns the reason. Time during which the machine slept does not count."""
     until, last, slept, is_warned = settings.until, time.time(), 0.0, False
     while not ends:

@@ -14,7 +14,7 @@ from typing import Any
 
 from backstay import errors
 from backstay.durable import LocalDisk, durable_file
-from backstay.lab.notes.place import LabPlace, write_whole
+from backstay.lab.notes.place import LabDirectory, write_whole
 from backstay.suggest import suggest
 
 VERSION = 1
@@ -81,7 +81,7 @@ class Attempt:
         return missed > 0
 
 
-def read_attempt(lab_dir: LabPlace) -> Attempt | None:
+def read_attempt(lab_dir: LabDirectory) -> Attempt | None:
     """The attempt at a lab; None if there is none. Raises `LAB_FAILED` if another release wrote it in another format."""
     try:
         stored: dict[str, Any] = json.loads((lab_dir.behind / FILE).read_bytes())
@@ -97,7 +97,7 @@ def read_attempt(lab_dir: LabPlace) -> Attempt | None:
         raise _unreadable(lab_dir, str(problem)) from problem
 
 
-def write_attempt(lab_dir: LabPlace, attempt: Attempt) -> None:
+def write_attempt(lab_dir: LabDirectory, attempt: Attempt) -> None:
     """Save the attempt. Raises the errors of the disk; then the old state stays."""
     text = json.dumps({"version": VERSION, **asdict(attempt)}, indent=1)
     with durable_file(LocalDisk(), lab_dir.behind / FILE, replaces=True) as file:
@@ -119,13 +119,13 @@ class Beat:
     slept: float = 0.0
 
 
-def write_beat(lab_dir: LabPlace, beat: Beat) -> None:
+def write_beat(lab_dir: LabDirectory, beat: Beat) -> None:
     """Save a sign of life. The supervisor does this every second."""
     with contextlib.suppress(OSError):  # a full disk: the next call may succeed
         write_whole(lab_dir.behind / BEAT, json.dumps(asdict(beat)))
 
 
-def read_beat(lab_dir: LabPlace) -> Beat | None:
+def read_beat(lab_dir: LabDirectory) -> Beat | None:
     """The last sign of life; None if no supervisor has run yet."""
     try:
         return Beat(**json.loads((lab_dir.behind / BEAT).read_bytes()))
@@ -138,7 +138,7 @@ def now() -> float:
     return time.time()
 
 
-def _unreadable(lab_dir: LabPlace, why: str) -> errors.BackstayError:
+def _unreadable(lab_dir: LabDirectory, why: str) -> errors.BackstayError:
     name = lab_dir.directory.name
     return errors.LAB_FAILED.error(
         f"the state of {name} cannot be read",

@@ -23,7 +23,7 @@ NOTES = "notes"
 
 
 @dataclass(frozen=True, slots=True)
-class LabPlace:
+class LabDirectory:
     """The directory of one lab."""
 
     directory: Path
@@ -60,14 +60,14 @@ class LabPlace:
 
 
 @dataclass(frozen=True, slots=True)
-class LabsPlace:
+class LabsDirectory:
     """The directory of all labs of a user."""
 
     directory: Path
 
-    def of(self, name: str) -> LabPlace:
+    def of(self, name: str) -> LabDirectory:
         """The place of one lab."""
-        return LabPlace(self.directory / name)
+        return LabDirectory(self.directory / name)
 
     @property
     def progress(self) -> Path:
@@ -101,10 +101,10 @@ def write_whole(path: Path, text: str, mode: int = 0o600) -> None:
         raise
 
 
-def labs_place(environment: Mapping[str, str]) -> LabsPlace:
+def labs_directory(environment: Mapping[str, str]) -> LabsDirectory:
     """The directory of this user's labs."""
     base = environment.get("XDG_STATE_HOME") or str(Path(environment.get("HOME") or "~").expanduser() / ".local/state")
-    return LabsPlace(Path(base) / "backstay" / "labs")
+    return LabsDirectory(Path(base) / "backstay" / "labs")
 
 
 def remove(path: Path) -> None:

@@ -9,7 +9,7 @@ import json
 from dataclasses import asdict, dataclass, field
 
 from backstay.durable import LocalDisk, durable_file
-from backstay.lab.notes.place import LabsPlace
+from backstay.lab.notes.place import LabsDirectory
 
 VERSION = 1
 
@@ -42,7 +42,7 @@ class Progress:
         return name in self.labs and self.labs[name].solved_after is not None
 
 
-def read_progress(labs_dir: LabsPlace) -> Progress:
+def read_progress(labs_dir: LabsDirectory) -> Progress:
     """The saved progress; empty if the file is missing or unreadable."""
     try:
         stored = json.loads(labs_dir.progress.read_bytes())
@@ -52,7 +52,7 @@ def read_progress(labs_dir: LabsPlace) -> Progress:
         return Progress()
 
 
-def write_progress(labs_dir: LabsPlace, progress: Progress) -> None:
+def write_progress(labs_dir: LabsDirectory, progress: Progress) -> None:
     """Save the progress atomically. Raises the errors of the disk."""
     labs_dir.directory.mkdir(mode=0o700, parents=True, exist_ok=True)
     with durable_file(LocalDisk(), labs_dir.progress, replaces=True) as file:

@@ -11,7 +11,7 @@ from pathlib import Path
 from backstay.kube.printing.ages import duration_text
 from backstay.lab.cluster.kubelet import RUNNING, Container
 from backstay.lab.cluster.scene import read_containers
-from backstay.lab.notes.place import LabPlace
+from backstay.lab.notes.place import LabDirectory
 from backstay.lab.tools import here
 
 
@@ -40,7 +40,7 @@ def main(arguments: list[str]) -> int:
     return 0 if not words else 1
 
 
-def _behind(lab_dir: LabPlace, host: str) -> Path:
+def _behind(lab_dir: LabDirectory, host: str) -> Path:
     return lab_dir.behind / host
 
 

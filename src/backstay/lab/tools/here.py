@@ -8,13 +8,13 @@ from pathlib import Path
 from backstay.lab.cluster.scene import Scene
 from backstay.lab.cluster.settings import read_settings
 from backstay.lab.isolation import marks
-from backstay.lab.notes.place import LabPlace
+from backstay.lab.notes.place import LabDirectory
 
 
 def scene() -> Scene:
     """The lab around this process. Exits the program if there is none."""
     behind = os.environ.get(marks.INSIDE, "")
-    lab_dir = LabPlace(Path(behind).parent)
+    lab_dir = LabDirectory(Path(behind).parent)
     settings = read_settings(lab_dir) if behind else None
     if settings is None:
         raise SystemExit("this stand-in works only in the shell of a lab: backstay lab start")

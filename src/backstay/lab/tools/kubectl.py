@@ -132,7 +132,7 @@ def _write(store: ObjectStore, verb: str, arguments: list[str]) -> Iterator[str]
     act = {"apply": store.apply, "create": store.create, "replace": store.replace}[verb]
     for document in documents:
         done = act(document, options["namespace"] or "default")
-        resource, name, _ = store.place_of(document, options["namespace"] or "default")
+        resource, name, _ = store.address_of(document, options["namespace"] or "default")
         group = f".{resource.group}" if resource.group else ""
         yield f"{resource.singular or resource.kind.lower()}{group}/{name} {done}"
 
@@ -140,7 +140,7 @@ def _write(store: ObjectStore, verb: str, arguments: list[str]) -> Iterator[str]
 def _delete(store: ObjectStore, arguments: list[str]) -> Iterator[str]:
     options, words = _parsed(arguments)
     namespace = options["namespace"] or "default"
-    targets = [store.place_of(manifest, namespace) for manifest in _given(options)]
+    targets = [store.address_of(manifest, namespace) for manifest in _given(options)]
     if words:
         kind, _, name = words[0].partition("/")
         resource = store.objects.find(kind)

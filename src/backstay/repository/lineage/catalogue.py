@@ -297,7 +297,7 @@ def _decode_checked(
 
 def head_number(repository: Repository, lineage: str) -> int:
     """The highest sequence among the stored manifests of a lineage; 0 if there are no manifests."""
-    positions = (names.manifest_place(blob.name) for blob in repository.store.list(f"{names.MANIFESTS}{lineage}/"))
+    positions = (names.parse_manifest_name(blob.name) for blob in repository.store.list(f"{names.MANIFESTS}{lineage}/"))
     return max((position[1] for position in positions if position is not None), default=0)
 
 
@@ -333,7 +333,7 @@ def listed_manifests(repository: Repository, below: str = "") -> dict[str, list[
     """The sequences of the stored manifests, in order, by lineage."""
     sequences: dict[str, list[int]] = {}
     for blob in repository.store.list(names.MANIFESTS + below):
-        position = names.manifest_place(blob.name)
+        position = names.parse_manifest_name(blob.name)
         if position is not None:
             sequences.setdefault(position[0], []).append(position[1])
     return {lineage: sorted(sequences[lineage]) for lineage in sorted(sequences)}

@@ -220,7 +220,7 @@ def _replace_rows(
     indexes = sorted(waiting)
     while indexes:
         row = waiting[heappop(indexes)]
-        at = place_of(row.row.replaces, left)
+        at = index_of_runs(row.row.replaces, left)
         if at is None or row.run.name in known:
             continue
         end = at + len(row.row.replaces)
@@ -233,7 +233,7 @@ def _replace_rows(
     return tuple(left), replaced
 
 
-def place_of(names: Sequence[str], runs: Sequence[RunReference]) -> int | None:
+def index_of_runs(names: Sequence[str], runs: Sequence[RunReference]) -> int | None:
     """The index at which runs with these names follow one another; None if they do not."""
     for at in range(len(runs) - len(names) + 1):
         if runs[at].name == names[0] and all(run.name == name for run, name in zip(runs[at:], names, strict=False)):

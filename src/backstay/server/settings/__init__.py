@@ -9,7 +9,7 @@
 from typing import TYPE_CHECKING
 
 from backstay.moved import names_of
-from backstay.server.settings.flags import Flag, FlagType, Given, Group, Notice, Standing
+from backstay.server.settings.flags import Flag, FlagSupport, FlagType, Given, Group, Notice
 from backstay.server.settings.given import gather
 from backstay.server.settings.resolve import Resolved, resolve
 from backstay.server.settings.server_settings import (
@@ -31,6 +31,7 @@ __all__ = [
     "AutoCompaction",
     "CompactionMode",
     "Flag",
+    "FlagSupport",
     "FlagType",
     "Given",
     "Group",
@@ -49,3 +50,5 @@ __all__ = [
 
 if not TYPE_CHECKING:  # type checkers should report the old names as errors
     __getattr__ = names_of(__name__)
+
+Standing = FlagSupport  # the released name

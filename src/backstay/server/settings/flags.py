@@ -38,7 +38,7 @@ class Group(Enum):
     FORMER = "Flags of earlier releases"
 
 
-class Standing(Enum):
+class FlagSupport(Enum):
     """How the server treats a flag."""
 
     SUPPORTED = "supported"
@@ -56,7 +56,7 @@ class Flag:
     kind: FlagType
     default: str
     meaning: str
-    standing: Standing = Standing.SUPPORTED
+    standing: FlagSupport = FlagSupport.SUPPORTED
     remark: str = ""
     choices: tuple[str, ...] = ()
     etcd_says: str = ""

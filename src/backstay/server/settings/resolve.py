@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 from backstay import errors
 from backstay.server.calls.options import UNLIMITED_STREAMS, CallOptions
 from backstay.server.settings import words
-from backstay.server.settings.flags import Flag, FlagType, Given, Notice, Standing
+from backstay.server.settings.flags import Flag, FlagSupport, FlagType, Given, Notice
 from backstay.server.settings.server_settings import (
     DEFAULT_CLIENT_URL,
     HOUR,
@@ -49,7 +49,7 @@ def resolve(given: Mapping[str, Given]) -> Resolved:
     texts, notices = Texts(given), list[Notice]()
     for name in given:
         if name in FLAGS:
-            _obey_standing(FLAGS[name], texts, notices)
+            _check_support(FLAGS[name], texts, notices)
         elif name != ONLY_IN_FILES:
             raise errors.SETTING_INVALID.error(f"`{name}` is not a setting of etcd", where=texts.origin(name))
     _check_times(texts)
@@ -102,7 +102,7 @@ def resolve(given: Mapping[str, Given]) -> Resolved:
     return Resolved(settings, tuple(notices))
 
 
-def _obey_standing(flag: Flag, texts: Texts, notices: list[Notice]) -> None:
+def _check_support(flag: Flag, texts: Texts, notices: list[Notice]) -> None:
     """Check the value of a flag. Raise an error if backstay refuses the value, and add a notice if the flag has no effect."""
     name, text = flag.name, texts.text(flag.name)
     if flag.choices and text not in flag.choices:
@@ -118,9 +118,9 @@ def _obey_standing(flag: Flag, texts: Texts, notices: list[Notice]) -> None:
     elif flag.kind is FlagType.URLS:
         texts.urls(name)
     default = value == words.switch(flag.default) if flag.kind is FlagType.SWITCH else text == flag.default
-    if default or flag.standing is Standing.SUPPORTED:
+    if default or flag.standing is FlagSupport.SUPPORTED:
         return
-    if flag.standing is Standing.REFUSED:
+    if flag.standing is FlagSupport.REFUSED:
         raise errors.SETTING_UNSUPPORTED.error(
             f"`--{name}={text}` is not supported",
             where=texts.origin(name),

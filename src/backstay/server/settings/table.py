@@ -6,12 +6,12 @@ meanings of the flags are short, because `backstay serve --help` shows them.
 
 from __future__ import annotations
 
-from backstay.server.settings.flags import Flag, FlagType, Group, Standing
+from backstay.server.settings.flags import Flag, FlagSupport, FlagType, Group
 from backstay.store.limits import MAX_OPERATIONS, MAX_REQUEST_BYTES, SNAPSHOT_COUNT
 
 _TEXT, _SWITCH, _NUMBER, _SIGNED = FlagType.TEXT, FlagType.SWITCH, FlagType.NUMBER, FlagType.SIGNED
 _DURATION, _URLS, _WORDS = FlagType.DURATION, FlagType.URLS, FlagType.WORDS
-_ACCEPTED, _REFUSED = Standing.ACCEPTED, Standing.REFUSED
+_ACCEPTED, _REFUSED = FlagSupport.ACCEPTED, FlagSupport.REFUSED
 
 _NO_PEERS = "a single member has no peers"
 _NO_RAFT = "a single member needs no elections and no heartbeats"

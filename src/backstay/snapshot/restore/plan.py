@@ -122,7 +122,7 @@ def make_plan(facts: SourceFacts, changes: Changes, cluster: NewCluster, targets
             hex_id(member.id),
             member.peer_urls,
             str(by_name[member.name].directory) if member.name in by_name else "",
-            str(_log_place(by_name[member.name])) if member.name in by_name else "",
+            str(_wal_directory(by_name[member.name])) if member.name in by_name else "",
         )
         for member in sorted(cluster.members, key=lambda member: member.name)
     )
@@ -167,7 +167,7 @@ def _bump(facts: SourceFacts, changes: Changes) -> int:
     return DEFAULT_BUMP if facts.kubernetes_prefix and not changes.keep_revision else 0
 
 
-def _log_place(target: Target) -> Path:
+def _wal_directory(target: Target) -> Path:
     return target.wal_directory or target.directory / "member" / "wal"
 
 

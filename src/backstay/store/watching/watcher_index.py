@@ -64,7 +64,7 @@ class WatcherIndex:
 
     def add(self, watcher: Watcher) -> None:
         """Add a watcher, which gets events from now on."""
-        table, name = self._place(watcher)
+        table, name = self._table_and_key(watcher)
         if name not in table:
             table[name] = RangeWatchers()
             self.count += 1
@@ -74,7 +74,7 @@ class WatcherIndex:
 
     def remove(self, watcher: Watcher) -> None:
         """Remove a watcher, if it is in the index."""
-        table, name = self._place(watcher)
+        table, name = self._table_and_key(watcher)
         found = table.get(name)
         if found is None or watcher not in found.watchers:
             return
@@ -89,7 +89,7 @@ class WatcherIndex:
 
     def same_range(self, watcher: Watcher) -> RangeWatchers | None:
         """All watchers of the same range as `watcher`."""
-        table, name = self._place(watcher)
+        table, name = self._table_and_key(watcher)
         return table.get(name)
 
     def matching(self, key: bytes) -> list[RangeWatchers]:
@@ -103,7 +103,7 @@ class WatcherIndex:
             found += [watchers for within, watchers in self._ranges.items() if within.holds(key)]
         return found
 
-    def _place(self, watcher: Watcher) -> tuple[dict[Any, RangeWatchers], Any]:
+    def _table_and_key(self, watcher: Watcher) -> tuple[dict[Any, RangeWatchers], Any]:
         """The table that has the watchers of this range, and the range's key in this table."""
         within = watcher.within
         if not watcher.spec.range_end:

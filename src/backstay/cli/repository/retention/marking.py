@@ -43,7 +43,7 @@ _WHY_REFUSED = {
 )
 @policy_options
 @click.option("--now", default="", metavar="TIME", help="Make the plan for this time instead of now.")
-def plan(call: RepositoryCall, *, wish: RetentionOptions, now: str) -> int:
+def plan(call: RepositoryCall, *, retention: RetentionOptions, now: str) -> int:
     """Show which backups of REPO a policy keeps, with every reason, and which it drops. Nothing is changed.
 
     A rule such as `15m:7d` keeps the last backup of every 15 minutes for 7 days, counted from the newest backup.
@@ -54,7 +54,7 @@ def plan(call: RepositoryCall, *, wish: RetentionOptions, now: str) -> int:
     """
     time = given_time(now, "--now") if now else call.now()
     with call.opened() as opened:
-        plan, policy_source = wish.plan(opened, call.access, call.reporting, time)
+        plan, policy_source = retention.plan(opened, call.access, call.reporting, time)
     call.show(as_plain(plan, policy_source), lambda: as_text(plan, policy_source))
     return ExitStatus.REFUSED if plan.refused else ExitStatus.OK
 
@@ -143,7 +143,7 @@ _HASH = re.compile(r"[0-9a-f]{8,64}")
 @click.option(
     "--plan", "wanted", required=True, metavar="HASH", help="The hash that `backstay retention plan` printed."
 )
-def apply_plan(call: RepositoryCall, *, wish: RetentionOptions, wanted: str) -> None:
+def apply_plan(call: RepositoryCall, *, retention: RetentionOptions, wanted: str) -> None:
     """Mark the backups that a plan drops. HASH is the one that `retention plan` printed; give the same options again.
 
     The plan is computed again and refused with status 9 if it has changed. The first 8 digits of the hash are enough.
@@ -159,7 +159,7 @@ def apply_plan(call: RepositoryCall, *, wish: RetentionOptions, wanted: str) -> 
             next_step="copy the hash from the last line of `backstay retention plan REPO`",
         )
     with call.opened() as opened:
-        plan, policy_source = wish.plan(opened, call.access, call.reporting, now)
+        plan, policy_source = retention.plan(opened, call.access, call.reporting, now)
         if not plan.hash.startswith(wanted):
             raise errors.RETENTION_CHANGED.error(
                 f"`{wanted}` is not the hash of the current plan",

@@ -1,7 +1,7 @@
 """The policy that the retention commands use, from their options or from backstay.toml, and the plan that follows from it.
 
-@policy_options    -> wish: RetentionOptions     (--keep, --all-within, --minimum-points, --zone, --allow, --requires-copy)
-wish.plan(repository, access, reporting, now)    the plan, and where its policy comes from
+@policy_options    -> retention: RetentionOptions     (--keep, --all-within, --minimum-points, --zone, --allow, --requires-copy)
+retention.plan(repository, access, reporting, now)    the plan, and where its policy comes from
 
 If REPO is a name in backstay.toml, the policy comes from the tier of its cluster, unless --keep is given.
 """
@@ -110,7 +110,7 @@ class RetentionOptions:
 
 
 def policy_options(function: CommandBody) -> CommandBody:
-    """Add the options of a policy to a command; its body gets them as `wish`."""
+    """Add the options of a policy to a command; its body gets them as `retention`."""
 
     parameters = [
         Option(["--keep"], multiple=True, metavar="EVERY:FOR", section=POLICY,
@@ -128,10 +128,10 @@ def policy_options(function: CommandBody) -> CommandBody:
                help="Delete a backup only if the repository REPO has a copy of it that was verified as `intact`."),
         Option(["--cluster"], default="", metavar="NAME", section=POLICY, help="Only backups of this cluster."),
     ]  # fmt: skip
-    return attach(function, parameters, Family("wish", _wish))
+    return attach(function, parameters, Family("retention", _policy_options))
 
 
-def _wish(
+def _policy_options(
     *,
     keep: tuple[str, ...],
     all_within: str | None,

@@ -106,7 +106,7 @@ def _refuse_second_founder(facts: RecoverFacts, gone: set[str]) -> None:
         f"cannot create a new cluster, because etcd on {', '.join(missing)} could continue the old cluster",
         where=facts.cluster_name,
         why="; ".join(reasons) or "then there would be two clusters with different data",
-        next_step=_way_to_agree(facts, missing, gone),
+        next_step=_vote_commands(facts, missing, gone),
     )
 
 
@@ -124,7 +124,7 @@ def _why_not_counted(facts: RecoverFacts, vote: Vote) -> str:
     return f"`--stand-by` was run on {vote.host} without --for, so etcd may start there again"
 
 
-def _way_to_agree(facts: RecoverFacts, missing: tuple[str, ...], gone: set[str]) -> str:
+def _vote_commands(facts: RecoverFacts, missing: tuple[str, ...], gone: set[str]) -> str:
     """The commands for the missing votes. If several members have equal data, every host proposes the same one as the founder."""
     equal = [survivor for survivor in facts.seen if survivor.log.last == facts.last_entry and survivor.name not in gone]
     first = best(equal) if facts.adopts_log else None

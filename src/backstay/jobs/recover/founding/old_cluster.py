@@ -23,7 +23,7 @@ from backstay.etcd.discovery import Installation
 from backstay.etcd.health import check_health
 from backstay.formats import membership, schema
 from backstay.formats.membership import Member
-from backstay.jobs.recover.founding.survivors import Survivor, end_of_log, log_place
+from backstay.jobs.recover.founding.survivors import Survivor, end_of_log, wal_directory_of
 from backstay.jobs.recover.host.facts import HostFacts
 from backstay.snapshot.contents import Contents
 from backstay.snapshot.opened import open_file
@@ -88,7 +88,7 @@ def find_old_cluster(
     store = present_store(etcd, facts.data_directory, clock)
     present, was_emptied = store.members, _was_emptied(store, source_members, source_revision)
     known = known_members(etcd, () if was_emptied else present, source_members)
-    log = end_of_log(log_place(facts)).owner
+    log = end_of_log(wal_directory_of(facts)).owner
     own = _own_member(etcd, known)
     own = replace(own, id=log.node_id or own.id)  # etcd takes its id from the log
     elsewhere = [

@@ -108,7 +108,7 @@ def make_plan(facts: RecoverFacts, options: RecoverOptions, began: datetime, hos
     Raises `TARGET_FULL` when the disk has no room for a second store.
     """
     identifier = began.strftime(ID_FORMAT)
-    data_target, log_target, exchanges = places_of(facts, identifier)
+    data_target, log_target, exchanges = target_directories(facts, identifier)
     restore = restoring.make_plan(
         facts.source, CHANGES, facts.cluster, (Target(facts.cluster.members[0].name, data_target, log_target),)
     )
@@ -154,7 +154,7 @@ def _addresses(facts: RecoverFacts) -> Iterator[OtherHost]:
                 yield OtherHost(name_of(member), url)
 
 
-def places_of(facts: HostFacts, identifier: str) -> tuple[Path, Path | None, tuple[DirectoryExchange, ...]]:
+def target_directories(facts: HostFacts, identifier: str) -> tuple[Path, Path | None, tuple[DirectoryExchange, ...]]:
     """The places of the new directory and its log, and the exchanges that put them into use."""
     data, log = facts.data_directory, facts.log_directory
     if facts.is_mount_point:
@@ -175,7 +175,7 @@ def places_of(facts: HostFacts, identifier: str) -> tuple[Path, Path | None, tup
     return target, exchanges[-1].restored, tuple(exchanges)
 
 
-def sealing_step(facts: HostFacts) -> PlannedStep:
+def guard_step(facts: HostFacts) -> PlannedStep:
     """The step that prevents etcd on this host from founding a new cluster if its disk is empty."""
     where = f"in {facts.etcd.manifest}" if facts.etcd.manifest is not None else f"in a drop-in of {facts.etcd.unit}"
     return PlannedStep("seal", f"set {where} that etcd must never create a new cluster on an empty disk", 1.0)
@@ -239,7 +239,7 @@ def _steps(
     )
     steps.append(PlannedStep("exchange", f"move {swapped}", 1.0))
     if facts.old.others and ETCD in names:
-        steps.append(sealing_step(facts))
+        steps.append(guard_step(facts))
     steps.append(PlannedStep(ETCD, f"start etcd and wait until {facts.etcd.endpoint} serves this data", 10.0))
     if API_SERVER in names:
         where = f"https://{facts.api_server_address}:{facts.api_server_port}/readyz"

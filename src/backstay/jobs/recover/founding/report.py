@@ -84,8 +84,8 @@ def report(work: Work[RecoverPlan]) -> RecoverReport:
     served = journal.result(API_SERVER) or {}
     comparisons = [*proved.get("comparisons", ()), *asked.get("comparisons", ())]
     unique = {comparison["what"]: ServerAnswer(**comparison) for comparison in comparisons}
-    sealed = journal.result("seal") or {}
-    notes = [note for result in (proved, asked, served, sealed) for note in result.get("notes", ())]
+    guarded = journal.result("seal") or {}
+    notes = [note for result in (proved, asked, served, guarded) for note in result.get("notes", ())]
     exchanged = journal.result("exchange") or {}
     kept = tuple(exchanged.get("kept", ()))
     aside = plan.aside
@@ -131,10 +131,10 @@ def _loss(plan: RecoverPlan, unpacking: Unpacking | None) -> Loss:
         log = others[0].kept
     elif log is not None:
         log = first.kept / log.relative_to(first.live)
-    snapshot, snapshot_log = _place_now(plan.snapshot, plan), plan.snapshot_log
+    snapshot, snapshot_log = _path_after_exchange(plan.snapshot, plan), plan.snapshot_log
     return find_loss(
         snapshot,
-        _place_now(snapshot_log, plan) if snapshot_log is not None else None,
+        _path_after_exchange(snapshot_log, plan) if snapshot_log is not None else None,
         first.kept,
         log,
         skip_hash_check=plan.skip_hash_check,
@@ -142,7 +142,7 @@ def _loss(plan: RecoverPlan, unpacking: Unpacking | None) -> Loss:
     )
 
 
-def _place_now(path: Path, plan: RecoverPlan) -> Path:
+def _path_after_exchange(path: Path, plan: RecoverPlan) -> Path:
     """Where `path` is after the exchange. If it was inside the old data directory, it has moved with that directory."""
     for exchange in plan.exchanges:
         if path.resolve().is_relative_to(exchange.live):

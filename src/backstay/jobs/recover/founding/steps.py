@@ -19,7 +19,7 @@ from backstay.jobs.recover.founding.plan import CHANGES, LOG_BYTES, RecoverPlan,
 from backstay.jobs.recover.founding.verify import Prediction
 from backstay.jobs.recover.host import control
 from backstay.jobs.recover.host.exchange import remove_tree
-from backstay.jobs.recover.host.seal import seal, seal_or_unseal, unseal
+from backstay.jobs.recover.host.seal import install_guard, remove_guard, update_guard
 from backstay.jobs.recover.journal import RecoveryJournal
 from backstay.jobs.recover.work import Act, Result, Work
 from backstay.snapshot import restore as restoring
@@ -117,10 +117,10 @@ def exchange(work: Work[RecoverPlan]) -> Result:
     return control.exchange(work)
 
 
-def seal_manifest(work: Work[RecoverPlan]) -> Result:
+def guard_manifest(work: Work[RecoverPlan]) -> Result:
     """Change etcd's manifest, so that it names only this host as a member."""
     (member,) = cluster_of(work.plan).members
-    return seal(work, member.peer_urls)
+    return install_guard(work, member.peer_urls)
 
 
 def start_etcd(work: Work[RecoverPlan]) -> Result:
@@ -139,7 +139,7 @@ ACTS: Mapping[str, Act] = {
     "restore": restore,
     "prove": prove,
     "exchange": exchange,
-    "seal": seal_manifest,
+    "seal": guard_manifest,
     ETCD: start_etcd,
     API_SERVER: control.start_api_server,
     "controllers": control.start_controllers,
@@ -163,9 +163,9 @@ def undo(work: Work[RecoverPlan]) -> tuple[str, ...]:
     if not work.journal.has_begun("stop"):
         return ()
     if work.plan.others:
-        seal_or_unseal(work, cluster_of(work.plan).members[0].peer_urls)
+        update_guard(work, cluster_of(work.plan).members[0].peer_urls)
     else:
-        unseal(work)
+        remove_guard(work)
     return control.start_all_again(work)
 
 
@@ -174,7 +174,10 @@ def _remove_leftovers(work: Work[RecoverPlan]) -> None:
     plan = work.plan
     targets = [directory for directory in (plan.data_target, plan.log_target) if directory is not None]
     # Early releases wrote to NAME.part first. The name contains the id of this plan, so no other program uses it.
-    leftovers = [verify.copy_place(plan), *(directory.with_name(f"{directory.name}.part") for directory in targets)]
+    leftovers = [
+        verify.quarantine_directory(plan),
+        *(directory.with_name(f"{directory.name}.part") for directory in targets),
+    ]
     etcd = plan.component(ETCD)
     # If the host boots between the exchange and its line in the journal, systemd starts etcd on the restored data.
     may_be_used = etcd is not None and etcd.supervisor is Supervisor.UNIT and work.journal.has_begun("exchange")

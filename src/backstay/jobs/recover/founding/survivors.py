@@ -128,7 +128,7 @@ def parse(line: str) -> Survivor:
 
 def look(host: HasData, *, stands_by: bool, progress: Progress) -> Survivor:
     """Examine this host's member. Changes nothing. Damaged files are part of the result, not an error."""
-    log = end_of_log(log_place(host))
+    log = end_of_log(wal_directory_of(host))
     is_running = is_locked(host.data_directory / "member" / "snap" / "db")
     state = RUNNING if is_running else STANDING_BY if stands_by else STOPPED
     data, revision, hashed, compacted = IN_USE if is_running else NONE, Revision(0), 0, NO_COMPACTION
@@ -145,7 +145,7 @@ def look(host: HasData, *, stands_by: bool, progress: Progress) -> Survivor:
     return Survivor(host.cluster_name, log, revision, hashed, compacted, data, state)
 
 
-def log_place(host: HasData) -> Path:
+def wal_directory_of(host: HasData) -> Path:
     """The directory with the log of this host's member."""
     return host.log_directory or host.data_directory / "member" / "wal"
 

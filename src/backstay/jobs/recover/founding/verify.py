@@ -65,7 +65,7 @@ def prove_in_quarantine(
     killed, the next recovery removes it.
     """
     assert plan.program is not None
-    copy = copy_place(plan)
+    copy = quarantine_directory(plan)
     remove_tree(copy, disk)
     try:
         with translated(copy):
@@ -81,7 +81,7 @@ def prove_in_quarantine(
         remove_tree(copy, disk)
 
 
-def copy_place(plan: RecoverPlan) -> Path:
+def quarantine_directory(plan: RecoverPlan) -> Path:
     """The place of the copy for the quarantine."""
     return plan.data_target.with_name(f"{plan.data_target.name}.quarantine")
 

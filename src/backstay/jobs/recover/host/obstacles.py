@@ -110,9 +110,9 @@ def _of_flags(etcd: Installation) -> Iterator[tuple[str, str]]:
 
 def _of_certificates(found: EtcdHost, etcd: Installation, now: datetime) -> Iterator[tuple[str, str]]:
     """Missing or expired certificates, without which etcd does not start or clients cannot connect."""
-    certificate_paths = certificate_files.places(etcd.paths, frozenset())
+    certificate_paths = certificate_files.paths_from_flags(etcd.paths, frozenset())
     if etcd.credentials.cert:
-        certificate_paths.append(certificate_files.CertificatePlace("client certificate", Path(etcd.credentials.cert)))
+        certificate_paths.append(certificate_files.CertificatePaths("client certificate", Path(etcd.credentials.cert)))
     renew = (
         "renew the certificates: `kubeadm certs renew all`"
         if found.manifests.is_dir()

@@ -1,8 +1,8 @@
-"""Seals the manifest or the unit of this host's etcd, and undoes that.
+"""Guards the manifest or the unit of this host's etcd, and undoes that.
 
-A sealed etcd founds no cluster on an empty disk. The kubelet restarts a pod when its manifest changes, so a manifest is sealed
+A guarded etcd founds no cluster on an empty disk. The kubelet restarts a pod when its manifest changes, so a manifest is guarded
 while it is outside the kubelet's directory. The original is kept beside the journal. If a host goes back to an empty disk, its etcd
-stays sealed: with the original manifest, etcd would found an empty cluster beside the old one.
+stays guarded: with the original manifest, etcd would found an empty cluster beside the old one.
 """
 
 from __future__ import annotations
@@ -12,26 +12,26 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.cluster.control_plane import ETCD, Component, Supervisor
-from backstay.cluster.sealing import sealed
-from backstay.cluster.sealing_units import changed_by_sealing, seal_unit
+from backstay.cluster.sealing import guarded_manifest
+from backstay.cluster.sealing_units import guard_file, guard_unit
 from backstay.durable import rewrite, translated, write_durable
 from backstay.etcd.discovery import HostFiles
 from backstay.jobs.recover.host.plan import HostPlan
 from backstay.jobs.recover.work import Result, Work
 
 
-def seal(work: Work[HostPlan], peer_urls: tuple[str, ...]) -> Result:
-    """Seal etcd. Settings in an unknown form stay as they are, with a note."""
+def install_guard(work: Work[HostPlan], peer_urls: tuple[str, ...]) -> Result:
+    """Guard etcd against a bootstrap. Settings in an unknown form stay as they are, with a note."""
     component = work.plan.component(ETCD)
     if component is None:
         return {"notes": []}
     try:
         if component.supervisor is Supervisor.UNIT:
-            _seal_unit(work, component.place, peer_urls)
+            _guard_unit(work, component.place, peer_urls)
         elif (waiting := _waiting(work.plan, component)).exists():
             with translated(waiting):
                 before = _keep_original(work, waiting)
-                rewrite(work.disk, waiting, sealed(before, work.plan.cluster_name, peer_urls).encode())
+                rewrite(work.disk, waiting, guarded_manifest(before, work.plan.cluster_name, peer_urls).encode())
     except (OSError, ValueError, errors.TargetUnwritable) as problem:  # a link may lead to a read-only place
         return {
             "notes": [
@@ -42,15 +42,15 @@ def seal(work: Work[HostPlan], peer_urls: tuple[str, ...]) -> Result:
     return {"notes": []}
 
 
-def unseal(work: Work[HostPlan]) -> None:
+def remove_guard(work: Work[HostPlan]) -> None:
     """Put the original of etcd's manifest, or of its unit's settings, back."""
     component = work.plan.component(ETCD)
     if component is None:
         return
     is_unit = component.supervisor is Supervisor.UNIT
     try:
-        path = changed_by_sealing(_files(work), component.place) if is_unit else _waiting(work.plan, component)
-    except (OSError, ValueError):  # `seal` has failed with the same error, and has changed nothing
+        path = guard_file(_files(work), component.place) if is_unit else _waiting(work.plan, component)
+    except (OSError, ValueError):  # `install_guard` has failed with the same error, and has changed nothing
         return
     original = _original(work)
     if not (original.exists() and path.exists()):
@@ -67,12 +67,12 @@ def unseal(work: Work[HostPlan]) -> None:
         _reload(work)
 
 
-def seal_or_unseal(work: Work[HostPlan], peer_urls: tuple[str, ...]) -> None:
-    """After a rollback, unseal etcd if its old data is back. If the host had no old data, seal etcd."""
+def update_guard(work: Work[HostPlan], peer_urls: tuple[str, ...]) -> None:
+    """After a rollback, remove the guard if the old data is back. If the host had no old data, install the guard."""
     if has_log(work.plan):
-        unseal(work)
+        remove_guard(work)
     else:
-        seal(work, peer_urls)
+        install_guard(work, peer_urls)
 
 
 def has_log(plan: HostPlan) -> bool:
@@ -80,10 +80,10 @@ def has_log(plan: HostPlan) -> bool:
     return any((plan.log_directory or plan.data_directory / "member" / "wal").glob("*.wal"))
 
 
-def _seal_unit(work: Work[HostPlan], unit: str, peer_urls: tuple[str, ...]) -> None:
-    _keep_original(work, changed_by_sealing(_files(work), unit))
+def _guard_unit(work: Work[HostPlan], unit: str, peer_urls: tuple[str, ...]) -> None:
+    _keep_original(work, guard_file(_files(work), unit))
     try:
-        seal_unit(_files(work), unit, work.plan.cluster_name, peer_urls, work.disk)
+        guard_unit(_files(work), unit, work.plan.cluster_name, peer_urls, work.disk)
     finally:
         _reload(work)
 

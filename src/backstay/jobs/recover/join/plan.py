@@ -14,7 +14,7 @@ from typing import Any
 from backstay import errors
 from backstay.cluster.control_plane import API_SERVER, CONTROLLERS, ETCD
 from backstay.jobs.recover.founding.old_cluster import name_of
-from backstay.jobs.recover.founding.plan import LOG_BYTES, places_of, sealing_step
+from backstay.jobs.recover.founding.plan import LOG_BYTES, guard_step, target_directories
 from backstay.jobs.recover.host.exchange import DirectoryExchange
 from backstay.jobs.recover.host.facts import of_host
 from backstay.jobs.recover.host.plan import (
@@ -60,7 +60,7 @@ def plan_join(facts: JoinFacts, began: datetime, host_root: Path) -> JoinPlan:
             next_step="delete or move files on this disk that etcd does not need, then run the same command again",
         )
     identifier = began.strftime(ID_FORMAT)
-    data_target, log_target, exchanges = places_of(facts, identifier)
+    data_target, log_target, exchanges = target_directories(facts, identifier)
     replaced, host = facts.replaced, of_host(facts, began, host_root)
     others = [member for member in facts.members if member is not replaced and member.client_urls]
     present = {member.name for member in facts.members} | {facts.old.own.name}
@@ -106,7 +106,7 @@ def _steps(facts: JoinFacts, aside: Path, exchanges: tuple[DirectoryExchange, ..
     swapped = "; ".join(f"{exchange.live} to {exchange.kept}, the new one into its place" for exchange in exchanges)
     yield PlannedStep("exchange", f"move {swapped}", 1.0)
     if ETCD in names:
-        yield sealing_step(facts)
+        yield guard_step(facts)
     yield PlannedStep(ETCD, "start etcd, which copies everything; make it a voter when it has caught up", 15.0)
     if API_SERVER in names:
         where = f"https://{facts.api_server_address}:{facts.api_server_port}/readyz"

@@ -26,7 +26,7 @@ from backstay.etcd.messages.results import Member
 from backstay.jobs.recover.founding import verify
 from backstay.jobs.recover.host import control
 from backstay.jobs.recover.host.exchange import remove_tree
-from backstay.jobs.recover.host.seal import seal, seal_or_unseal
+from backstay.jobs.recover.host.seal import install_guard, update_guard
 from backstay.jobs.recover.join.plan import JoinPlan
 from backstay.jobs.recover.join.slowly import restore_limits, start_and_copy
 from backstay.jobs.recover.work import Act, Result, Work
@@ -77,9 +77,9 @@ def write(work: Work[JoinPlan]) -> Result:
     return {}
 
 
-def seal_manifest(work: Work[JoinPlan]) -> Result:
+def guard_manifest(work: Work[JoinPlan]) -> Result:
     """Change etcd's manifest so that it names only this member."""
-    return seal(work, work.plan.peer_urls)
+    return install_guard(work, work.plan.peer_urls)
 
 
 def start_etcd(work: Work[JoinPlan]) -> Result:
@@ -134,7 +134,7 @@ ACTS: Mapping[str, Act] = {
     "add": add,
     "write": write,
     "exchange": control.exchange,
-    "seal": seal_manifest,
+    "seal": guard_manifest,
     ETCD: start_etcd,
     API_SERVER: start_api_server,
     "controllers": control.start_controllers,
@@ -149,7 +149,7 @@ def undo(work: Work[JoinPlan]) -> tuple[str, ...]:
     remove_tree(work.plan.data_target, work.disk)
     if not work.journal.has_begun("stop"):
         return ()
-    seal_or_unseal(work, work.plan.peer_urls)
+    update_guard(work, work.plan.peer_urls)
     return control.start_all_again(work)
 
 

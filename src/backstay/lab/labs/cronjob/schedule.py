@@ -14,7 +14,7 @@ from backstay.lab.cluster.scene import Scene
 from backstay.lab.cluster.settings import read_settings
 from backstay.lab.labs.cronjob.job import REQUEST, note, run_job
 from backstay.lab.notes.attempt import now, read_attempt
-from backstay.lab.notes.place import LabPlace
+from backstay.lab.notes.place import LabDirectory
 from backstay.lab.reading import problem_of
 
 FIRST_SECONDS, EVERY_SECONDS = 300.0, 60.0
@@ -23,7 +23,7 @@ NONE_LEFT = "none-left"
 
 def main(directory: str) -> int:
     """Run jobs until the lab ends."""
-    lab_dir = LabPlace(Path(directory))
+    lab_dir = LabDirectory(Path(directory))
     settings = read_settings(lab_dir)
     assert settings is not None
     scene = Scene(lab_dir, settings)

@@ -161,7 +161,7 @@ class _Filler:
         except UnicodeDecodeError as problem:
             strings = [string for string in node.strings() if string.at <= problem.start]
             if strings:
-                field_path = self._place(max(strings, key=lambda string: string.at))
+                field_path = self._position_text(max(strings, key=lambda string: string.at))
                 raise MappingError(f"proto:\u00a0syntax error {field_path}: invalid UTF-8 in string") from problem
 
     def _list(self, node: Node, field: FieldDescriptor, target: Any) -> None:
@@ -193,17 +193,17 @@ class _Filler:
             return number
         raise self._error(node, f"invalid value for {kind} field {field.json_name}: {node.raw}")
 
-    def _place(self, node: Node) -> str:
+    def _position_text(self, node: Node) -> str:
         before = self._data[self._start : node.at]
         line = before.count(b"\n") + 1
         column = len(before[before.rfind(b"\n") + 1 :].decode("utf-8", "replace")) + 1
         return f"(line {line}:{column})"
 
     def _error(self, node: Node, what: str) -> MappingError:
-        return MappingError(f"proto:\u00a0{self._place(node)}: {what}")
+        return MappingError(f"proto:\u00a0{self._position_text(node)}: {what}")
 
     def _unexpected(self, node: Node) -> MappingError:
-        return MappingError(f"proto:\u00a0syntax error {self._place(node)}: unexpected token {node.raw}")
+        return MappingError(f"proto:\u00a0syntax error {self._position_text(node)}: unexpected token {node.raw}")
 
 
 def _find(descriptor: Any, name: str) -> FieldDescriptor | None:
