@@ -16,16 +16,16 @@ from backstay.testing import Etcd
 from tests.support.repository_cli import RepositoryCli
 from tests.support.sampling import few
 
-GOLDEN = Path(__file__).resolve().parents[1] / "data" / "repository" / "archive-79c1ae57.tar.xz"
+GOLDEN = Path(__file__).resolve().parents[1] / "data" / "repository"
 SPAN_FIELDS = {"cluster", "first_revision", "from", "hole_until", "last_revision", "lineage", "to"}
 
 
 class GoldenDesk(RepositoryCli):
     """The directory that `tests/support/golden_archive.py` left."""
 
-    def __init__(self, directory: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    def __init__(self, directory: Path, capsys: pytest.CaptureFixture[str], name: str = "archive-79c1ae57") -> None:
         super().__init__(directory, capsys)
-        with tarfile.open(GOLDEN) as packed:
+        with tarfile.open(GOLDEN / f"{name}.tar.xz") as packed:
             packed.extractall(directory, filter="data")
         self.expected: dict[str, Any] = json.loads((directory / "expected.json").read_text())
 
@@ -53,6 +53,16 @@ def test_every_revision_and_every_second_has_its_content(host: GoldenDesk, times
     for second, revision in host.expected["seconds"].items():
         host.assert_restores(second, revision)
     assert host.run("verify", host.place, "--all", "--level", "rebuilt", "-i", host.key) == 0, host.out
+
+
+def test_numbered_batches_of_a_revoked_key_have_their_content(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    host = GoldenDesk(tmp_path, capsys, "archive-numbered")
+    for revision in host.expected["revisions"]:
+        host.assert_restores(revision, revision)
+    for second, revision in list(host.expected["seconds"].items())[::4]:
+        host.assert_restores(second, revision)
 
 
 def test_the_list_of_the_archive_has_the_fields_that_scripts_know(host: GoldenDesk) -> None:

@@ -1,6 +1,8 @@
 """Writes a repository with an archive, its host's state, and an encrypted store; see tests/data/repository/README.md.
 
-python -m tests.support.golden_archive DIRECTORY       with the release that is to be remembered, through its commands alone
+python -m tests.support.golden_archive DIRECTORY [--rotate]
+
+Run it with the release that is to be remembered. With `--rotate`, the host gets a new signing key at the end.
 """
 
 from __future__ import annotations
@@ -94,7 +96,7 @@ class Writer:
             time.sleep(0.6)
 
 
-def write_archive(directory: Path) -> dict[str, Any]:
+def write_archive(directory: Path, *, rotates: bool) -> dict[str, Any]:
     """Three backups and their archive; returns the content of every revision and the revision of every second."""
     host = Host(directory)
     host.place.mkdir()
@@ -118,6 +120,8 @@ def write_archive(directory: Path) -> dict[str, Any]:
             writer.write_round("last")
         end = int(time.time())
         etcd.snapshot(directory / "last.db")
+    if rotates:
+        host.run("recipient", "rotate", host.place, "--root-key", directory / "kit.txt", "--writer-key")
     times = [f"{datetime.fromtimestamp(second, UTC):%Y-%m-%dT%H:%M:%S}" for second in range(begin, end + 1)]
     return {
         "backups": [point["revision"] for point in host.run("list", host.place, "-i", host.key)],
@@ -149,11 +153,11 @@ def _until(is_reached: Callable[[], bool]) -> None:
         time.sleep(0.2)
 
 
-def main(directory: Path) -> None:
+def main(directory: Path, *, rotates: bool) -> None:
     """Fill `directory`, which must be empty."""
-    expected = {"store": write_encrypted_store(directory)} | write_archive(directory)
+    expected = {"store": write_encrypted_store(directory)} | write_archive(directory, rotates=rotates)
     (directory / "expected.json").write_text(json.dumps(expected, indent=1) + "\n")
 
 
 if __name__ == "__main__":
-    main(Path(sys.argv[1]).resolve())
+    main(Path(sys.argv[1]).resolve(), rotates="--rotate" in sys.argv)
