@@ -13,8 +13,7 @@ import pytest
 from obstore.exceptions import BaseError, UnauthenticatedError
 
 from backstay import errors
-from backstay.assembly import explaining
-from backstay.assembly.repositories import Access
+from backstay.assembly import hints
 from backstay.blobs.azure import AZURE
 from backstay.blobs.gcs import GCS
 from backstay.blobs.refusals import Asked, ServiceCodes, refusal
@@ -75,14 +74,13 @@ def test_the_key_of_the_user_who_called_sudo_and_a_missing_mount_are_found(
     (state / "1f" / "signing.key").touch()
     monkeypatch.setattr(os, "geteuid", lambda: 0)
     monkeypatch.setattr(pwd, "getpwnam", lambda name: SimpleNamespace(pw_dir=str(tmp_path)))
-    access = Access.from_arguments((), {"SUDO_USER": "me"})
     problem = errors.SIGNING_KEY_INVALID.error("this host has no key")
-    explaining.explain_keys(problem, access, "1f", (), ())
+    hints.explain_signing_key(problem, "1f", str(tmp_path / "system"), {"SUDO_USER": "me"})
     assert f"--state-dir {state}" in problem.next_step
 
-    monkeypatch.setattr(explaining, "unmounted", lambda path: "/mnt/nas")
+    monkeypatch.setattr(hints, "unmounted", lambda path: "/mnt/nas")
     problem = errors.REPOSITORY_MISSING.error("no repository")
-    explaining.explain_location(problem, "/mnt/nas/etcd")
+    hints.explain_location(problem, "/mnt/nas/etcd")
     assert "mount /mnt/nas" in problem.next_step
     assert "init" not in problem.next_step
 
@@ -91,5 +89,8 @@ def test_an_ssh_key_for_a_repository_is_named(tmp_path: Path) -> None:
     key = tmp_path / "id"
     asyncssh.generate_private_key("ssh-ed25519").write_private_key(key)
     problem = errors.KEY_UNAVAILABLE.error("cannot decrypt", why="no identity was given")
-    explaining.explain_keys(problem, Access.from_arguments((str(key),), {}), "1f", (), ())
+    tried = hints.TriedKeys(
+        (str(key),), {}, None, is_given=True, has_passphrase=False, asks_services=False, has_read=False, has_asked=False
+    )
+    hints.explain_missing_key(problem, tried)
     assert "an SSH key was given" in problem.why
