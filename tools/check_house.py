@@ -37,8 +37,7 @@ EXTENSION = "native/src/"
 DEFINITIONS = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef)
 PLAIN_BASES = ("Protocol", "Generic", "NamedTuple", "Enum", "IntEnum", "Flag", "IntFlag", "object")
 USED_BY = "# used by: "
-SOFT_SOURCE, HARD_SOURCE = 400, 700
-SOFT_TESTS, HARD_TESTS = 600, 1000
+LONGEST_SOURCE, LONGEST_TEST = 700, 1000
 ALLOWANCE = "house: allow-path"
 MACHINE_PATH = re.compile(r"(?<![\w.~}*-])/(?:work|root|home/[a-z][\w-]*)/[\w.]")
 ALLOWED_COMMAND = "house: allow-command"
@@ -53,16 +52,14 @@ IGNORED_WITHOUT_GIT = ("dist", "build", "__pycache__")
 
 @dataclass(frozen=True, slots=True, order=True)
 class Breach:
-    """One broken rule; a warning does not fail the check."""
+    """One broken rule."""
 
     path: str
     line: int
     message: str
-    warning: bool = False
 
     def __str__(self) -> str:
-        kind = "warning: " if self.warning else ""
-        return f"{self.path}:{self.line}: {kind}{self.message}"
+        return f"{self.path}:{self.line}: {self.message}"
 
 
 def main(root: Path = ROOT) -> int:
@@ -72,7 +69,7 @@ def main(root: Path = ROOT) -> int:
     breaches = sorted([*breaches, *check_unnamed(root, files), *check_circles(root, files)])
     for breach in breaches:
         print(breach)
-    return 1 if any(not breach.warning for breach in breaches) else 0
+    return 1 if breaches else 0
 
 
 def project_files(root: Path) -> list[str]:
@@ -129,13 +126,11 @@ def check_lock(path: str, text: str) -> Iterator[Breach]:
 
 
 def check_length(path: str, text: str) -> Iterator[Breach]:
-    """Soft and hard limits of a file's length."""
-    soft, hard = (SOFT_TESTS, HARD_TESTS) if path.startswith("tests/") else (SOFT_SOURCE, HARD_SOURCE)
+    """The limit of a file's length."""
+    longest = LONGEST_TEST if path.startswith("tests/") else LONGEST_SOURCE
     lines = text.count("\n")
-    if lines > hard:
-        yield Breach(path, hard, f"{lines} lines, at most {hard}: split it")
-    elif lines > soft:
-        yield Breach(path, soft, f"{lines} lines, better at most {soft}", warning=True)
+    if lines > longest:
+        yield Breach(path, longest, f"{lines} lines, at most {longest}: split it by subject")
 
 
 def check_python(path: str, text: str) -> Iterator[Breach]:

@@ -10,7 +10,7 @@ import pytest
 from backstay.errors import FormatError
 from backstay.formats.bbolt import layout
 from backstay.formats.hashkv import CURRENT_RULE
-from backstay.jobs.backup.largest import refuse_too_large
+from backstay.jobs.backup.run import refuse_too_large
 from backstay.kube.objects import open_objects
 from backstay.snapshot.hash import hash_kv_of
 from backstay.snapshot.inspect import inspect

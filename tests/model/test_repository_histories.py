@@ -9,7 +9,7 @@ import pytest
 
 from backstay.crypto.sealing import ObjectClass
 from backstay.errors import BackstayError
-from backstay.jobs.automation.heads import read_heads
+from backstay.jobs.automation.copy_state import read_heads
 from backstay.repository import names
 from backstay.repository.lineage.catalogue import read_catalogue
 from tests.support.backing_up import Cluster, SampleRepository

@@ -16,8 +16,8 @@ from backstay.formats.membership import ConfState
 from backstay.formats.raft import HardState
 from backstay.formats.wal import Metadata, SnapshotRecord
 from backstay.store.durable import StoreOptions, open_store
+from backstay.store.durable.journal import NativeLogWriter
 from backstay.store.durable.log_writer import LogStart, LogWriter, PythonLogWriter
-from backstay.store.durable.native_log_writer import NativeLogWriter
 from backstay.store.durable.segments import Segments
 from backstay.store.membership_entry import MembershipEntry
 from backstay.values import ClusterId, MemberId

@@ -24,8 +24,8 @@ from backstay.etcd import Client, ConnectionOptions
 from backstay.formats.hashkv import rule_of
 from backstay.jobs.archive.basing import make_base
 from backstay.jobs.archive.following import Follower, FollowerStatus, Pace
-from backstay.jobs.archive.opening import opened_follower
 from backstay.jobs.archive.spool import MOST_BYTES
+from backstay.jobs.archive.working import opened_follower
 from backstay.jobs.backup.state import WriterState
 from backstay.jobs.points.private import open_private
 from backstay.repository import names

@@ -73,10 +73,9 @@ def test_a_command_without_a_value_is_no_breach(tmp_path: Path, line: str) -> No
     assert breaches(tmp_path, "src/backstay/a.py", f'"""Something."""\nx = {line}\n') == []
 
 
-def test_long_files_are_warned_of_and_longer_ones_refused(tmp_path: Path) -> None:
+def test_a_very_long_file_is_refused(tmp_path: Path) -> None:
     head = '"""Something."""\n'
-    assert breaches(tmp_path, "src/backstay/a.py", head + "\n" * 399) == []
-    assert "warning: 401 lines" in breaches(tmp_path, "src/backstay/a.py", head + "\n" * 400)[0]
+    assert breaches(tmp_path, "src/backstay/a.py", head + "\n" * 699) == []
     assert "701 lines, at most 700" in breaches(tmp_path, "src/backstay/a.py", head + "\n" * 700)[0]
     assert breaches(tmp_path, "tests/a.py", head + "\n" * 590) == []
 

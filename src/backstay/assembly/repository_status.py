@@ -7,8 +7,7 @@ from typing import NamedTuple
 
 from backstay.assembly.repositories import Access, opened_repository
 from backstay.clock import SystemClock
-from backstay.jobs.automation.copy_state import copy_state_of
-from backstay.jobs.automation.heads import Heads
+from backstay.jobs.automation.copy_state import Heads, copy_state_of
 from backstay.jobs.automation.status import ClusterStatus, CopyStatus, judge
 from backstay.jobs.retention.judging import leaving_points, notice
 from backstay.policy.copies import CopyStorage

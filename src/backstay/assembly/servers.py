@@ -22,7 +22,7 @@ from backstay.server.handler.hosting import Snapshot
 from backstay.server.opening import OpenedServer
 from backstay.server.settings import ServerSettings, Url
 from backstay.store.durable import StoreOptions
-from backstay.store.durable.unlocking import check_keys
+from backstay.store.durable.opening import check_keys
 from backstay.store.state import StoreState
 from backstay.values import Revision
 

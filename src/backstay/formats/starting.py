@@ -17,7 +17,7 @@ from backstay.findings import Finding, Severity
 from backstay.formats.directory import received_database_name
 from backstay.formats.raft_snapshot import RaftSnapshot
 from backstay.formats.wal import Log
-from backstay.formats.wal.damage import LOG_ENDS_EARLY
+from backstay.formats.wal.reader import LOG_ENDS_EARLY
 
 DATABASE_BEHIND_SNAPSHOT = findings.declare(
     "database-behind-snapshot",

@@ -12,6 +12,7 @@ Temporary credentials expire after some hours; they are renewed before that.
 
 from __future__ import annotations
 
+import configparser
 import json
 import re
 from collections.abc import Mapping
@@ -24,13 +25,12 @@ from urllib.parse import quote, urlencode, urlsplit
 
 from backstay.clock import Clock
 from backstay.https.address import is_loopback
-from backstay.https.aws_domains import domain_of
-from backstay.https.aws_file import CHOICES, saved_key
 from backstay.https.connection import HttpResponse
 from backstay.https.exchange import NoAnswer, exchange
 from backstay.https.patience import with_retries
 from backstay.https.signature_v4 import Credentials
 from backstay.https.variables import tidied
+from backstay.text.encoding import decode_leniently
 
 TASK_ADDRESS = "http://169.254.170.2"
 MACHINE_ADDRESS = "http://169.254.169.254"
@@ -196,3 +196,60 @@ def _lent(fields: Mapping[str, Any], token: str, who: str) -> Lent:
     if until is not None and until.tzinfo is None:
         until = until.replace(tzinfo=UTC)
     return Lent(Credentials(key, secret, str(fields.get(token) or "")), until)
+
+
+# --- the credentials file ---
+#
+# Reads the key that `aws configure` has saved: in ~/.aws/credentials, or in the file AWS_SHARED_CREDENTIALS_FILE.
+#
+# AWS_PROFILE names the section of the file; without it, the section is `[default]`.
+
+
+CHOICES = ("AWS_SHARED_CREDENTIALS_FILE", "AWS_PROFILE")
+"""Variables with which a user chooses a key in a file."""
+
+
+def saved_key(environment: Mapping[str, str]) -> Credentials | None:
+    """The saved key; None without a file, or if the section has no key. Raises `ValueError` for a file that cannot be read."""
+    named, home = environment.get(CHOICES[0], ""), environment.get("HOME", "")
+    if not named and not home:
+        return None
+    path = Path(named).expanduser() if named else Path(home) / ".aws" / "credentials"
+    if not named and not path.exists():
+        return None
+    section = environment.get(CHOICES[1]) or "default"
+    parser = configparser.RawConfigParser(strict=False)
+    try:
+        parser.read_file(decode_leniently(path.read_bytes()).splitlines())
+    except OSError as problem:
+        raise ValueError(f"{path} cannot be read: {type(problem).__name__}") from None
+    except configparser.MissingSectionHeaderError:
+        raise ValueError(f"{path} has no line [{section}] above its keys") from None
+    except configparser.Error:
+        raise ValueError(f"{path} has a line that is neither [NAME] nor NAME = VALUE") from None
+    if not parser.has_section(section):
+        raise ValueError(f"{path} has no section [{section}]; it has: {', '.join(parser.sections()) or 'none'}")
+    found = parser[section]
+    key, secret = found.get("aws_access_key_id", ""), found.get("aws_secret_access_key", "")
+    return Credentials(key, secret, found.get("aws_session_token", "")) if key and secret else None
+
+
+# --- domains ---
+#
+# The domain of AWS' services in a region.
+
+
+_DOMAINS = {
+    "cn-": "amazonaws.com.cn",
+    "eusc-": "amazonaws.eu",
+    "us-isob-": "sc2s.sgov.gov",
+    "us-isof-": "csp.hci.ic.gov",
+    "us-iso-": "c2s.ic.gov",
+    "eu-isoe-": "cloud.adc-e.uk",
+}
+"""The domains by the beginning of the region's name. All other regions use amazonaws.com."""
+
+
+def domain_of(region: str) -> str:
+    """The domain behind `SERVICE.REGION.`."""
+    return next((domain for prefix, domain in _DOMAINS.items() if region.startswith(prefix)), "amazonaws.com")

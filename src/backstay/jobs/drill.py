@@ -20,8 +20,7 @@ from backstay.errors import BackstayError
 from backstay.etcd.client import Client
 from backstay.etcd.connection import ConnectionOptions
 from backstay.formats.hashkv import HashKV
-from backstay.jobs.answers import ServerAnswer, ask, unasked
-from backstay.jobs.counting import count_by_resource
+from backstay.jobs.answers import ServerAnswer, ask, count_by_resource, unasked
 from backstay.jobs.rotate.names import record_name
 from backstay.jobs.rotate.record import LONGEST_BYTES, hash_when_saved
 from backstay.snapshot import restore as restoring

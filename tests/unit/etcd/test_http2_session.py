@@ -11,8 +11,7 @@ from backstay.etcd.failures import CallFailed, StatusCode
 from backstay.etcd.http2 import frames
 from backstay.etcd.http2.frames import ProtocolError, frame
 from backstay.etcd.http2.headers import USUAL
-from backstay.etcd.http2.messages import framed
-from backstay.etcd.http2.session import CALL_WINDOW, Call, Session
+from backstay.etcd.http2.session import CALL_WINDOW, Call, Session, framed
 
 FIRST = [(":status", "200"), ("content-type", "application/grpc")]
 LAST = [("grpc-status", "0"), ("grpc-message", "")]

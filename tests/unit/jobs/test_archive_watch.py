@@ -18,10 +18,9 @@ from backstay.etcd.messages.results import Header, KeyValue
 from backstay.etcd.messages.watching import Event, EventType, WatchBatch
 from backstay.jobs.archive import members
 from backstay.jobs.archive.continuity import OtherHistoryError
-from backstay.jobs.archive.events import Numbering
 from backstay.jobs.archive.pace import Pace
 from backstay.jobs.archive.roots import end_of
-from backstay.jobs.archive.watch import Watch
+from backstay.jobs.archive.watch import Numbering, Watch
 from backstay.repository.records import StoredRecord
 from backstay.values import ClusterId, LeaseId, MemberId, Revision
 

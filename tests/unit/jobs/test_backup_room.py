@@ -9,7 +9,7 @@ import pytest
 
 from backstay import errors
 from backstay.errors import BackstayError
-from backstay.jobs.backup.room import require_room_for_base
+from backstay.jobs.backup.run import require_room_for_base
 
 MIB = 1 << 20
 

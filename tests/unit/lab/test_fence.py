@@ -17,7 +17,7 @@ from backstay.lab.cluster.settings import make_settings
 from backstay.lab.isolation import marks
 from backstay.lab.lab import load
 from backstay.lab.notes.place import LabDirectory, LabsDirectory
-from backstay.lab.refusals import refuse_machine
+from backstay.lab.practice import refuse_machine
 from backstay.lab.shell import real_etcd, shell_environment, write_shell
 
 OWN = {

@@ -14,7 +14,7 @@ from backstay import errors
 from backstay.crypto.signing import SigningKey
 from backstay.crypto.slots import PassphraseRule, identity_of
 from backstay.errors import BackstayError
-from backstay.jobs.automation.heads import read_heads
+from backstay.jobs.automation.copy_state import read_heads
 from backstay.repository import names
 from backstay.repository.description import Encryption
 from backstay.repository.lineage.catalogue import facts_of, read_catalogue

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import gzip
 
-from backstay.server.grpcio.decompression import DAMAGED, decompressed
+from backstay.server.grpcio.calls import DAMAGED, decompressed
 
 
 def test_decompression_works_up_to_the_limit() -> None:

@@ -15,8 +15,8 @@ from hypothesis import strategies as st
 
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.server.http.gateway import json_scan, mapping
+from backstay.server.http.gateway.gateway import JsonStream
 from backstay.server.http.gateway.json_scan import DEPTH_LIMIT, EndOfInput, JsonError, JsonType, Node, scan
-from backstay.server.http.gateway.json_stream import JsonStream
 from backstay.server.http.gateway.mapping import MappingError
 
 VALUES = st.recursive(

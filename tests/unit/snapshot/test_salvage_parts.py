@@ -15,7 +15,7 @@ from backstay.formats.requests import Compare, CompareTarget, Operation, Put, Re
 from backstay.formats.wal.remains import LogRemains
 from backstay.snapshot.opened import Unpacking
 from backstay.snapshot.salvage import examine, open_damaged
-from backstay.snapshot.salvage.log_records import without_compacted
+from backstay.snapshot.salvage.log_revisions import without_compacted
 from backstay.snapshot.salvage.missing import count
 from backstay.snapshot.salvage.overwritten import is_overwritten
 from backstay.snapshot.salvage.pages import Damaged, Item, Origin

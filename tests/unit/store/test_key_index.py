@@ -11,7 +11,7 @@ import pytest
 from backstay.formats import hashkv
 from backstay.formats.mvcc import KeyValue, Record, RevisionKey
 from backstay.formats.requests import DeleteRange, Range
-from backstay.store import key_lives, sorted_keys
+from backstay.store import key_index, sorted_keys
 from backstay.store.base import Base
 from backstay.store.key_index import MAIN_SHIFT, KeyIndex
 from backstay.store.ranges import KeyRange
@@ -166,7 +166,7 @@ def test_a_page_at_an_old_revision_looks_at_the_keys_it_returns() -> None:
 
 
 def test_counts_are_right_where_births_and_deaths_were_forgotten(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(key_lives, "MOST_CHANGES", 20)
+    monkeypatch.setattr(key_index, "MOST_CHANGES", 20)
     chance = random.Random(5)
     index = KeyIndex()
     index.add_all([(main << MAIN_SHIFT | (main % 5 == 4), bytes((main % 9,)), 0) for main in range(2, 40)])

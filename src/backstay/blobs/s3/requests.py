@@ -21,8 +21,7 @@ from xml.etree import ElementTree
 from backstay import errors
 from backstay.blobs.endpoint import invalid
 from backstay.clock import Clock
-from backstay.https.aws_credentials import AwsCredentials, NoCredentials
-from backstay.https.aws_domains import domain_of
+from backstay.https.aws_credentials import AwsCredentials, NoCredentials, domain_of
 from backstay.https.connection import HttpResponse
 from backstay.https.exchange import NoAnswer, exchange
 from backstay.https.signature_v4 import Scope, signed_headers

@@ -19,7 +19,7 @@ from backstay.cli.options.repository import RepositoryCall, repository_command, 
 from backstay.cli.options.shared import switch_option
 from backstay.cli.render.plain import Plain
 from backstay.cli.render.tables import columns
-from backstay.cli.repository.archived import spans_plain, spans_table
+from backstay.cli.repository.backups import spans_plain, spans_table
 from backstay.cli.repository.rendering import time_plain
 from backstay.jobs.backup.signing_keys import plan_admission, put_key
 from backstay.repository.lineage.catalogue import read_catalogue

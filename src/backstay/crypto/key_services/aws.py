@@ -22,8 +22,7 @@ from backstay.clock import Clock
 from backstay.crypto.key_services.addresses import AWS_KMS, address_of
 from backstay.crypto.key_services.https import object_of, post, require_address
 from backstay.crypto.slots import SlotContext
-from backstay.https.aws_credentials import AwsCredentials, NoCredentials
-from backstay.https.aws_domains import domain_of
+from backstay.https.aws_credentials import AwsCredentials, NoCredentials, domain_of
 from backstay.https.signature_v4 import Credentials, Scope, signed_headers
 
 _ARN = re.compile(r"arn:(aws|aws-cn|aws-us-gov|aws-eusc):kms:([a-z0-9-]+):[0-9]{12}:(key|alias)/[A-Za-z0-9/_-]+")

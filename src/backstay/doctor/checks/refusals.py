@@ -31,7 +31,7 @@ from backstay.doctor.facts import Facts
 from backstay.findings import FindingKind, Severity, declare
 from backstay.formats.directory import DIRECTORY_PROXY
 from backstay.formats.starting import DATABASE_BEHIND_SNAPSHOT
-from backstay.formats.wal.damage import LOG_DAMAGED
+from backstay.formats.wal.reader import LOG_DAMAGED
 
 RELEASE_APART = declare(
     "release-apart",

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from pathlib import Path
 
-from backstay.etcd.discovery import docker, kubeadm_files, kubelet, rancher, static_pod, systemd, units
+from backstay.etcd.discovery import credentials, docker, kubelet, rancher, static_pod, systemd, units
 from backstay.etcd.discovery.host_files import HostFiles, Presence
 from backstay.etcd.discovery.installation import CONTROL_PLANE, EtcdHost, Installation, InstallationKind, StaticPod
 from backstay.findings import Finding, Severity, declare
@@ -106,8 +106,8 @@ def _readers(
             yield path, partial(static_pod.read_etcd, files, path, kind)
     for distribution in (rancher.RKE2, rancher.K3S):
         yield from _of_server(files, distribution, servers)
-    is_there = files.presence(kubeadm_files.MARK) is not Presence.ABSENT
-    yield kubeadm_files.MARK, partial(kubeadm_files.read_files, files) if is_there else None
+    is_there = files.presence(MARK) is not Presence.ABSENT
+    yield MARK, partial(read_files, files) if is_there else None
     found = systemd.units_of_etcd(files)
     for unit in found or [f"{units.DIRECTORIES[0]}/{systemd.UNIT}"]:
         yield unit, partial(systemd.read_unit, files, unit) if found else None
@@ -140,7 +140,7 @@ def _is_known(path: str, found: list[Installation]) -> bool:
     if path in systemd.SETTINGS_FILES:
         # The search has read this file already, together with the unit of that etcd.
         return not kinds.isdisjoint({InstallationKind.SYSTEMD, InstallationKind.SETTINGS_FILE})
-    return path == kubeadm_files.MARK and InstallationKind.STATIC_POD in kinds
+    return path == MARK and InstallationKind.STATIC_POD in kinds
 
 
 def _without_repetitions(found: list[Installation]) -> list[Installation]:
@@ -209,3 +209,29 @@ def _reasons(found: list[Installation], chosen: Installation | None, findings: l
             why = "its data directory does not exist" if _lacks_data(other) else "this kind has a lower priority"
             reasons.append(f"also found and not used: {other} at {other.endpoint}, because {why}")
     return (*reasons, *skipped)
+
+
+# --- kubeadm without a manifest ---
+#
+# Finds kubeadm's etcd by its usual paths when its manifest is missing, for example moved away during a repair.
+
+
+MARK = "/etc/kubernetes/pki/etcd/ca.crt"
+DATA_DIRECTORY = "/var/lib/etcd"
+ENDPOINT = "https://127.0.0.1:2379"
+
+_SERVER = "/etc/kubernetes/pki/etcd/server"
+
+
+def read_files(files: HostFiles, mark: str = MARK) -> Installation:
+    """The etcd whose certificates kubeadm has made."""
+    choice = credentials.choose(files, mark, credentials.pairs_near(f"{_SERVER}.crt", f"{_SERVER}.key"))
+    return Installation(
+        kind=InstallationKind.KUBEADM_FILES,
+        name="",
+        found_in=files.path(mark),
+        client_urls=(ENDPOINT,),
+        credentials=choice.credentials,
+        data_dir=files.path(DATA_DIRECTORY),
+        problem=choice.problem,
+    )

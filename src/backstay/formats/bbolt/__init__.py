@@ -1,7 +1,7 @@
 """bbolt, the file format of etcd's database: read, check, build.
 
 `layout` specifies the bytes; `pages` decodes single pages; `reader` reads the data of a file; `check` reports everything that
-is wrong (`damage` has the kinds of findings, `glance` the fast path, `free_list` the free pages); `building` writes a new file
+is wrong (`damage` has the kinds of findings, `glance` the fast path, `check` the free pages); `building` writes a new file
 in a single pass; `extending` adds to an existing file.
 """
 

@@ -9,7 +9,7 @@ No checksum covers the values: this check cannot detect a changed byte inside a 
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from itertools import repeat
 from typing import NamedTuple
 
@@ -19,6 +19,7 @@ from backstay.formats.bbolt import layout
 from backstay.formats.bbolt.damage import (
     BUCKET_DAMAGED,
     FILE_TRUNCATED,
+    FREELIST_DAMAGED,
     KEY_ORDER,
     KEY_SIZE,
     META_INVALID,
@@ -29,7 +30,6 @@ from backstay.formats.bbolt.damage import (
     PAGE_UNPACKED,
     SINGLE_CHILD,
 )
-from backstay.formats.bbolt.free_list import check_free_list
 from backstay.formats.bbolt.glance import keys_in_order, keys_rise, load_single
 from backstay.formats.bbolt.pages import Elements, Leaf, Page, decode_branch, decode_inline_page, load_packed_leaf
 from backstay.formats.bbolt.reader import MAX_DEPTH, Database
@@ -311,3 +311,53 @@ def check_structure(database: Database) -> list[Finding]:
     for _ in check.walk():
         pass
     return check.findings
+
+
+# --- the free list ---
+#
+# Compares the stored list of free pages with the pages that are in use.
+
+
+Report = Callable[[FindingKind, str, str, int | None], None]
+"""Takes a kind of finding, its subject, the evidence, and the offset."""
+
+
+def check_free_list(database: Database, in_use: bytearray, report: Report) -> list[int]:
+    """Compare the stored list with `in_use`, which has one byte for each page; returns pages that are neither used nor listed."""
+    meta = database.meta
+    if not meta.stores_freelist:
+        return []
+    try:
+        page = database.page(meta.freelist)
+        numbers = _freelist_numbers(page)
+    except FormatError as problem:
+        report(FREELIST_DAMAGED, "free list", str(problem), problem.offset)
+        return []
+    free = bytearray(len(in_use) - 1)
+    own = slice(page.number, page.number + page.overflow + 1)
+    if any(in_use[own]):
+        report(PAGE_SHARED, "free list", f"page {page.number} has both the free list and data", page.offset)
+    in_use[own] = b"\1" * (page.overflow + 1)
+    for number in numbers:
+        if not 2 <= number < len(free):
+            report(FREELIST_DAMAGED, "free list", f"the free list has page {number}, which does not exist", page.offset)
+        elif free[number]:
+            report(FREELIST_DAMAGED, "free list", f"lists page {number} twice", page.offset)
+        else:
+            free[number] = 1
+            if in_use[number]:
+                report(PAGE_SHARED, "free list", f"the free list has page {number}, which is in use", page.offset)
+    return [n for n, (used, listed) in enumerate(zip(in_use, free, strict=False)) if not used and not listed]
+
+
+def _freelist_numbers(page: Page) -> list[int]:
+    if page.flags != layout.FLAG_FREELIST:
+        raise page.fail(f"page {page.number} is not a free list (flags 0x{page.flags:x})")
+    body = page.buffer[page.offset + layout.HEADER_SIZE : page.end]
+    count, start = page.count, 0
+    if count == layout.FREELIST_COUNT_OVERFLOW:
+        # If the number does not fit into the header, the first word holds it (etcd-files section 1.4).
+        count, start = int.from_bytes(body[:8], "little"), 8
+    if start + count * 8 > len(body):
+        raise page.fail(f"free list of {count} pages does not fit into its page")
+    return [number for (number,) in layout.CHECKSUM.iter_unpack(body[start : start + count * 8])]

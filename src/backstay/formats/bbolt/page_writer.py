@@ -1,6 +1,6 @@
 """Writes trees of pages one after the other: full leaves, then the branches above them.
 
-`build` decides what is written; this module creates the pages. `native_writer` does the same with the Rust extension.
+`build` decides what is written; this module creates the pages. `building` does the same with the Rust extension.
 """
 
 from __future__ import annotations

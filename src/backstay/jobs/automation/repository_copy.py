@@ -18,8 +18,7 @@ from backstay.clock import Clock
 from backstay.crypto.signing import SigningKey
 from backstay.findings import Finding
 from backstay.jobs.automation.copy import POINTS_DISPUTED, Care, CopyState, MaintenanceResult, Stored
-from backstay.jobs.automation.copy_state import copy_state_of, newest_time
-from backstay.jobs.automation.heads import Heads, read_heads
+from backstay.jobs.automation.copy_state import Heads, copy_state_of, newest_time, read_heads
 from backstay.jobs.automation.scheduled_retention import Done, mark, merge, sweep
 from backstay.jobs.backup import run as backing_up
 from backstay.jobs.backup.run import BackupOptions

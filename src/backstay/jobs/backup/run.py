@@ -15,26 +15,27 @@ from collections.abc import Mapping
 from contextlib import ExitStack
 from dataclasses import field
 from datetime import datetime
+from itertools import pairwise
 from pathlib import Path
 
 from backstay import errors
 from backstay.clock import Clock
 from backstay.crypto.sealing import ObjectClass
 from backstay.crypto.signing import SigningKey
-from backstay.durable import LocalDisk
+from backstay.durable import LocalDisk, require_room
 from backstay.errors import FormatError
 from backstay.findings import Finding, Severity, declare
-from backstay.formats import schema
+from backstay.formats import hashkv, schema
+from backstay.formats.bbolt import Buffer, Leaf
 from backstay.formats.hashkv import CURRENT_RULE, HashKV
 from backstay.formats.sealing_note import decode_sealing_note
 from backstay.jobs.archive.roots import archive_directory, put_root
 from backstay.jobs.archive.spooled import PATIENCE_SECONDS, SpooledHistory
 from backstay.jobs.backup.computing import Computing
-from backstay.jobs.backup.largest import refuse_too_large
-from backstay.jobs.backup.room import require_room_for_base
 from backstay.jobs.backup.state import WriterState
 from backstay.quick_dataclass import dataclass
-from backstay.repository import names
+from backstay.repository import compression, names
+from backstay.repository.compression import BASE_LEVEL, pack
 from backstay.repository.lineage.manifest import FileFacts, HashFacts, Manifest
 from backstay.repository.points.companions import CompanionsDraft, CompanionSet, StoredCompanions
 from backstay.repository.points.continuing import BaseRule
@@ -46,7 +47,9 @@ from backstay.repository.repository import Entropy, Repository
 from backstay.snapshot.inspect import Inspection, Trailer, inspect
 from backstay.snapshot.opened import OpenedStore
 from backstay.snapshot.verify import Level, judge
+from backstay.sources.key_text import key_text
 from backstay.telemetry import Progress
+from backstay.values import size_text
 
 SLOT_MISSING = declare(
     "slot-missing",
@@ -291,3 +294,68 @@ def examine(
             "the snapshot is damaged, so no backup was made", where=str(store.path), why=first
         )
     return inspection, found
+
+
+# --- the largest record ---
+#
+# Refuses a store with a record that is too large for a repository, before the backup reads the whole store.
+#
+# etcd accepts values of any size that `--max-request-bytes` allows. A repository has a limit, so that readers need a bounded amount
+# of memory (`docs/reference/limits.md`).
+
+
+def refuse_too_large(store: OpenedStore) -> None:
+    """Raise `RECORD_TOO_LARGE` for a record above the limit, and `FormatError` for a damaged page.
+
+    A large record takes many pages, and only the first one has a number in the tree. So only pages before a gap in these numbers
+    are read.
+    """
+    database, limit = store.database, compression.LARGEST_CONTENT
+    for number, following in pairwise((*sorted(store.leaf_numbers()), database.meta.high_water)):
+        if (following - number) * database.page_size <= limit:
+            continue
+        page = database.page(number)
+        for _, key, value, end in Leaf(page).spans() if page.is_leaf else ():
+            if end - key > limit:
+                key_name = key_text(hashkv.user_key(page.buffer, value, end))
+                raise errors.RECORD_TOO_LARGE.error(
+                    f"the value of `{key_name}` is too large for a repository",
+                    where=str(store.path),
+                    why=f"the key and its value take {size_text(end - key)}, and the limit is {size_text(limit)}",
+                )
+
+
+# --- free space ---
+#
+# Checks for free space before a full backup is written: in a repository on a disk, else in the scratch directory of this host.
+#
+# The packed size is estimated from samples of the source. Sorted by key, records compress better than the samples, so only half of
+# the estimate is required. A backup that fits is never refused.
+
+
+_SAMPLES, _SAMPLE_BYTES = 64, 64 << 10
+_WORTH_ASKING = 64 << 20
+
+
+def require_room_for_base(source: Buffer, size: int, scratch: Path, location: str) -> None:
+    """Raise `TARGET_FULL` if there is no room for a base of `source`, which has `size` bytes without free pages.
+
+    `location` is that of the repository. If it is a directory, the base is written there directly.
+    """
+    if size < _WORTH_ASKING:
+        return
+    needed = int(size * _packed_share(source) / 2)
+    repository = Path(location)
+    if repository.is_dir():
+        require_room(repository, needed, "the full backup")
+    else:
+        require_room(
+            scratch, needed, "the full backup", next_step="choose a directory with more free space: --scratch DIR"
+        )
+
+
+def _packed_share(source: Buffer) -> float:
+    """The estimated ratio of packed to unpacked bytes."""
+    offsets = range(0, len(source), max(len(source) // _SAMPLES, _SAMPLE_BYTES))
+    samples = [bytes(source[offset : offset + _SAMPLE_BYTES]) for offset in offsets]
+    return sum(len(pack(sample, BASE_LEVEL)) for sample in samples) / max(1, sum(map(len, samples)))

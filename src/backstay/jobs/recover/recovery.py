@@ -13,16 +13,15 @@ from dataclasses import asdict, dataclass, field, replace
 from datetime import datetime, timedelta
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 
 from backstay import errors
 from backstay.clock import Clock
 from backstay.cluster.control_plane import CONTROLLERS
 from backstay.cluster.host import Host
-from backstay.durable import Disk
+from backstay.durable import Disk, target_error
 from backstay.errors import BackstayError
 from backstay.jobs.recover import journal as journals
-from backstay.jobs.recover.attempt import ROLLBACK, attempt
 from backstay.jobs.recover.founder import Voter
 from backstay.jobs.recover.founding.plan import RecoverPlan
 from backstay.jobs.recover.founding.report import RecoverReport, RollbackReport
@@ -389,3 +388,44 @@ def _refuse_without_old_data(journal: RecoveryJournal) -> None:
             where=", ".join(missing),
             next_step="to return to older data, recover from a backup: `backstay recover --from FILE`",
         )
+
+
+# --- one step ---
+#
+# One step of a recovery: a failure is journalled, and the error names the next command.
+
+
+T = TypeVar("T")
+
+_RESUME = "continue with `backstay recover --resume`"
+_WAYS_ON = f"{_RESUME}, or restore the old state with `backstay recover --rollback`"
+_FINISH_ROLLBACK = "finish the rollback with `backstay recover --rollback`"
+ROLLBACK = "rollback"
+"""The name under which `attempt` journals a failed rollback."""
+
+
+def attempt(step: str, act: Callable[[], T], journal: RecoveryJournal) -> T:
+    """Do one step. A failure is journalled, and its error names the next command."""
+    ways_on = _FINISH_ROLLBACK if step == ROLLBACK else _WAYS_ON
+    try:
+        return act()
+    except BackstayError as problem:
+        journal.add("failed", step=step, why=str(problem))
+        next_step = problem.next_step
+        if step == ROLLBACK and _RESUME in next_step:  # --resume refuses as soon as a rollback has begun
+            next_step = next_step.partition(_RESUME)[0] + ways_on
+        elif "--resume" not in next_step and "--rollback" not in next_step:
+            next_step = f"{next_step}; then {ways_on}"
+        elif "--rollback" not in next_step:
+            next_step = f"{next_step}; `backstay recover --rollback` restores the old state"
+        raise problem.kind.error(problem.what, where=problem.where, why=problem.why, next_step=next_step) from problem
+    except OSError as problem:
+        journal.add("failed", step=step, why=str(problem))
+        told = target_error(problem, journal.plan.data_directory)
+        raise told.kind.error(
+            f"{told.what} in the step `{step}` of the recovery", where=told.where, why=told.why, next_step=ways_on
+        ) from problem
+    except KeyboardInterrupt as problem:
+        raise errors.INTERRUPTED.error(
+            f"the recovery was interrupted in the step `{step}`", next_step=ways_on
+        ) from problem

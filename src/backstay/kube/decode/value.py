@@ -17,7 +17,6 @@ from backstay.kube.decode import text_json, text_yaml
 from backstay.kube.decode.generic import fields_by_number
 from backstay.kube.decode.message import MessageReader
 from backstay.kube.decode.native_message import NativeReader
-from backstay.kube.decode.openshift import without_wrappers
 from backstay.kube.decode.plan import MessagePlan, Plans
 from backstay.kube.envelope import Envelope, encoding_of, open_envelope
 from backstay.kube.schema import message_name
@@ -181,3 +180,29 @@ def _damaged(
 
 def _text(value: Any) -> str:
     return value if isinstance(value, str) else ""
+
+
+# --- OpenShift ---
+#
+# Unwraps lists and maps that OpenShift stores in a message of their own.
+#
+# OpenShift does this because plain protobuf does not distinguish an empty list from a missing list.
+#
+# spec.triggers = {1 repeated DeploymentTriggerPolicy}      printed as the list itself
+
+
+_FIELDS = {
+    "openshift.apps.v1.DeploymentConfig": (("spec", "triggers"),),
+    "openshift.build.v1.Build": (("spec", "nodeSelector"),),
+    "openshift.build.v1.BuildConfig": (("spec", "nodeSelector"),),
+    "openshift.quota.v1.ClusterResourceQuota": (("status", "namespaces"),),
+}
+
+
+def without_wrappers(message: str, json: JsonObject) -> JsonObject:
+    """An object as its API server prints it; changes and returns `json`."""
+    for part, name in _FIELDS.get(message, ()):
+        holder = json.get(part)
+        if isinstance(holder, dict) and isinstance(holder.get(name), dict):
+            holder[name] = holder[name].get("items")
+    return json

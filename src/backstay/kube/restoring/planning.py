@@ -5,11 +5,14 @@ A server-side dry run cannot replace this plan: the server answers 404 for every
 
 from __future__ import annotations
 
+import json
+import re
 from collections.abc import Iterable, Set
 from dataclasses import replace
 
 from backstay.kube.api_server import Endpoint, Served
 from backstay.kube.exporting import ExportContext, Left, left_out
+from backstay.kube.exporting.by_kind import LAST_APPLIED
 from backstay.kube.exporting.facts import selects_pods, status_is_data
 from backstay.kube.exporting.references import Reference, needs, owners, uses
 from backstay.kube.objects.cluster import Choice, Objects
@@ -19,7 +22,6 @@ from backstay.kube.resources import is_of_kubernetes
 from backstay.kube.restoring.addresses import Addresses, without
 from backstay.kube.restoring.bodies import body
 from backstay.kube.restoring.choosing import Wanted, choose
-from backstay.kube.restoring.former_uids import note_former_uids
 from backstay.kube.restoring.judging import Verdict, judge
 from backstay.kube.restoring.living import Living
 from backstay.kube.restoring.order import rank
@@ -237,3 +239,29 @@ class Planner:
     def _living_volume(self, name: str) -> JsonObject | None:
         endpoint = self._served.find("v1", "PersistentVolume")
         return self._living.find(endpoint, "PersistentVolume", "", name) if endpoint is not None else None
+
+
+# --- former uids ---
+#
+# Finds restored objects that still name the former uid of another restored object, in an annotation or anywhere else.
+#
+# The API server gives every object a new uid. The restore writes the new uid into `ownerReferences`. It does not change uids in
+# other places, because it does not know what they are used for.
+
+
+_UID = re.compile(r"(?<![\w-])[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}(?![\w-])")
+"""Matches only a whole word: `pvc-` followed by a uid is the name of a volume, which stays valid."""
+
+
+def note_former_uids(steps: Iterable[Step]) -> None:
+    """Set `former_uids` of every object that is created."""
+    created = list(steps)
+    by_uid: dict[str, Reference] = {
+        text(creation.stored, "metadata", "uid"): creation.reference for creation in created
+    }
+    for step in created:
+        metadata = mapping(step.body, "metadata")
+        annotations = {name: value for name, value in mapping(metadata, "annotations").items() if name != LAST_APPLIED}
+        content = json.dumps({**step.body, "metadata": {**metadata, "annotations": annotations}})
+        named = (by_uid.get(match) for match in _UID.findall(content))
+        step.former_uids = tuple(dict.fromkeys(uid_key for uid_key in named if uid_key is not None))

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import base64
 import json
+import os
 import uuid
 from collections.abc import Mapping
 from datetime import UTC, datetime
@@ -16,11 +17,11 @@ from types import TracebackType
 from typing import Any, Self
 
 from backstay.etcd import Client, ConnectionOptions, Credentials
-from backstay.kube.encryption import Decryption, read_configuration
+from backstay.kube.encryption import Decryption, read_configuration, secretbox
+from backstay.kube.encryption.providers import KeyProvider, NamedKey
 from backstay.kube.objects import Settings, open_objects
 from backstay.kube.resources import Resource
 from backstay.kube.values import JsonObject, KubernetesObject
-from backstay.lab.cluster.sealing import sealed
 from backstay.sources.live import LiveSource
 
 CREATED, CONFIGURED, UNCHANGED, REPLACED = "created", "configured", "unchanged", "replaced"
@@ -148,3 +149,38 @@ def _merged(found: Any, wanted: Any) -> Any:
     if isinstance(found, dict) and isinstance(wanted, dict):
         return {**found, **{name: _merged(found.get(name), value) for name, value in wanted.items()}}
     return wanted
+
+
+# --- encryption ---
+#
+# Encrypts values like an API server, for `object_store`. `kube.encryption` decrypts them.
+
+
+_BLOCK = 16
+
+
+def sealed(decryption: Decryption | None, group_resource: str, etcd_key: bytes, plain: bytes) -> bytes:
+    """The value as the API server would store it: encrypted by the resource's first provider, or plain if that is `identity`."""
+    providers = decryption.providers(group_resource) if decryption is not None else ()
+    first = providers[0] if providers else None
+    if not isinstance(first, KeyProvider):
+        return plain
+    key = first.keys[0]
+    return first.prefix + key.name.encode() + b":" + _seal(first.kind, key, etcd_key, plain)
+
+
+def _seal(kind: str, key: NamedKey, etcd_key: bytes, plain: bytes) -> bytes:
+    if kind == "secretbox":
+        return secretbox.seal_box(key.secret, os.urandom(secretbox.NONCE_SIZE), plain)
+    if kind == "aesgcm":
+        from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+
+        nonce = os.urandom(12)
+        return nonce + AESGCM(key.secret).encrypt(nonce, plain, etcd_key)
+    from cryptography.hazmat.primitives.ciphers import Cipher
+    from cryptography.hazmat.primitives.ciphers.algorithms import AES
+    from cryptography.hazmat.primitives.ciphers.modes import CBC
+
+    start, padding = os.urandom(_BLOCK), _BLOCK - len(plain) % _BLOCK
+    encryptor = Cipher(AES(key.secret), CBC(start)).encryptor()
+    return start + encryptor.update(plain + bytes([padding]) * padding) + encryptor.finalize()

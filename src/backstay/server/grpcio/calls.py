@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import time
+import zlib
 from collections.abc import Callable
 from functools import partial
 from typing import Any
@@ -18,10 +19,16 @@ from backstay.server.calls.inbox import Inbox
 from backstay.server.calls.methods import CLIENT_STREAMS, PATHS, STREAMS, Op
 from backstay.server.calls.options import CallOptions
 from backstay.server.calls.outgoing import Outgoing
-from backstay.server.calls.statuses import CANCELLED, SERVER_STOPPED, UNDECODABLE, UNIMPLEMENTED
+from backstay.server.calls.statuses import (
+    CANCELLED,
+    INTERNAL,
+    RESOURCE_EXHAUSTED,
+    SERVER_STOPPED,
+    UNDECODABLE,
+    UNIMPLEMENTED,
+)
 from backstay.server.calls.statuses import CODES as STATUS_CODES
 from backstay.server.calls.traffic import Traffic
-from backstay.server.grpcio.decompression import decompressed
 from backstay.server.grpcio.proxied_clients import ProxiedClients
 from backstay.server.identity import MemberIdentity
 from backstay.telemetry.log import fields
@@ -258,3 +265,34 @@ def _deliver_to(waiting: asyncio.Future[Reply]) -> Callable[[Reply], None]:
             waiting.set_result(reply)
 
     return deliver
+
+
+# --- decompression ---
+#
+# Decompresses the messages of clients, and refuses messages that are too large.
+#
+# grpcio can decompress gzip itself, but without a limit, and a megabyte can expand to a gigabyte. So grpcio passes the messages on
+# unchanged. grpcio does not report which messages are compressed. backstay recognises gzip by its first two bytes, with which no
+# protobuf message begins.
+
+
+GZIP = b"\x1f\x8b"
+DAMAGED: Status = (INTERNAL, "grpc: failed to decompress the message: the gzip data is damaged")
+
+
+def decompressed(message: bytes, limit: int) -> bytes | Status:
+    """The decompressed message, or the status of Go's gRPC if it is damaged or larger than `limit` bytes."""
+    if len(message) > limit:
+        return RESOURCE_EXHAUSTED, f"grpc: received message larger than max ({len(message)} vs. {limit})"
+    return _gunzip(message, limit) if message.startswith(GZIP) else message
+
+
+def _gunzip(message: bytes, limit: int) -> bytes | Status:
+    reading = zlib.decompressobj(wbits=16 + zlib.MAX_WBITS)
+    try:
+        found = reading.decompress(message, limit + 1)
+    except zlib.error:
+        return DAMAGED
+    if len(found) > limit:
+        return RESOURCE_EXHAUSTED, f"grpc: received message after decompression larger than max {limit}"
+    return found if reading.eof and not reading.unused_data else DAMAGED

@@ -18,7 +18,7 @@ from backstay.server.handler.watch_messages import WatchMessages, watch_id_field
 from backstay.store.engine.engine import NOBODY
 from backstay.store.refusals import Refused
 from backstay.store.watching import Created, WatchBatch, Watcher, WatchSpec, WatchStream
-from backstay.store.watching.joining import Delivery, joined
+from backstay.store.watching.hub import Delivery, joined
 from backstay.store.watching.watcher_index import WatcherGroup
 
 SLOW_BYTES = 16 << 20

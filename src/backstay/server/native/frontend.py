@@ -18,7 +18,7 @@ from backstay.server.calls.methods import CLIENT_STREAMS, PATHS, STREAMS, Op
 from backstay.server.calls.options import METADATA_LIMIT, CallOptions, InboxLimits
 from backstay.server.calls.outgoing import UNREAD_BYTES
 from backstay.server.calls.reflection import PATH_OF_OLD_CLIENTS
-from backstay.server.calls.traffic import HANDLING_BOUNDS
+from backstay.server.calls.traffic import HANDLING_BOUNDS, Traffic
 from backstay.server.identity import MemberIdentity
 from backstay.server.listening import timeouts
 from backstay.server.listening.frontend import HTTP2_LOG, HttpProtocol
@@ -26,8 +26,8 @@ from backstay.server.listening.listeners import Listener, Serves, TlsFiles
 from backstay.server.listening.ports import SocketFile, bind
 from backstay.server.native.inbox import FIRST_NUMBER, WireInbox
 from backstay.server.native.notices import NoticeHandler
-from backstay.server.native.traffic import WireTraffic
 from backstay.server.shutdown import Shutdown, WaitFor
+from backstay.telemetry.durations import Durations
 
 if TYPE_CHECKING:
     from backstay.native import extension
@@ -190,3 +190,36 @@ def _options(calls: CallOptions) -> dict[str, object]:
         "handling_bounds": HANDLING_BOUNDS if calls.extensive_metrics else (),
         "first_number": FIRST_NUMBER,
     }
+
+
+# --- call counters ---
+#
+# Adds the counts of the native wire to `Traffic` when they are read.
+
+
+class WireTraffic(Traffic):
+    """`Traffic` for the native transport."""
+
+    def __init__(self, wire: extension.Wire, journal: Journal) -> None:
+        super().__init__()
+        self._wire = wire
+        self._journal = journal
+
+    def update(self) -> None:
+        for op, started, received, sent, ended, handling, seconds, held, held_seconds in self._wire.take_counts():
+            self.started[op] += started
+            self.received[op] += received
+            self.sent[op] += sent
+            for status, number in enumerate(ended):
+                if number:
+                    self.ended[op, status] += number
+            if handling:
+                durations = self.handling.setdefault(op, Durations(HANDLING_BOUNDS))
+                durations.add(handling, seconds)
+            if self._journal.gate is not None and any(held):
+                self._journal.waited(op, held, held_seconds)
+        received_bytes, sent_bytes = self._wire.take_bytes()
+        self.received_bytes += received_bytes
+        self.sent_bytes += sent_bytes
+        for streams, version, calls in self._wire.take_versions():
+            self.by_version["stream" if streams else "unary", version] += calls

@@ -19,8 +19,8 @@ from backstay.formats.sealing_note import decode_sealing_note
 from backstay.server.handler import StoreHandler
 from backstay.server.running.checkpointing import Checkpointing
 from backstay.store.durable import DurableStore
+from backstay.store.durable.opening import check_keys
 from backstay.store.durable.resealing import NOTHING, both_keys, is_sealed
-from backstay.store.durable.unlocking import check_keys
 from backstay.store.sealing import Sealing
 from backstay.telemetry.log import fields
 

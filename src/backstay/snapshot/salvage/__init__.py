@@ -6,7 +6,7 @@ pages        reads records from all readable pages, whether or not the tree refe
 overwritten  detects large values that are partly overwritten
 writes       lists the keys that an entry of the log may write
 replay       applies the log as a server would
-log_revisions  finds the revisions of writes in the log, to recover lost records (`log_records`)
+log_revisions  finds the revisions of writes in the log, to recover lost records (`log_revisions`)
 from_log     decides how a salvage uses the log
 missing      lists lost records, by key or by revision
 salvage      holds the result

@@ -22,9 +22,8 @@ from backstay.findings import Finding
 from backstay.formats.hashkv import HashKV
 from backstay.quick_dataclass import dataclass
 from backstay.snapshot.save.members import Comparison, HashSource
-from backstay.snapshot.save.replacing import refuse_newer
 from backstay.snapshot.save.stream import Received, receive
-from backstay.snapshot.save.target import check_target
+from backstay.snapshot.save.target import check_target, refuse_newer
 from backstay.snapshot.save.verify import SaveProof, prove
 from backstay.snapshot.status import Status, status_of
 from backstay.snapshot.verify import Check, Level

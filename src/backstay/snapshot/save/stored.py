@@ -13,8 +13,7 @@ from backstay.durable import Disk, durable_file, translated
 from backstay.snapshot import restore as restoring
 from backstay.snapshot.canonical import SnapshotFile, build_canonical
 from backstay.snapshot.opened import Unpacking
-from backstay.snapshot.save.replacing import refuse_newer
-from backstay.snapshot.save.target import check_target
+from backstay.snapshot.save.target import check_target, refuse_newer
 from backstay.telemetry import Progress
 
 

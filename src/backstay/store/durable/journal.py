@@ -22,12 +22,12 @@ from backstay.durable import target_error
 from backstay.errors import BackstayError
 from backstay.formats.raft import HardState
 from backstay.formats.wal import SEGMENT_SIZE, LogEnd, Metadata, SegmentName, SnapshotRecord
-from backstay.formats.wal.layout import parse_segment_name
+from backstay.formats.wal.layout import encode_metadata, encode_snapshot, parse_segment_name
 from backstay.store.durable.disk import StoreDisk
 from backstay.store.durable.locking import DirectoryLocks
-from backstay.store.durable.log_writer import Done, LogStart, LogTimings, LogWriter, PythonLogWriter
-from backstay.store.durable.native_log_writer import NativeLogWriter
+from backstay.store.durable.log_writer import BOUNDS, Done, Explain, LogStart, LogTimings, LogWriter, PythonLogWriter
 from backstay.store.durable.segments import Segments
+from backstay.telemetry.durations import Durations
 
 
 @dataclass(frozen=True, slots=True)
@@ -141,3 +141,60 @@ def _explain(segments: Segments, problem: Exception) -> BackstayError:
 
 def _stopped(where: str, why: str) -> BackstayError:
     return errors.JOURNAL_STOPPED.error("the store can no longer write to its log", where=where, why=why)
+
+
+# --- the native writer ---
+#
+# Makes the log writer of the Rust extension (`native/src/journal`) available as a `LogWriter`.
+
+
+class NativeLogWriter:
+    """Encodes, writes and syncs without Python's global lock. In tests, it calls the test's `StoreDisk` for every operation."""
+
+    def __init__(self, segments: Segments, start: LogStart, explain: Explain) -> None:
+        term, vote, commit = start.hard_state
+        self._log = native.extension.LogWriter(
+            segments,
+            explain,
+            BOUNDS,
+            offset=start.offset,
+            checksum=start.checksum,
+            metadata=encode_metadata(start.metadata),
+            term=term,
+            vote=vote,
+            commit=commit,
+            last_index=start.last_index,
+            segment_size=start.segment_size,
+        )
+        self.gate = self._log.gate
+
+    @property
+    def failure(self) -> BackstayError | None:
+        return self._log.failure
+
+    @property
+    def last_index(self) -> int:
+        return self._log.last_index
+
+    @property
+    def timings(self) -> LogTimings:
+        written, *histograms = self._log.timings
+        writes, syncs = (Durations(BOUNDS), Durations(BOUNDS))
+        for durations, (counts, total) in zip((writes, syncs), histograms, strict=True):
+            durations.counts, durations.total = list(counts), total
+        return LogTimings(written, writes, syncs)
+
+    def submit(self, entries: Sequence[bytes], done: Done | None) -> int:
+        return self._log.submit(entries, done)
+
+    def note_snapshot(self, snapshot: SnapshotRecord) -> None:
+        self._log.note_snapshot(encode_snapshot(snapshot))
+
+    def begin_segment(self) -> None:
+        self._log.begin_segment()
+
+    def flush(self) -> None:
+        self._log.flush()
+
+    def close(self) -> None:
+        self._log.close()

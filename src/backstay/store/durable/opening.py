@@ -26,6 +26,7 @@ from backstay.findings import Finding, Severity
 from backstay.formats.bbolt import Database
 from backstay.formats.directory import DATABASE, FIRST_SEGMENT, MEMBER, SNAP, WAL
 from backstay.formats.raft import EntryType, HardState
+from backstay.formats.sealing_note import name_of
 from backstay.formats.wal import SEGMENT_SIZE, Log, Metadata, parse_segment_name
 from backstay.store.durable.disk import LocalStoreDisk, StoreDisk
 from backstay.store.durable.founding import Founder, empty_buckets, found_store, write_database
@@ -33,11 +34,11 @@ from backstay.store.durable.journal import Journal, JournalStart
 from backstay.store.durable.locking import DirectoryLocks
 from backstay.store.durable.log_writer import Done
 from backstay.store.durable.replay import consistent_index, open_base, read_segments, release_pages, replay, unmap
-from backstay.store.durable.unlocking import check_keys
 from backstay.store.loading import load_state
 from backstay.store.sealing import Sealing
 from backstay.store.state import StoreState
-from backstay.suggest import suggest
+from backstay.suggest import options, suggest
+from backstay.text.plural import plural
 from backstay.values import hex_id
 
 
@@ -294,3 +295,35 @@ def _cut_torn_tail(wal_dir: Path, log: Log, disk: StoreDisk) -> None:
         disk.sync(descriptor)
     finally:
         os.close(descriptor)
+
+
+# --- encryption keys ---
+#
+# Checks the keys of an encrypted store before anything in its directory changes.
+
+
+def check_keys(directory: Path, state: StoreState, sealing: Sealing | None, given_up: tuple[str, ...]) -> None:
+    """Raise `STORE_KEY_MISSING` if `sealing` lacks a key that the store needs. The keys in `given_up` may be missing."""
+    note = state.sealing_note
+    if note is None:
+        return
+    missing = note.probes if sealing is None else sealing.unopened(note)
+    names = [name for name in dict.fromkeys(map(name_of, missing)) if sealing is None or name not in given_up]
+    if not names:
+        if sealing is not None:
+            sealing.give_up(missing)
+        return
+    step = "add --encryption-config with the key file of this store"
+    if sealing is not None:
+        words = options("--without-key", names)
+        step = (
+            f"put the key back into the file; or, if the key is lost for good, add{words} to start without these values"
+        )
+    raise errors.STORE_KEY_MISSING.error(
+        f"values in `{directory}` are encrypted with the {plural(len(names), 'key')} {' and '.join(names)}",
+        where=str(directory),
+        why="no --encryption-config is given"
+        if sealing is None
+        else "the keys in the file of --encryption-config cannot decrypt these values",
+        next_step=step,
+    )

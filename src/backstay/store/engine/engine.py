@@ -11,6 +11,7 @@ A refused request changes nothing and has no log entry.
 
 from __future__ import annotations
 
+import base64
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from random import Random
@@ -29,7 +30,6 @@ from backstay.store.answers import LeaseAnswer, RangeAnswer, TxnAnswer
 from backstay.store.apply import apply_request, cluster
 from backstay.store.apply.permissions import Login, check_permission
 from backstay.store.apply.transactions import run_txn
-from backstay.store.engine.completing import completed
 from backstay.store.engine.log_entries import LogEntries, encode_update
 from backstay.store.engine.options import EngineOptions, Outcome
 from backstay.store.engine.rights import check_attached, check_rights, require_administrator, require_identity
@@ -43,7 +43,7 @@ from backstay.store.repeated_lists import RepeatedLists
 from backstay.store.state import StoreState
 from backstay.store.tokens import NoTokens, PasswordHashes, TokenProvider
 from backstay.store.watching import Created, WatchHub, WatchSpec, WatchStream
-from backstay.store.watching.joining import Delivery
+from backstay.store.watching.hub import Delivery
 from backstay.store.writing import WriteBatch
 from backstay.values import LeaseId, Revision
 
@@ -398,3 +398,23 @@ class Engine:
             self.tokens.forget_user(body.name)
         elif isinstance(body, requests.AuthDisable):
             self.tokens.forget_all()
+
+
+# --- lease ids and password hashes ---
+#
+# Completes a request before it is applied and logged: adds the id of a new lease, and the hash of a password.
+
+
+def completed(body: Message, state: StoreState, random: Random, passwords: PasswordHashes | None) -> Message:
+    """`body` with an unused lease id if it has none, and with a hash instead of a plain password."""
+    if isinstance(body, requests.LeaseGrant) and not body.id:
+        lease = 0
+        while not lease or lease in state.leases.granted:
+            lease = random.getrandbits(63)
+        return replace(body, id=lease)
+    if isinstance(body, requests.UserAdd | requests.UserChangePassword) and not body.hashed_password:
+        no_password = isinstance(body, requests.UserAdd) and body.options is not None and body.options.no_password
+        if not no_password and passwords is not None:
+            hashed = base64.b64encode(passwords.hash(body.password)).decode()
+            return replace(body, password="", hashed_password=hashed)
+    return body

@@ -13,19 +13,19 @@ A revision is never split into two batches, and never sent twice to a watcher.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from itertools import chain, islice
+from typing import NamedTuple
 
 from backstay.errors import FormatError
 from backstay.formats.mvcc import KeyValue, Record, RevisionKey
 from backstay.store.key_index import MAIN_SHIFT, unpack
+from backstay.store.ranges import KeyRange
 from backstay.store.refusals import Refused
 from backstay.store.state import StoreState
 from backstay.store.watching.events import Created, WatchBatch, WatchEvent, WatchSpec
-from backstay.store.watching.history import missed
-from backstay.store.watching.joining import Delivery, Put, joined_puts
 from backstay.store.watching.streams import Watcher, WatchStream
-from backstay.store.watching.watcher_index import WatcherIndex
+from backstay.store.watching.watcher_index import RangeWatchers, WatcherIndex
 from backstay.values import Revision
 
 REVISIONS_PER_BATCH = 1_000
@@ -323,3 +323,112 @@ class WatchHub:
 
 def _as_stored(item: KeyValue) -> KeyValue:
     return item
+
+
+# --- missed events ---
+#
+# Finds the events that a watcher has missed, for the hub.
+#
+#     few keys in the range         read the history of each key in the index
+#     many keys                     read all records since the watcher's revision, in order
+#
+# Each call stops after a few thousand keys or records, so that the store can serve other calls in between.
+
+
+MOST_LOOKED_AT = 5_000
+"""Keys or records to read in one call, which takes a few milliseconds."""
+
+
+class Missed(NamedTuple):
+    """The records of a range in order, as (packed revision, key). They are complete up to revision `until`."""
+
+    records: list[tuple[int, bytes]]
+    until: int
+
+
+def missed(state: StoreState, within: KeyRange, first: int) -> Missed:
+    """The next records inside `within`, from revision `first` on. `first` must not be compacted. Raises `FormatError`."""
+    newest, compacted = state.revision, state.compact_revision
+    found = state.index.between(within, first, newest, min(newest - first + 1, MOST_LOOKED_AT))
+    if found is not None:
+        return Missed(found, newest)
+    found = []
+    main = first - 1
+    for looked_at, (packed, key) in enumerate(state.records_since(first)):
+        before, main = main, packed >> MAIN_SHIFT
+        if main > newest:  # the state is a view of an older revision
+            break
+        if looked_at >= MOST_LOOKED_AT and main != before:
+            return Missed(found, before)
+        # A compaction keeps only one record per key. If a transaction wrote a key twice at the compact revision, the first is gone.
+        if within.holds(key) and (main > compacted or state.index.has(key, packed)):
+            found.append((packed, key))
+    return Missed(found, newest)
+
+
+# --- batches of events ---
+#
+# Joins the events of consecutive revisions into one batch, because a message costs more than an event.
+#
+# So a message may contain several revisions. etcd also sends such messages, to watchers that are behind.
+
+
+JOINED_BYTES = 256 << 10
+"""Joined events have at most this many bytes of keys and values, because some clients accept no more than 4 MiB in a message."""
+
+Delivery = tuple[Sequence[Watcher], WatchBatch]
+"""The watchers that get a batch, and the batch."""
+Put = tuple[KeyValue, KeyValue | None]
+"""The only record of a revision, and the previous record of its key."""
+
+
+def joined_puts(puts: Sequence[Put], index: WatcherIndex) -> Iterator[tuple[list[RangeWatchers], list[Put]]]:
+    """Group consecutive puts whose keys have the same watchers. Puts without watchers are left out."""
+    ranges: list[RangeWatchers] = []
+    group: list[Put] = []
+    size = 0
+    for put in puts:
+        matching = index.matching(put[0].key)
+        if not matching:
+            continue
+        added = _size(*put)
+        size += added
+        if matching != ranges or size > JOINED_BYTES:
+            if group:
+                yield ranges, group
+            ranges, group, size = matching, [], added
+        group.append(put)
+    if group:
+        yield ranges, group
+
+
+def joined(deliveries: Sequence[Delivery]) -> Sequence[Delivery]:
+    """Join consecutive batches for the same watchers. Batches without events stay alone."""
+    if len(deliveries) < 2:
+        return deliveries
+    groups: list[tuple[Sequence[Watcher], list[WatchBatch]]] = []
+    size = 0
+    for watchers, batch in deliveries:
+        added = sum(_size(event.item, event.previous) for event in batch.events)
+        size += added
+        if groups and size <= JOINED_BYTES and batch.events and _continues(*groups[-1], watchers):
+            groups[-1][1].append(batch)
+        else:
+            groups.append((watchers, [batch]))
+            size = added
+    return [(watchers, _one(batches)) for watchers, batches in groups]
+
+
+def _continues(earlier: Sequence[Watcher], batches: list[WatchBatch], watchers: Sequence[Watcher]) -> bool:
+    return bool(batches[-1].events) and (earlier is watchers or earlier == watchers)
+
+
+def _one(batches: list[WatchBatch]) -> WatchBatch:
+    if len(batches) == 1:
+        return batches[0]
+    return WatchBatch(batches[-1].revision, tuple(event for batch in batches for event in batch.events))
+
+
+def _size(item: KeyValue, previous: KeyValue | None) -> int:
+    size = len(item.key) + len(item.value)
+    return size if previous is None else size + len(previous.key) + len(previous.value)

@@ -9,7 +9,7 @@ import pytest
 from backstay.formats.mvcc import KeyValue
 from backstay.formats.requests import DeleteRange, Put
 from backstay.store.watching import WatchBatch, Watcher, WatchEvent, WatchSpec, WatchStream
-from backstay.store.watching.joining import JOINED_BYTES, Delivery, joined
+from backstay.store.watching.hub import JOINED_BYTES, Delivery, joined
 from backstay.values import Revision
 from tests.unit.store.engine.engines import engine, run
 

@@ -10,7 +10,7 @@ from backstay.formats.mvcc import KeyValue
 from backstay.formats.requests import Compaction, DeleteRange, LeaseGrant, LeaseRevoke, Operation, Put, Txn
 from backstay.store import refusals
 from backstay.store.engine import Engine
-from backstay.store.watching import WatchBatch, WatchEvent, WatchSpec, history
+from backstay.store.watching import WatchBatch, WatchEvent, WatchSpec, hub
 from backstay.values import Revision
 from tests.unit.store.engine.engines import HandClock, engine, run
 
@@ -175,7 +175,7 @@ def test_history_is_the_same_by_revision_and_by_key(monkeypatch: pytest.MonkeyPa
         run(store, Put(b"%d" % chance.randrange(40), b"v"))
 
     def seen(most: int, spec: WatchSpec) -> list[WatchEvent]:
-        monkeypatch.setattr(history, "MOST_LOOKED_AT", most)
+        monkeypatch.setattr(hub, "MOST_LOOKED_AT", most)
         stream = store.hub.open_stream()
         store.watch(stream, spec)
         events: list[WatchEvent] = []

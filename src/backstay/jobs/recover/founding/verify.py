@@ -19,8 +19,7 @@ from backstay.durable import Disk, translated
 from backstay.errors import BackstayError
 from backstay.etcd.client import Client
 from backstay.etcd.connection import ConnectionOptions
-from backstay.jobs.answers import ServerAnswer, ask
-from backstay.jobs.counting import count_by_resource
+from backstay.jobs.answers import ServerAnswer, ask, count_by_resource
 from backstay.jobs.recover.founding.plan import RecoverPlan
 from backstay.jobs.recover.host.exchange import remove_tree
 from backstay.jobs.recover.host.plan import HostPlan
