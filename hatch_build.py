@@ -1,7 +1,7 @@
 """hatchling's build hook: adds the man pages, and compiles `native/` into the package as `backstay._native`, where cargo is there.
 
 Whatever goes wrong is a note, never a failed installation: without the extension everything runs on the Python twins.
-The package then says why in `native_absent.txt`, which `backstay.native` reads. `BACKSTAY_NATIVE=0` leaves it out.
+The package then says why in `native_absent.txt`, which `backstay.runtime.native` reads. `BACKSTAY_NATIVE=0` leaves it out.
 
 An editable installation gets the files into the source tree, where git ignores them. With `BACKSTAY_NATIVE_CACHE=DIRECTORY`
 several trees share what was compiled: other people's crates, and the library itself where the sources are the same.

@@ -16,7 +16,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from backstay.etcd import Client, ConnectionOptions
-from backstay.etcd.messages.operations import Operation
+from backstay.etcd.messages.transactions import Operation
 from backstay.repository.archive.batches import open_batch
 from bench.measure import BenchFailed, memory, run
 from tests.support import peers

@@ -14,8 +14,8 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from backstay.blobs.local import LocalStore
-from backstay.crypto.sealing import ObjectClass
-from backstay.repository import names
+from backstay.crypto.object_encryption import ObjectClass
+from backstay.repository import object_names
 from bench.busy import INTERVAL_SECONDS, PARTS, BusyCluster, Write
 from bench.places import Restic
 from tests.support.archiving import BatchWriter
@@ -87,7 +87,9 @@ def _apply(cluster: Cluster, write: Write) -> None:
 def _stored(place: SampleRepository) -> dict[str, int]:
     """The size of each run."""
     return {
-        blob.name: blob.size for blob in place.store.list(names.RUNS) if ObjectClass.COMPANIONS.label not in blob.name
+        blob.name: blob.size
+        for blob in place.store.list(object_names.RUNS)
+        if ObjectClass.COMPANIONS.label not in blob.name
     }
 
 

@@ -20,7 +20,7 @@ from backstay.etcd import Client, ConnectionOptions
 from backstay.formats import mvcc, schema
 from backstay.formats.bbolt import build
 from backstay.formats.mvcc import KeyValue, RevisionKey
-from backstay.values import Revision
+from backstay.text.values import Revision
 from bench.busy import BusyCluster, Write
 
 _MEMBER = 0x8E9E05C52164694D

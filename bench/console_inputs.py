@@ -9,7 +9,7 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 from backstay.blobs.local import LocalStore
-from backstay.repository.notes.facts import Fact, PointFact, put_fact
+from backstay.repository.notes.verification_results import Fact, PointFact, put_fact
 from bench import kubernetes_store
 from bench.places import Place as Repository
 from bench.stores import cache_directory

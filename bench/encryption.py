@@ -15,7 +15,7 @@ from itertools import product
 from pathlib import Path
 from statistics import median
 
-from backstay.store.sealing.key_file import new_key_file
+from backstay.store.encryption.key_file import new_key_file
 from backstay.testing import Certificates
 from bench import stores, surroundings
 from bench.document import put_section

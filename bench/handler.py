@@ -9,19 +9,19 @@ import random
 import time
 from collections.abc import Callable
 
-from backstay.clock import SystemClock
 from backstay.errors import BackstayError
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.formats import schema
 from backstay.formats.bbolt import build, open_database
 from backstay.formats.requests import Put, Range
+from backstay.runtime.clock import SystemClock
 from backstay.server.calls.contract import Call, CallId, Conn
 from backstay.server.calls.methods import Op
 from backstay.server.handler import ServedMember, Sizes, StoreHandler
-from backstay.server.handler.hosting import Snapshot
+from backstay.server.handler.host_interface import Snapshot
 from backstay.store.engine import Engine, EngineOptions
-from backstay.store.loading import load_state
-from backstay.values import ClusterId, MemberId
+from backstay.store.loader import load_state
+from backstay.text.values import ClusterId, MemberId
 
 KEYS = 100_000
 CALLS = 64

@@ -15,8 +15,8 @@ from datetime import timedelta
 from pathlib import Path
 
 from backstay.blobs.local import LocalStore
-from backstay.crypto.sealing import SALT_SIZE, ObjectClass
-from backstay.repository import names
+from backstay.crypto.object_encryption import SALT_SIZE, ObjectClass
+from backstay.repository import object_names
 from backstay.repository.lineage.commit import put_slots
 from backstay.repository.lineage.manifest import BACKUP, Manifest, RunReference, encode_manifest, seal_facts
 from backstay.repository.repository import sha256_text
@@ -96,7 +96,7 @@ def make(directory: Path, count: int) -> tuple[SampleRepository, str]:
 
 
 def _run(place: SampleRepository, lineage: str, kind: ObjectClass) -> RunReference:
-    name = names.run(lineage, kind, place.now, place.entropy(8), place.entropy(32).hex())
+    name = object_names.run(lineage, kind, place.now, place.entropy(8), place.entropy(32).hex())
     return RunReference(kind, name, 1000)
 
 

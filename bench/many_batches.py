@@ -22,8 +22,8 @@ from datetime import timedelta
 from pathlib import Path
 
 from backstay.blobs.local import LocalStore
-from backstay.crypto.sealing import SALT_SIZE, ObjectClass
-from backstay.repository import names
+from backstay.crypto.object_encryption import SALT_SIZE, ObjectClass
+from backstay.repository import object_names
 from backstay.repository.archive.batches import Batch, Sealing, open_batch, write_batch
 from backstay.repository.archive.history import Archived
 from backstay.repository.archive.notes import Notes
@@ -91,7 +91,7 @@ def _hour(
         is_link = links and not records and number < BATCHES_PER_HOUR - 1
         content = b"" if is_link else _sealed(records, notes, sealing, salt, place.spill)
         before = hashlib.sha256(content or salt).hexdigest()
-        dated = names.run(point.lineage, ObjectClass.LOG, time, salt, before)
+        dated = object_names.run(point.lineage, ObjectClass.LOG, time, salt, before)
         name = dated if is_dated else notes.batch_name(number + 1, before)
         if is_link:
             os.link(root / batches[-1].reader.name, root / name)

@@ -22,7 +22,7 @@ from typing import NamedTuple
 
 from backstay.etcd import Client, ConnectionOptions
 from backstay.formats.mvcc import KeyValue, Record, RevisionKey
-from backstay.values import Revision, after_prefix
+from backstay.text.values import Revision, after_prefix
 from bench import stores, surroundings
 from bench.server.sides import Served, Side, sides
 

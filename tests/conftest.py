@@ -15,8 +15,8 @@ from typing import Any
 import hypothesis
 import pytest
 
-from backstay import native
 from backstay.https import aws_credentials
+from backstay.runtime import native
 from tests.support import peers, sampling, serving
 from tests.support.etcd_process import EtcdProcess, StartEtcd
 from tests.support.etcd_server import BackstayServer

@@ -38,8 +38,8 @@ HOMES = {
     "backstay.etcd.services": "backstay.etcd.asynchronous",
     "backstay.etcd.transport.calls": "backstay.etcd.asynchronous.calls",
     "backstay.etcd.transport.connection": "backstay.etcd.asynchronous.connection",
-    "backstay.etcd.transport.dialing": "backstay.etcd.asynchronous.connection",
-    "threading": "backstay.etcd.asynchronous.waiting",
+    "backstay.etcd.transport.dialer": "backstay.etcd.asynchronous.connection",
+    "threading": "backstay.etcd.asynchronous.locks",
 }
 """The modules from which a twin imports instead."""
 WORDS = {

@@ -4,7 +4,7 @@
 * No file names a directory of the machine that it was written on; no lock names a registry.
 * Below `cli` nothing prints.
 * Nothing imports a test file: what tests share is in `tests/support`.
-* No f-string puts a value into a command that people copy: `backstay.suggest` quotes it.
+* No f-string puts a value into a command that people copy: `backstay.errors.suggest` quotes it.
 * A function, class or method of the product that nothing in the product names is refused: use it, or remove it.
 * No two modules of the product import each other, directly or through others, in Python or in Rust. An import inside a function or
   below `if TYPE_CHECKING` counts: it only hides the circle.
@@ -169,7 +169,7 @@ def check_commands(path: str, text: str, tree: ast.AST) -> Iterator[Breach]:
             shown = "".join(str(part.value) if isinstance(part, ast.Constant) else "\0" for part in node.values)
             is_allowed = any(ALLOWED_COMMAND in line for line in lines[node.lineno - 1 : node.end_lineno])
             if COMMAND_WITH_VALUE.search(shown) and not is_allowed:
-                yield Breach(path, node.lineno, "a command with a value: `backstay.suggest` quotes it")
+                yield Breach(path, node.lineno, "a command with a value: `backstay.errors.suggest` quotes it")
 
 
 def check_unnamed(root: Path, files: Sequence[str]) -> Iterator[Breach]:

@@ -25,7 +25,7 @@ from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 from pathlib import Path
 
-from backstay.cluster.etcd_program import EtcdProgram, cached_etcds, find_etcd
+from backstay.cluster.etcd_binary import EtcdProgram, cached_etcds, find_etcd
 from backstay.cluster.local import load_cluster
 from backstay.cluster.local.processes import find_member
 from backstay.errors import BackstayError

@@ -4,8 +4,8 @@ Run by a developer after a change of a `.proto` file; the result is committed. I
 
     python -m venv VENV && VENV/bin/pip install grpcio-tools && VENV/bin/python tools/generate_protobuf.py [--check]
 
-A module contains the description of its messages, from which `etcd/loading.py` makes their classes; a `.pyi` file has their types.
-`--check` writes nothing and exits with 1 when the committed code is not what the `.proto` files give.
+A module contains the description of its messages, from which `etcd/protobuf_loader.py` makes their classes; a `.pyi` file has their
+types. `--check` writes nothing and exits with 1 when the committed code is not what the `.proto` files give.
 
 Then run `python -m tools.request_classes`, which writes the requests of the log from these modules. The calls are a table of our
 own (`etcd/messages/methods.py`).
@@ -71,7 +71,7 @@ def module(source: str, needed: list[str], description: bytes) -> str:
         f'"""Generated from proto/{Path(source).name} by tools/generate_protobuf.py: do not edit."""',
         "",
         *(f"from backstay.etcd.pb import {name}  # its messages are used here" for name in needed),
-        "from backstay.etcd.loading import described",
+        "from backstay.etcd.protobuf_loader import described",
         "",
         "DESCRIPTOR, __getattr__ = described(",
         "    __name__,",

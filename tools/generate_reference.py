@@ -19,9 +19,9 @@ from pathlib import Path
 import click
 
 from backstay import errors
-from backstay.cli.groups import DEFAULT_SECTION
-from backstay.cli.learn.explain import Explanation, explanations
-from backstay.cli.main import NAME, build_root
+from backstay.cli.app import NAME, build_root
+from backstay.cli.command_groups import DEFAULT_SECTION
+from backstay.cli.commands.explain.command import Explanation, explanations
 from backstay.cli.options import shared as options
 
 DIRECTORY = Path("docs/reference")

@@ -59,7 +59,7 @@ from dataclasses import field
 from enum import IntEnum
 
 from backstay.formats.requests.codec import Field, FieldType, Message
-from backstay.quick_dataclass import dataclass
+from backstay.runtime.quick_dataclass import dataclass
 '''
 
 

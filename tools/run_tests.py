@@ -17,7 +17,7 @@ from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
-from backstay import native
+from backstay.runtime import native
 from tools.setup_environment import native_cache
 
 ROOT = Path(__file__).resolve().parent.parent

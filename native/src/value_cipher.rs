@@ -1,5 +1,5 @@
 //! Seals values with AES-GCM, in the format in which kube-apiserver stores them. The Python twin is
-//! `src/backstay/store/sealing/ciphers.py`, which also describes the bytes.
+//! `src/backstay/store/encryption/ciphers.py`, which also describes the bytes.
 
 use crate::key_value::KeyValue;
 use crate::protobuf::{int_field_length, varint_length, write_varint};

@@ -1,7 +1,7 @@
 """The entry point of the process: `backstay` and `python -m backstay` start here.
 
 It does everything that must happen before other imports, and turns signals into exceptions, so that every `with` and
-`finally` cleans up. Then it passes the arguments to `cli.main.run`, which determines the exit status.
+`finally` cleans up. Then it passes the arguments to `cli.app.run`, which determines the exit status.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ def main(before: Sequence[str] = ()) -> NoReturn:
 
         fence.enable(directory)
     try:
-        from backstay.cli.main import run
+        from backstay.cli.app import run
 
         _leave(run([*before, *sys.argv[1:]]))
     except KeyboardInterrupt:  # during the imports, or after the command has ended

@@ -1,4 +1,4 @@
-# The types of the Rust extension, which is built from `native/src/python/`. Only `backstay.native` imports it.
+# The types of the Rust extension, which is built from `native/src/python/`. Only `backstay.runtime.native` imports it.
 
 from array import array
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -10,7 +10,7 @@ from backstay.formats.hashkv import Span
 from backstay.formats.mvcc import KeyValue
 from backstay.server.calls.contract import Call, Reply
 from backstay.server.calls.methods import Op
-from backstay.store.watching import WatchEvent
+from backstay.store.watch import WatchEvent
 
 Classified = tuple[bytes, list[bytes], bool, str, str]
 

@@ -17,17 +17,17 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple, TypeVar
 
-from backstay.assembly.connection_settings import resolve
-from backstay.assembly.decryption import decryption_of
-from backstay.assembly.repositories import Access
-from backstay.assembly.sources import NO_CACHE, Sources
-from backstay.closing import Closing
 from backstay.kube.objects import Choice, Objects, Settings, open_objects
 from backstay.kube.release import Release
 from backstay.kube.values import Head, JsonObject, KubernetesObject
+from backstay.resolve.connection_options import resolve
+from backstay.resolve.decryption_keys import decryption_of
+from backstay.resolve.repositories import Access
+from backstay.resolve.sources import NO_CACHE, Sources
+from backstay.runtime.closeable import Closing
 from backstay.sources import Selection, key_bytes, key_text
 from backstay.telemetry import SilentReporter
-from backstay.values import Revision
+from backstay.text.values import Revision
 
 if TYPE_CHECKING:
     from backstay.kube.compare import ObjectChange

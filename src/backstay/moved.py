@@ -1,7 +1,7 @@
 """Public names that have moved to another module. Importing them from the old module still works, with a warning.
 
-`MOVED` lists all of them. If the old package no longer exists, `_Vacated` provides it. If it still exists, it contains
-`__getattr__ = names_of(__name__)`.
+`MOVED` lists single names, and `RENAMED` whole packages. If the old package no longer exists, `_Vacated` provides it. If it still
+exists, it contains `__getattr__ = names_of(__name__)`.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ MOVED: Mapping[str, Mapping[str, str]] = {
         "CallOptions": "backstay.server.calls.options.CallOptions",
         "GrpcTransport": "backstay.server.grpcio.transport.GrpcTransport",
         "Identity": "backstay.server.identity.MemberIdentity",
-        "Listener": "backstay.server.listening.listeners.Listener",
+        "Listener": "backstay.server.listeners.listener.Listener",
         "TransportOptions": "backstay.server.store_server.ServerOptions",
     },
     "backstay.server.native": {"NativeDoors": "backstay.server.native.frontend.NativeFrontend"},
@@ -27,27 +27,47 @@ MOVED: Mapping[str, Mapping[str, str]] = {
         "KeepaliveSettings": "backstay.server.calls.options.CallOptions",
         "Kind": "backstay.server.settings.FlagType",
     },
-    "backstay.sources": {"open_source": "backstay.assembly.released.open_source"},
-    "backstay.sources.repository": {"open_location": "backstay.assembly.released.open_location"},
+    "backstay.sources": {"open_source": "backstay.resolve.deprecated.open_source"},
+    "backstay.sources.repository": {"open_location": "backstay.resolve.deprecated.open_location"},
     "backstay.sources.objects": {
         name: f"backstay.kube.objects.{name}" for name in ("Choice", "Objects", "Past", "Settings", "open_objects")
     },
 }
 """For each old package: the names that it had, and the present place of each name."""
-GONE = frozenset({"backstay.sources.objects"})
-"""The packages in the table that no longer exist."""
+RENAMED: Mapping[str, str] = {
+    "backstay.cluster.host": "backstay.host",
+    "backstay.etcd.discovery": "backstay.host.discovery",
+    "backstay.jobs.recover": "backstay.recover",
+    "backstay.jobs.recover.join": "backstay.recover.join",
+    "backstay.kube.exporting": "backstay.kube.export",
+    "backstay.kube.printing.jsonpath": "backstay.kube.printers.jsonpath",
+    "backstay.store.leasing": "backstay.store.lessor",
+    "backstay.store.sealing": "backstay.store.encryption",
+    "backstay.store.watching": "backstay.store.watch",
+    # A server that was started before an upgrade passes these two to the process that builds its checkpoints.
+    "backstay.kube.encryption.sealing": "backstay.kube.encryption.store_encryption",
+    "backstay.store.sealing.key_file": "backstay.store.encryption.key_file",
+}
+"""For each old package or module: the one that has all its names now."""
+GONE = frozenset({*RENAMED, "backstay.jobs", "backstay.kube.printing", "backstay.sources.objects"})
+"""The packages in the tables that no longer exist, and their parents that no longer exist."""
 
 
 def names_of(package: str) -> Callable[[str], Any]:
     """A `__getattr__` for a module from which names have moved."""
 
     def moved(name: str) -> Any:
-        now = MOVED[package].get(name)
+        now = MOVED.get(package, {}).get(name)
+        if package in RENAMED and name == "__all__":
+            return getattr(importlib.import_module(RENAMED[package]), name)
+        if package in RENAMED and not name.startswith("_") and f"{package}.{name}" not in GONE:
+            now = f"{RENAMED[package]}.{name}"
         if now is None:
             raise AttributeError(f"module {package!r} has no attribute {name!r}")
-        warnings.warn(f"{package}.{name} has moved: use {now}", DeprecationWarning, stacklevel=2)
         home, _, name_now = now.rpartition(".")
-        return getattr(importlib.import_module(home), name_now)
+        found = getattr(importlib.import_module(home), name_now)
+        warnings.warn(f"{package}.{name} has moved: use {now}", DeprecationWarning, stacklevel=2)
+        return found
 
     return moved
 
@@ -61,7 +81,7 @@ class _Vacated:
     def find_spec(  # used by: import
         self, name: str, path: Sequence[str] | None = None, target: ModuleType | None = None
     ) -> ModuleSpec | None:
-        return ModuleSpec(name, self) if name in GONE else None  # type: ignore[arg-type] # needs no base class
+        return ModuleSpec(name, self, is_package=True) if name in GONE else None  # type: ignore[arg-type] # needs no base class
 
     def create_module(self, spec: ModuleSpec) -> None:  # used by: import
         """Use the default module type."""

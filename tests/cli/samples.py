@@ -5,17 +5,12 @@ from __future__ import annotations
 import click
 
 from backstay import errors
-from backstay.assembly.connection_settings import ConnectionSettings
-from backstay.cli.call import Call, own_command
-from backstay.cli.commands import CommandRow, Section
-from backstay.cli.groups import etcd_command
-from backstay.cli.main import build_root
-from backstay.cli.options.shared import (
-    EtcdFormat,
-    connection_options,
-    etcd_output_option,
-    switch_option,
-)
+from backstay.cli.app import build_root
+from backstay.cli.command_groups import etcd_command
+from backstay.cli.command_table import CommandRow, Section
+from backstay.cli.context import Call, own_command
+from backstay.cli.options.shared import EtcdFormat, connection_options, etcd_output_option, switch_option
+from backstay.resolve.connection_options import ConnectionSettings
 
 SUMMARIES = {"snapshot": "Save, check and restore snapshots"}
 TABLE = (

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from backstay import open_source
-from backstay.cli.main import run
+from backstay.cli.app import run
 from backstay.formats import wal
 from backstay.formats.raft import EntryType, LogEntry
 from backstay.formats.requests import Put, Request, encode_request

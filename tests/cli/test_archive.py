@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from backstay.cli.main import run
+from backstay.cli.app import run
 from tests.support.archiving import BatchWriter, local_place
 from tests.support.backing_up import small_history
 

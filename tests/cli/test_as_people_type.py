@@ -13,10 +13,10 @@ import pytest
 
 import backstay
 from backstay import errors
-from backstay.cli.failure import wants_json
+from backstay.cli.app import run
+from backstay.cli.error_handler import wants_json
 from backstay.cli.hints import remarks
-from backstay.cli.main import run
-from backstay.cli.options.zones import utc_remark
+from backstay.cli.options.time_zone import utc_remark
 from backstay.testing import Etcd
 from tests.docs.shop_scenes import shop
 

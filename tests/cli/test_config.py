@@ -11,8 +11,8 @@ from typing import Any
 import pytest
 import yaml
 
-from backstay.cli.main import run
-from backstay.config.search import find
+from backstay.cli.app import run
+from backstay.config.search_path import find
 
 TEXT = """\
 [repositories.near]

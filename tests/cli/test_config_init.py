@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from backstay.cli.main import run
+from backstay.cli.app import run
 from backstay.testing import Etcd
 from tests.support.terminal import on_a_terminal
 

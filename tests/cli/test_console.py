@@ -123,12 +123,12 @@ def endpoint() -> Iterator[str]:
 
 def test_a_directory_of_configurations_gives_one_line_for_each_cluster(tmp_path: Path, endpoint: str) -> None:
     """The worst cluster comes first, on the first page and in the output of `status`."""
-    from backstay.assembly.connection_settings import resolve
-    from backstay.assembly.repositories import Access
-    from backstay.assembly.sources import NO_CACHE, Sources
-    from backstay.cli.reporting import Reporting
-    from backstay.cli.sites import made_site
+    from backstay.cli.commands.console.site import made_site
+    from backstay.cli.output.reporter import Reporting
     from backstay.kube.objects import Settings
+    from backstay.resolve.connection_options import resolve
+    from backstay.resolve.repositories import Access
+    from backstay.resolve.sources import NO_CACHE, Sources
 
     (tmp_path / "clusters").mkdir()
     for name, hours in (("fresh", 0.1), ("stale", 90)):

@@ -17,10 +17,10 @@ from pathlib import Path
 
 import pytest
 
+from backstay.agent.destination import CopyState, Verified
+from backstay.agent.status import CopyStatus, judge
 from backstay.console import server
-from backstay.jobs.automation.copy import CopyState, Verified
-from backstay.jobs.automation.status import CopyStatus, judge
-from backstay.policy.copies import CopyStorage
+from backstay.policy.three_two_one import CopyStorage
 from tests.support.backing_up import Cluster
 from tests.support.browser import PROGRAM, Browser, Page
 from tests.support.console_pages import values_of_secrets

@@ -11,10 +11,10 @@ from collections.abc import Callable, Iterator
 import pytest
 import yaml
 
-from backstay.cli.ctl import checks
-from backstay.cli.ctl.table import TABLE
-from backstay.cli.groups import load
-from backstay.cli.main import run
+from backstay.cli.app import run
+from backstay.cli.command_groups import load
+from backstay.cli.commands.ctl import check
+from backstay.cli.commands.ctl.command_table import TABLE
 from backstay.testing import Etcd
 from tests.support.etcd_process import free_ports
 
@@ -169,7 +169,7 @@ def test_flags_stand_before_and_behind_and_beat_variables(ctl: Ctl) -> None:
 
 def test_a_range_waits_before_it_is_deleted(ctl: Ctl, monkeypatch: pytest.MonkeyPatch) -> None:
     waited: list[float] = []
-    monkeypatch.setattr("backstay.cli.ctl.keys.time.sleep", waited.append)
+    monkeypatch.setattr("backstay.cli.commands.ctl.kv.time.sleep", waited.append)
     status, out, err = ctl("del", "r/a", "r/b")
     assert (status, out, waited) == (0, "0\n", [2.0])
     assert err.startswith('Warning: Keys between "r/a" and "r/b" will be deleted.')
@@ -180,10 +180,10 @@ def test_no_password_is_prompted_for_without_a_terminal(ctl: Ctl) -> None:
 
 
 def test_the_checks_report_their_results_and_leave_no_keys(ctl: Ctl, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(checks, "_SECONDS", 0.5)
-    monkeypatch.setitem(checks._PERF, "s", checks._Size(3, 40))
-    monkeypatch.setitem(checks._PERF, "m", checks._Size(3, 1_000_000))
-    monkeypatch.setitem(checks._SCALE, "s", checks._Size(3, 30))
+    monkeypatch.setattr(check, "_SECONDS", 0.5)
+    monkeypatch.setitem(check._PERF, "s", check._Size(3, 40))
+    monkeypatch.setitem(check._PERF, "m", check._Size(3, 1_000_000))
+    monkeypatch.setitem(check._SCALE, "s", check._Size(3, 30))
     _, out, _ = ctl("check", "perf", "--auto-compact", "--auto-defrag")
     assert re.search(
         r"Compacted with revision \d+\nDefragmenting .*\nDefragmented .*\n.*Throughput .* \d+ writes/s", out

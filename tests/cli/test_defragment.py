@@ -9,11 +9,11 @@ from typing import Any
 import pytest
 
 from backstay import connect, errors
-from backstay.cli.main import run
-from backstay.clock import SystemClock
+from backstay.cli.app import run
+from backstay.defragment import online
 from backstay.errors import BackstayError
-from backstay.etcd.connection import ConnectionOptions
-from backstay.jobs.defragment import members
+from backstay.etcd.connection_options import ConnectionOptions
+from backstay.runtime.clock import SystemClock
 from backstay.snapshot.hash import hash_kv_of
 from backstay.snapshot.opened import open_file
 from tests.support.etcd_process import EtcdCluster
@@ -48,11 +48,11 @@ def test_a_cluster_out_of_space_takes_writes_again_and_none_is_touched_while_one
             assert done["alarms_disarmed"] > 0
             etcd.put("large", VALUE)
         options, clock = ConnectionOptions.of([cluster.members["one"].endpoint]), SystemClock()
-        round_of_three = members.plan_round(options, clock)
+        round_of_three = online.plan_round(options, clock)
         cluster.members["two"].stop()
-        monkeypatch.setattr(members, "CATCHING_UP_SECONDS", 0.0)
+        monkeypatch.setattr(online, "CATCHING_UP_SECONDS", 0.0)
         with pytest.raises(BackstayError) as refused:  # it died while the first one was defragmented
-            members.take_turn(options, round_of_three, round_of_three.turns[1], clock)
+            online.take_turn(options, round_of_three, round_of_three.turns[1], clock)
         assert refused.value.kind is errors.DEFRAGMENT_REFUSED
         running = f"--endpoints={cluster.members['one'].endpoint}"
         assert run(["defragment", running], {}) == errors.DEFRAGMENT_REFUSED.exit_status

@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from backstay.cli.main import run
-from backstay.cluster.host import systemd
+from backstay.cli.app import run
+from backstay.host import systemd
 from backstay.testing import Etcd
 from tests.support.unit_runner import UnitRunner
 

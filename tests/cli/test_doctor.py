@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from backstay.cli.main import run
+from backstay.cli.app import run
 from backstay.formats import schema
 from backstay.formats.bbolt import build
 from backstay.formats.mvcc import KeyValue, Record, RevisionKey, encode_record

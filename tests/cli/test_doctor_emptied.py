@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from backstay.cli.main import run
+from backstay.cli.app import run
 from backstay.testing import Etcd
 from tests.support.emptied_disk import authority_of, kubernetes_backup
 from tests.support.host_layouts import pod

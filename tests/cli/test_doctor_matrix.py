@@ -17,13 +17,13 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 
 from backstay import errors
-from backstay.clock import SystemClock
-from backstay.doctor import checks, live
+from backstay.doctor import checks, live_members
 from backstay.doctor.check import run_checks
 from backstay.doctor.diagnosis import Diagnosis, diagnose
 from backstay.doctor.gather import Search, gather
-from backstay.etcd.connection import ConnectionOptions
-from backstay.etcd.discovery import discover
+from backstay.etcd.connection_options import ConnectionOptions
+from backstay.host.discovery import discover
+from backstay.runtime.clock import SystemClock
 from backstay.testing import Certificates, Etcd
 from tests.support import golden
 from tests.support.broken_directories import put_back_older_database
@@ -87,11 +87,13 @@ def host_of(layout: str, store: Store, tmp_path: Path, *, serves: bool = True, p
     return host
 
 
-def diagnosed(host: HostOfFiles, monkeypatch: pytest.MonkeyPatch, answers: live.LiveFacts | None = None) -> Diagnosis:
+def diagnosed(
+    host: HostOfFiles, monkeypatch: pytest.MonkeyPatch, answers: live_members.LiveFacts | None = None
+) -> Diagnosis:
     """What doctor says. `answers` stand for members that no single process can play."""
     monkeypatch.setattr("backstay.doctor.api_server.readiness", lambda port, address: 200 if answers is None else 500)
     if answers is not None:
-        monkeypatch.setattr(live, "ask", lambda options, clock: answers)
+        monkeypatch.setattr(live_members, "ask", lambda options, clock: answers)
     discovery = discover(host.root)
     chosen = discovery.chosen
     options = ConnectionOptions.of(chosen.client_urls[:1], chosen.credentials) if chosen is not None else None
@@ -217,10 +219,10 @@ def test_without_a_quorum_the_others_come_first(
     options = ConnectionOptions.of([f"https://127.0.0.1:{store.port}", "https://10.0.0.2:2379"])
     chosen = discover(host.root).chosen
     assert chosen is not None
-    (own,) = live.ask(ConnectionOptions.of(chosen.client_urls[:1], chosen.credentials), SystemClock()).healths
+    (own,) = live_members.ask(ConnectionOptions.of(chosen.client_urls[:1], chosen.credentials), SystemClock()).healths
     late = errors.DEADLINE_EXCEEDED.error("no answer in time")
-    silent = live.EndpointHealth(options.endpoints[1], problem=errors.ENDPOINT_UNREACHABLE.error("no answer"))
-    answers = live.LiveFacts((replace(own, problem=late), silent))
+    silent = live_members.EndpointHealth(options.endpoints[1], problem=errors.ENDPOINT_UNREACHABLE.error("no answer"))
+    answers = live_members.LiveFacts((replace(own, problem=late), silent))
     said = diagnosed(host, monkeypatch, answers)
     assert said.cause == "quorum-lost"
     assert said.next_command.startswith("ssh 10.0.0.2 sudo backstay doctor")

@@ -11,9 +11,9 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
-from backstay.cli.main import run
-from backstay.formats.sealing_note import name_of
-from backstay.store.sealing.key_file import read_key_file
+from backstay.cli.app import run
+from backstay.formats.encryption_metadata import name_of
+from backstay.store.encryption.key_file import read_key_file
 from backstay.testing import Etcd
 from tests.support.encrypting import CHANGED, MARKER, hearing_hangups, plain_values, until_logged
 from tests.support.kms_plugin import running_plugin

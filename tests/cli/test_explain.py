@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
-from backstay.cli.finding_modules import FINDING_MODULES
-from backstay.cli.learn.explain import explanations
-from backstay.cli.main import run
+from backstay.cli.app import run
+from backstay.cli.commands.explain.command import explanations
+from backstay.cli.commands.explain.finding_modules import FINDING_MODULES
 
 SOURCE = Path(__file__).resolve().parents[2] / "src"
 

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from backstay.cli.learn.messages import MESSAGES, find_message
-from backstay.cli.main import run
+from backstay.cli.app import run
+from backstay.cli.commands.explain.etcd_messages import MESSAGES, find_message
 
 PAGES = Path(__file__).parents[2] / "docs" / "guide" / "failures"
 _, *PARTS = Path(__file__).with_name("pasted_messages.txt").read_text("utf-8").split("\n== ")

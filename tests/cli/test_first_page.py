@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from backstay.cli.main import FIRST_PAGE, build_root, run
-from backstay.repository.points import choosing
+from backstay.cli.app import FIRST_PAGE, build_root, run
+from backstay.repository.points import selection
 from tests.support.backing_up import SetClock, small_history
 from tests.support.command_parser import parse
 from tests.support.repository_cli import RepositoryCli
@@ -43,7 +43,7 @@ def test_yesterday_is_a_time(
     cli.found()
     clock = SetClock()
     clock.time = datetime.fromisoformat(cli.back_up(small_history())["time"])
-    monkeypatch.setattr(choosing, "SystemClock", lambda: clock)
+    monkeypatch.setattr(selection, "SystemClock", lambda: clock)
     assert cli.run("show", cli.place, "--at", "today") == 0, cli.err
     assert cli.run("show", cli.place, "--at", "Yesterday") != 0
     assert f"{clock.time - timedelta(days=1):%Y-%m-%d}" in cli.err

@@ -8,10 +8,10 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
-from backstay.assembly.identities import with_recipient_files
-from backstay.cli.main import run
-from backstay.config.reading import read
-from backstay.crypto.slots import identity_of
+from backstay.cli.app import run
+from backstay.config.parser import read
+from backstay.crypto.key_slots import identity_of
+from backstay.resolve.identities import with_recipient_files
 
 SLIPS = (
     ("run --config absent.toml --cluster eu --cluster us", "only the last one counts"),

@@ -8,7 +8,7 @@ import re
 import pytest
 
 import backstay
-from backstay.cli.main import run
+from backstay.cli.app import run
 from tests.cli.samples import root
 
 

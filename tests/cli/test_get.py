@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from backstay.cli.keys import is_secret
-from backstay.cli.main import run
+from backstay.cli.app import run
+from backstay.cli.commands.keys import is_secret
 from backstay.formats import bbolt, mvcc, schema
 from backstay.formats.mvcc import KeyValue, Record, RevisionKey
 from tests.unit.kube.kubernetes_values import envelope, metadata

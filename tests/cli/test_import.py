@@ -21,11 +21,11 @@ import pytest
 from backports import zstd
 
 from backstay import errors
-from backstay.blobs.contract import BlobStore
-from backstay.cli import main
-from backstay.jobs.importing import run as importing
+from backstay.backup.import_files import importer as importing
+from backstay.blobs.interface import BlobStore
+from backstay.cli import app
 from backstay.repository.lineage import commit
-from backstay.repository.names import MANIFESTS
+from backstay.repository.object_names import MANIFESTS
 from backstay.repository.points.draft import CommittedPoint
 from tests.support import peers
 from tests.support.backing_up import CANARY, Cluster
@@ -203,7 +203,7 @@ def test_one_of_two_concurrent_imports_stops_and_each_backup_is_stored_once(
     monkeypatch.setattr(commit, "put_once", put_together)
     environment = {"BACKSTAY_STATE_DIR": str(cli.state), "TMPDIR": str(tmp_path)}
     with ThreadPoolExecutor(2) as pool:
-        runs = [pool.submit(main.run, ["import", str(folder.directory), str(cli.place)], environment) for _ in range(2)]
+        runs = [pool.submit(app.run, ["import", str(folder.directory), str(cli.place)], environment) for _ in range(2)]
         assert sorted(each.result() for each in runs) == [0, errors.IMPORT_OVERTAKEN.exit_status]
     capsys.readouterr()
     times = [each["time"] for each in cli.json("list", cli.place)]

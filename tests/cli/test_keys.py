@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 import yaml
 
-from backstay.cli.main import run
+from backstay.cli.app import run
 from tests.support import golden
 
 VERSION = "3.7.3"
@@ -54,7 +54,7 @@ def test_the_table_has_one_row_for_each_key(snapshot: Path, capsys: pytest.Captu
 def test_a_long_table_is_drawn_in_pieces_with_one_header(
     snapshot: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("backstay.cli.keys._ROWS_AT_ONCE", 2)
+    monkeypatch.setattr("backstay.cli.commands.keys._ROWS_AT_ONCE", 2)
     assert keys(snapshot) == 0
     lines = capsys.readouterr().out.splitlines()
     assert lines[0].split() == ["MOD", "VERSION", "KEY"]

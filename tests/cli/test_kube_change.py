@@ -14,9 +14,9 @@ from typing import Any
 import pytest
 import yaml
 
-from backstay.cli.main import run
+from backstay.cli.app import run
 from backstay.etcd.client import Client
-from backstay.etcd.connection import ConnectionOptions
+from backstay.etcd.connection_options import ConnectionOptions
 from tests.support import kubernetes_cases
 from tests.support.etcd_process import StartEtcd
 from tests.support.kubernetes_cases import ROOT

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from backstay.cli.main import run
+from backstay.cli.app import run
 from backstay.lab.course import read_snapshot
 from tests.support import kubernetes_cases
 from tests.support.kubectl_output import CASES, cluster, printed, without_ages

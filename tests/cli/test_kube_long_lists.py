@@ -10,13 +10,13 @@ from typing import Any
 
 import pytest
 
-from backstay.cli.kube.spooled import Listing
+from backstay.cli.commands.kube.external_sort import Listing
 from backstay.cli.options.shared import Format
-from backstay.cli.render.show import show, show_each
-from backstay.kube.printing.json_text import json_of
-from backstay.kube.printing.objects import as_list, list_in_parts
-from backstay.kube.printing.sorting import sorting_key
-from backstay.kube.printing.yaml_text import yaml_of
+from backstay.cli.output.result import show, show_each
+from backstay.kube.printers.json_text import json_of
+from backstay.kube.printers.objects import as_list, list_in_parts
+from backstay.kube.printers.sort_by import sorting_key
+from backstay.kube.printers.yaml_text import yaml_of
 
 LITTLE = 5_000
 

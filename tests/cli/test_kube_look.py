@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from backstay.cli.main import run
+from backstay.cli.app import run
 from tests.support import kubernetes_cases
 from tests.support.kubectl_output import cluster
 

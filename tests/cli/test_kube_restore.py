@@ -16,7 +16,7 @@ from typing import Any
 
 import pytest
 
-from backstay.cli.main import run
+from backstay.cli.app import run
 from tests.support import peers
 from tests.support.etcd_process import EtcdProcess
 from tests.support.small_api_server import SmallApiServer, small_api_server

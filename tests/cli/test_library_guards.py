@@ -14,12 +14,12 @@ from pathlib import Path
 import pytest
 
 import backstay
-from backstay.assembly import released
-from backstay.assembly.identities import read_identity, unpacking_with
-from backstay.cli.main import run
+from backstay.cli.app import run
 from backstay.crypto import read_recipients
-from backstay.crypto.slots import read_identities
+from backstay.crypto.key_slots import read_identities
 from backstay.errors import BackstayError
+from backstay.resolve import deprecated
+from backstay.resolve.identities import read_identity, unpacking_with
 from backstay.sources import Selection
 from tests.support import golden
 from tests.support.backing_up import Cluster
@@ -160,7 +160,7 @@ def by_library(workdir: Path, guard: Guard) -> None:
 def by_released_function(workdir: Path, guard: Guard) -> None:
     """`backstay.sources.open_source`, which takes identities that are read already."""
     key = workdir / guard.key
-    with released.open_source(
+    with deprecated.open_source(
         str(workdir / guard.source),
         identities=read_identities(read_identity(key), str(key)) if guard.key else (),
         at=guard.at,

@@ -74,7 +74,7 @@ def test_a_remote_repository_is_read_once_and_kept_encrypted(
 ) -> None:
     from backstay import blobs
     from backstay.blobs.local import LocalStore
-    from backstay.clock import SystemClock
+    from backstay.runtime.clock import SystemClock
     from tests.support.metered_store import MeteredStore
 
     metered = MeteredStore(LocalStore(cli.place), SystemClock())

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from backstay.cli.main import run
+from backstay.cli.app import run
 from tests.support import golden
 
 

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from backstay.cli.main import run
+from backstay.cli.app import run
 from tests.support.backing_up import Cluster
 
 

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from backstay.cli.render import wrapping
+from backstay.cli.output import line_wrap
 from tests.support import golden
 from tests.support.terminal import COLUMNS, on_a_terminal
 
@@ -45,8 +45,8 @@ def test_a_terminal_without_a_width_gets_whole_lines(
     monkeypatch.delenv("COLUMNS", raising=False)
     monkeypatch.setattr(os, "get_terminal_size", lambda *_: os.terminal_size((columns, 0)))
     ours, theirs = pty.openpty()
-    with os.fdopen(ours, "wb"), os.fdopen(theirs, "w") as stream, wrapping.fitted(stream, {}):
-        assert wrapping.width() == expected
+    with os.fdopen(ours, "wb"), os.fdopen(theirs, "w") as stream, line_wrap.fitted(stream, {}):
+        assert line_wrap.width() == expected
 
 
 def test_colours_can_be_turned_off(damaged: Path) -> None:

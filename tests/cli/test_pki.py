@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
-from backstay.cli.main import run
+from backstay.cli.app import run
 from backstay.errors import BackstayError
 from backstay.etcd import Client, ConnectionOptions, Credentials
 from tests.support.etcd_process import EtcdProcess, Tls

@@ -37,7 +37,7 @@ def of(packages: Sequence[str], modules: Sequence[str]) -> list[str]:
 @pytest.mark.parametrize("arguments", [["--help"], ["--version"], ["bogus"]])
 def test_help_imports_no_command_and_nothing_heavy(arguments: list[str]) -> None:
     modules = imported(*arguments)
-    assert not of((*HEAVY, "backstay.cli.learn"), modules)
+    assert not of((*HEAVY, "backstay.cli.commands.explain"), modules)
     assert len(modules) < 250
 
 
@@ -84,8 +84,8 @@ def test_output_that_does_not_fit_is_an_error() -> None:
 def test_a_signal_lets_the_command_clean_up(number: signal.Signals, tmp_path: Path) -> None:
     code = f"""
 import signal, sys, time, types, click
-from backstay.cli import commands, main
-from backstay.cli.call import own_command
+from backstay.cli import app, command_table as commands
+from backstay.cli.context import own_command
 for each in (signal.SIGTERM, signal.SIGHUP):
     signal.signal(each, signal.SIG_DFL)
 signal.signal(signal.SIGINT, signal.default_int_handler)
@@ -99,7 +99,7 @@ def wait(call):
         open({str(tmp_path / "cleaned")!r}, "w").close()
 sys.modules["waiting"] = types.SimpleNamespace(command=wait)
 commands.TABLE = (commands.CommandRow("wait", commands.Section.LEARN, "Wait", "waiting"),)
-main.build_root.__defaults__ = (commands.TABLE, {{}})
+app.build_root.__defaults__ = (commands.TABLE, {{}})
 from backstay.__main__ import main as start
 sys.argv[1:] = ["wait"]
 sys.exit(start())

@@ -14,13 +14,13 @@ import pytest
 import yaml
 
 from backstay import errors
-from backstay.cli.main import run
-from backstay.clock import SystemClock
-from backstay.cluster.control_plane import STOP_ORDER
-from backstay.cluster.host import DiskSpace, LocalHost
+from backstay.cli.app import run
 from backstay.errors import ExitStatus
-from backstay.jobs.recover import gather_facts
-from backstay.jobs.recover.journal import DIRECTORY
+from backstay.host import DiskSpace, LocalHost
+from backstay.host.control_plane import STOP_ORDER
+from backstay.recover import gather_facts
+from backstay.recover.journal import DIRECTORY
+from backstay.runtime.clock import SystemClock
 from tests.support import golden
 from tests.support.kubelet import MEMBER_NAME, ControlPlane
 from tests.support.peers import Peer
@@ -83,7 +83,7 @@ def test_a_change_while_facts_are_gathered_invalidates_the_plan(
         looked.append(SystemClock().now())
         return gather_facts(*arguments)
 
-    monkeypatch.setattr("backstay.cli.recover.conversation.gather_facts", gather)
+    monkeypatch.setattr("backstay.cli.commands.recover.prompts.gather_facts", gather)
     assert recover(node.root, "--from", snapshot, "--dry-run", "-o", "json") == 0
     assert datetime.fromisoformat(json.loads(capsys.readouterr().out)["began"]) <= looked[0]
 

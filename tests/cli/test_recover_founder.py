@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 
-from backstay.cluster import patience
-from backstay.jobs.recover import parse_survivor
-from backstay.jobs.recover.founding import steps, verify
-from backstay.jobs.recover.founding.verify import RecoveryProof
-from backstay.jobs.recover.host import control
+from backstay.cluster import start_timeouts
+from backstay.recover import parse_survivor
+from backstay.recover.bootstrap import steps, verify
+from backstay.recover.bootstrap.verify import RecoveryProof
+from backstay.recover.host import control_plane
 from tests.docs.member_scenes import hosts_with_equal_data
 from tests.support.three_hosts import Hosts, recover, refused
 
@@ -22,8 +22,8 @@ def hosts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Hosts:
     """Three hosts with the same data. Nothing runs there; an etcd that is started answers at once."""
     monkeypatch.setattr(verify, "wait_until_serving", lambda plan, clock, seconds: None)
     monkeypatch.setattr(verify, "compare", lambda options, prediction, clock: RecoveryProof((), ()))
-    monkeypatch.setattr(control, "readiness", lambda port, address, seconds=0.0: 200)
-    monkeypatch.setattr(control, "SETTLED_SECONDS", 0.0)
+    monkeypatch.setattr(control_plane, "readiness", lambda port, address, seconds=0.0: 200)
+    monkeypatch.setattr(control_plane, "SETTLED_SECONDS", 0.0)
     return hosts_with_equal_data(tmp_path)
 
 
@@ -112,7 +112,7 @@ def test_a_host_that_comes_back_during_the_recovery_stops_the_founder(
 ) -> None:
     """The restored directory is ready, and not yet in use: the old data stays in its place."""
     first, third = hosts["cp1"], hosts["cp3"]
-    monkeypatch.setattr(patience, "LASTING_SECONDS", 0.1)
+    monkeypatch.setattr(start_timeouts, "LASTING_SECONDS", 0.1)
     with socket.socket() as returned:
         returned.bind(("127.0.0.1", third.ports.peer))
         prove = steps.ACTS["prove"]

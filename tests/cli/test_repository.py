@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from backstay.blobs.wrappers.limited import Rate
-from backstay.crypto.slots import identity_of
+from backstay.blobs.wrappers.rate_limit import Rate
+from backstay.crypto.key_slots import identity_of
 from backstay.snapshot.opened import open_file
 from tests.support import golden
 from tests.support.backing_up import CANARY, small_history

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from backstay.crypto.slots import identity_of
+from backstay.crypto.key_slots import identity_of
 from tests.support.backing_up import Cluster, small_history
 from tests.support.repository_cli import RepositoryCli
 

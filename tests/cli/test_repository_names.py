@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from backstay.cli.main import run
+from backstay.cli.app import run
 from tests.support.backing_up import Cluster, small_history
 
 TEXT = """\

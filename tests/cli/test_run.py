@@ -10,10 +10,10 @@ from typing import Any
 
 import pytest
 
-from backstay.cli.main import run
-from backstay.clock import SystemClock
-from backstay.jobs.automation.metrics import METRICS
-from backstay.store.sealing.key_file import new_key_file
+from backstay.agent.metrics import METRICS
+from backstay.cli.app import run
+from backstay.runtime.clock import SystemClock
+from backstay.store.encryption.key_file import new_key_file
 from backstay.testing import Etcd
 from tests.support import fake_member
 from tests.support.fake_member import FakeMember
@@ -310,8 +310,8 @@ def test_a_state_directory_that_cannot_be_written_costs_no_plain_copy(host: Host
 
 
 def test_two_runs_at_once_are_one(host: Host) -> None:
+    from backstay.agent.journal import RunJournal
     from backstay.durable import LocalDisk
-    from backstay.jobs.automation.journal import RunJournal
 
     with RunJournal(host.root / "state", "eu", LocalDisk()).alone():
         host.say("run", "--once", "--cluster", "eu", status=75)

@@ -21,7 +21,7 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
-from backstay.cli.serve.process import SWITCH_SECONDS
+from backstay.cli.commands.serve.process import SWITCH_SECONDS
 from backstay.errors import BackstayError, ExitStatus
 from backstay.testing import Certificates, Etcd
 from tests.support.serve_output import log_of, value_of
@@ -352,7 +352,7 @@ def test_a_backup_is_served_as_it_was_at_a_revision(backups: Path, tmp_path: Pat
         from backstay.formats.hashkv import CURRENT_RULE
         from backstay.snapshot.hash import hash_kv_of
         from backstay.snapshot.opened import open_file
-        from backstay.values import Revision
+        from backstay.text.values import Revision
 
         with open_file(etcd.snapshot(tmp_path / "view.db")) as view:
             assert view.revision == 3

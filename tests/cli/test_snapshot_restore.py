@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 import yaml
 
-from backstay.cli.main import run
+from backstay.cli.app import run
 from tests.support import golden
 from tests.support.restoring import golden_snapshot
 

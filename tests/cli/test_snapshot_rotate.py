@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from backstay.cli.main import run
-from backstay.values import hex_id
+from backstay.cli.app import run
+from backstay.text.values import hex_id
 from tests.support.fake_member import MEMBER_ID, FakeMember
 from tests.support.saving import content_of
 

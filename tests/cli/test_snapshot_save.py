@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from backstay.cli.main import run
+from backstay.cli.app import run
 from tests.support.backing_up import Cluster
 from tests.support.fake_member import Break, FakeMember, ScriptedMessage, Send, Stall
 from tests.support.saving import content_of

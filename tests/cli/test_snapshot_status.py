@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from backstay.cli.main import run
+from backstay.cli.app import run
 from tests.support import golden
 
 NEWEST = "3.7.3"

@@ -11,13 +11,13 @@ from typing import Any
 
 import pytest
 
-from backstay.cli.main import build_root, run
+from backstay.cli.app import build_root, run
 from backstay.doctor import checks
 from backstay.doctor.check import run_checks
 from backstay.doctor.diagnosis import diagnose
 from backstay.doctor.facts import Facts, OtherMember
-from backstay.etcd.discovery import InstallationKind
-from backstay.jobs.recover.founding.survivors import parse as parse_survivor
+from backstay.host.discovery import InstallationKind
+from backstay.recover.bootstrap.survivors import parse as parse_survivor
 from tests.support import golden
 from tests.support.backing_up import small_history
 from tests.support.command_parser import parse

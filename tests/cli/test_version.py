@@ -7,7 +7,7 @@ import urllib.request
 from pathlib import Path
 
 import backstay
-from backstay import native
+from backstay.runtime import native
 from tests.support.etcd_server import BackstayServer
 from tests.support.peers import Peer
 from tests.support.subprocess_cli import backstay as run

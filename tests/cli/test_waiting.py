@@ -11,11 +11,11 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from backstay import errors
-from backstay.cli import reporting
-from backstay.cli.failure import describe
-from backstay.cli.kube import progress
-from backstay.cli.reporting import LogFormat, Reporting
-from backstay.cli.serve.log import still
+from backstay.cli.commands.kube import progress
+from backstay.cli.commands.serve.log import still
+from backstay.cli.error_handler import describe
+from backstay.cli.output import reporter
+from backstay.cli.output.reporter import LogFormat, Reporting
 
 SECONDS = 20
 
@@ -35,7 +35,7 @@ def test_slow_work_without_a_known_total_shows_progress(
     with said.waiting("counting"):
         pass
     assert capsys.readouterr().err == ""
-    monkeypatch.setattr(reporting, "PATIENCE_SECONDS", 0.0)
+    monkeypatch.setattr(reporter, "PATIENCE_SECONDS", 0.0)
     with said.waiting("counting"):
         until(lambda: not any(isinstance(each, threading.Timer) for each in threading.enumerate()))
     assert json.loads(capsys.readouterr().err)["phase"] == "counting"

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from backstay.cli.main import run
+from backstay.cli.app import run
 from tests.support.backing_up import CANARY, Cluster
 from tests.support.fake_member import FakeMember
 from tests.support.onlooker import needs_root, onlooker

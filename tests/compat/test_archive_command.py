@@ -15,7 +15,7 @@ import pytest
 
 from backstay import errors
 from backstay.blobs.local import LocalStore
-from backstay.cli.main import run
+from backstay.cli.app import run
 from backstay.etcd import Client, ConnectionOptions
 from backstay.repository.repository import open_repository
 from backstay.snapshot.opened import open_file

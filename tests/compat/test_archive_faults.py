@@ -14,21 +14,21 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
-from backstay.cli.main import run
-from backstay.clock import SystemClock
-from backstay.crypto.sealing import ObjectClass
-from backstay.crypto.signing import SigningKey
+from backstay.backup.archive import service
+from backstay.backup.archive.follower import FollowerStatus, State
+from backstay.backup.archive.service import ArchiveJob, keep_archive
+from backstay.cli.app import run
+from backstay.crypto.object_encryption import ObjectClass
+from backstay.crypto.signatures import SigningKey
 from backstay.errors import BackstayError
 from backstay.etcd import Client, ConnectionOptions
-from backstay.jobs.archive import working
-from backstay.jobs.archive.following import FollowerStatus, State
-from backstay.jobs.archive.working import ArchiveJob, keep_archive
 from backstay.repository.archive.batches import open_batch
 from backstay.repository.archive.moments import open_chosen
 from backstay.repository.lineage.catalogue import read_catalogue
-from backstay.repository.points.choosing import choose
+from backstay.repository.points.selection import choose
 from backstay.repository.repository import Repository
-from backstay.store.sealing.key_file import new_key_file
+from backstay.runtime.clock import SystemClock
+from backstay.store.encryption.key_file import new_key_file
 from backstay.testing import Etcd as Served
 from tests.support.archiving import CLUSTER, QUICK, FollowerThread, archived, followed, local_place, state_of
 from tests.support.backing_up import SampleRepository
@@ -247,7 +247,7 @@ def test_every_second_is_noted_also_while_the_repository_is_opened_again(
             time.sleep(2 - time.time() % 1 if len(revisions) == 6 else 0)  # a whole second passes
         yield repository
 
-    monkeypatch.setattr(working, "_RENEWED_AFTER", 0.5)
+    monkeypatch.setattr(service, "_RENEWED_AFTER", 0.5)
     job = ArchiveJob(CLUSTER, opened, lambda _: state, ConnectionOptions.of([etcd.endpoint]), tmp_path, QUICK)
     with client_of(etcd) as client:
         keep_archive(

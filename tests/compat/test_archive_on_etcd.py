@@ -7,15 +7,15 @@ import random
 from contextlib import suppress
 from pathlib import Path
 
-from backstay.clock import SystemClock
+from backstay.backup.archive.base_backup import make_base
 from backstay.errors import BackstayError
 from backstay.etcd import Client, ConnectionOptions
-from backstay.etcd.messages.operations import FROM_KEY, Operation
-from backstay.jobs.archive.basing import make_base
+from backstay.etcd.messages.transactions import FROM_KEY, Operation
 from backstay.repository.lineage.catalogue import read_catalogue
-from backstay.server.release import VERSION
+from backstay.runtime.clock import SystemClock
+from backstay.server.etcd_version import VERSION
 from backstay.testing import Etcd as Served
-from backstay.values import Revision
+from backstay.text.values import Revision
 from tests.support.archiving import CLUSTER, followed, hash_of, local_place, state_of
 from tests.support.etcd_process import StartEtcd
 from tests.support.peers import Peer

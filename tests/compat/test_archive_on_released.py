@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from backstay.clock import SystemClock
+from backstay.runtime.clock import SystemClock
 from tests.support.archiving import BatchWriter, local_place
 from tests.support.backing_up import small_history
 from tests.support.released_program import source_of

@@ -11,7 +11,7 @@ import pytest
 from backstay import errors
 from backstay.etcd import AsyncClient, Compare, ConnectionOptions, Credentials, EventType, Operation, prefix_end
 from backstay.etcd.asynchronous import AsyncWatcher
-from backstay.etcd.messages.watching import WatchBatch, WatchCompacted
+from backstay.etcd.messages.watch import WatchBatch, WatchCompacted
 from tests.support import peers
 from tests.support.etcd_process import EtcdProcess, StartEtcd, free_ports
 

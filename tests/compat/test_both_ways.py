@@ -20,7 +20,7 @@ from backstay.etcd.messages.results import Permission, PermissionType
 from backstay.formats.hashkv import rule_of
 from backstay.snapshot.hash import HashKV, hash_kv_of
 from backstay.snapshot.opened import open_directory, open_file
-from backstay.values import Revision
+from backstay.text.values import Revision
 from tests.support import peers
 from tests.support.acknowledged import held, writing
 from tests.support.etcd_process import EtcdCluster, EtcdFailed, EtcdProcess, StartEtcd

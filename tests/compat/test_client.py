@@ -21,9 +21,9 @@ from backstay.etcd import (
     check_health,
     prefix_end,
 )
-from backstay.etcd.messages.operations import SortOrder, SortTarget
 from backstay.etcd.messages.results import DeleteResult, Permission, PermissionType, PutResult, RangeResult, TxnResult
-from backstay.etcd.messages.watching import WatchCompacted
+from backstay.etcd.messages.transactions import SortOrder, SortTarget
+from backstay.etcd.messages.watch import WatchCompacted
 from backstay.etcd.services.maintenance import DowngradeAction
 from tests.support import peers
 from tests.support.etcd_process import EtcdProcess, StartEtcd, free_ports

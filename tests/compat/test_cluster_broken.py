@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from backstay.cli.main import run
+from backstay.cli.app import run
 from backstay.cluster.local import Origin, load_cluster, plan_empty
 from backstay.errors import BackstayError
 from backstay.etcd import Client

@@ -15,7 +15,7 @@ from typing import Any, Protocol
 
 import pytest
 
-from backstay.cli.main import run
+from backstay.cli.app import run
 from backstay.cluster.local import load_cluster
 from backstay.cluster.local.processes import find_member
 from backstay.errors import BackstayError

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from backstay.assembly.connection_settings import resolve
-from backstay.assembly.repositories import Access
-from backstay.assembly.sources import NO_CACHE, Sources
 from backstay.console.site import LIVE, Book, Site
 from backstay.etcd.messages.results import AlarmType
 from backstay.kube.objects import Settings
+from backstay.resolve.connection_options import resolve
+from backstay.resolve.repositories import Access
+from backstay.resolve.sources import NO_CACHE, Sources
 from backstay.telemetry import SilentReporter
 from tests.support.console_pages import follow
 from tests.support.console_server import served

@@ -7,11 +7,11 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
-from backstay.clock import SystemClock
-from backstay.cluster.etcd_program import EtcdProgram, find_etcd
+from backstay.cluster.etcd_binary import EtcdProgram, find_etcd
 from backstay.durable import LocalDisk
 from backstay.errors import BackstayError
-from backstay.jobs.drill import DrillOptions, DrillReport, drill
+from backstay.restore.drill import DrillOptions, DrillReport, drill
+from backstay.runtime.clock import SystemClock
 from backstay.telemetry import SilentProgress
 from tests.support import golden
 from tests.support.peers import Peer

@@ -9,10 +9,10 @@ from typing import Any
 
 import pytest
 
-from backstay.cli.main import run
+from backstay.cli.app import run
 from backstay.snapshot.hash import hash_kv_of
 from backstay.snapshot.opened import open_file
-from backstay.values import Revision
+from backstay.text.values import Revision
 from tests.support.backing_up import small_history
 from tests.support.peers import Peer
 

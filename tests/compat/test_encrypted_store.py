@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from backstay.etcd import Client, Compare, ConnectionOptions, Operation
-from backstay.store.sealing.key_file import new_key_file
+from backstay.store.encryption.key_file import new_key_file
 from tests.support.encrypting import MARKER, plain_values
 from tests.support.etcd_process import EtcdProcess, StartEtcd
 from tests.support.etcd_server import BackstayServer

@@ -17,9 +17,9 @@ from typing import Any
 
 import pytest
 
-from backstay.cluster.readiness import readiness
 from backstay.errors import BackstayError
-from backstay.etcd.messages.watching import EventType, WatchCompacted
+from backstay.etcd.messages.watch import EventType, WatchCompacted
+from backstay.host.api_server_readiness import readiness
 from tests.support import peers
 from tests.support.evenings import QUOTA_BYTES, backstay, damage_pages, fill_disk, free_space, small_disk
 from tests.support.kubelet import ControlPlane

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from backstay.sources import Selection
-from backstay.sources.opening import open_direct
+from backstay.sources.open import open_direct
 from backstay.testing import Etcd
 from tests.support.repository_cli import RepositoryCli
 from tests.support.sampling import few

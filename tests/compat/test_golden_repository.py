@@ -10,15 +10,15 @@ from typing import Any
 import pytest
 
 from backstay.blobs.local import LocalStore
-from backstay.clock import SystemClock
-from backstay.crypto.slots import read_identities
+from backstay.crypto.key_slots import read_identities
 from backstay.durable import LocalDisk
-from backstay.jobs.points.restore import plan_restore, restore
-from backstay.jobs.points.verify import verify
 from backstay.repository.lineage.catalogue import read_catalogue
-from backstay.repository.points.memory import decode_memory
-from backstay.repository.points.reading import PointReader
+from backstay.repository.points.reader import PointReader
+from backstay.repository.points.writer_state import decode_memory
 from backstay.repository.repository import open_repository
+from backstay.restore.restore import plan_restore, restore
+from backstay.restore.verify import verify
+from backstay.runtime.clock import SystemClock
 from backstay.snapshot.verify import Level
 from backstay.telemetry import SilentProgress
 from tests.support.backing_up import entropy_of

@@ -17,7 +17,7 @@ from typing import Any
 import pytest
 import yaml
 
-from backstay import native
+from backstay.runtime import native
 from tests.support import golden
 from tests.support.containers import container_command
 from tests.support.kubelet import PKI, ControlPlane

@@ -12,7 +12,7 @@ import pytest
 from backstay.etcd.pb import election_pb2 as election
 from backstay.etcd.pb import lock_pb2 as lock
 from backstay.etcd.pb import rpc_pb2 as rpc
-from backstay.store.sealing.key_file import new_key_file
+from backstay.store.encryption.key_file import new_key_file
 from tests.model import wire
 from tests.support.etcd_process import EtcdProcess, StartEtcd
 from tests.support.peers import Peer

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from backstay.cli.main import run
+from backstay.cli.app import run
 from backstay.etcd import Client, ConnectionOptions
 from backstay.etcd.recipes.mirror import Mirror
 from backstay.testing import Etcd

@@ -11,10 +11,10 @@ from pathlib import Path
 
 import pytest
 
-from backstay.clock import SystemClock
-from backstay.cluster.etcd_program import EtcdProgram
+from backstay.cluster.etcd_binary import EtcdProgram
 from backstay.cluster.quarantine import quarantined
 from backstay.etcd.client import Client
+from backstay.runtime.clock import SystemClock
 from tests.support.onlooker import BECOME_NOBODY, CAN_BE_STARTED, listening_ports
 from tests.support.peers import Peer
 
@@ -62,8 +62,8 @@ def connect(address: str, first: str = "") -> bytes:
 DRILL = """
 import sys
 from pathlib import Path
-from backstay.clock import SystemClock
-from backstay.cluster.etcd_program import EtcdProgram
+from backstay.runtime.clock import SystemClock
+from backstay.cluster.etcd_binary import EtcdProgram
 from backstay.cluster.quarantine import quarantined
 from backstay.durable import scratch_directory
 place, etcd, version = sys.argv[1:]

@@ -10,10 +10,10 @@ from pathlib import Path
 
 import pytest
 
-from backstay.clock import SystemClock
-from backstay.cluster.host import DiskSpace, LocalHost, UnitState
 from backstay.errors import BackstayError
-from backstay.jobs.recover import RecoverOptions, gather_host, plan_stand_by
+from backstay.host import DiskSpace, LocalHost, UnitState
+from backstay.recover import RecoverOptions, gather_host, plan_stand_by
+from backstay.runtime.clock import SystemClock
 from tests.support import golden
 from tests.support.etcd_process import EtcdProcess, free_ports
 from tests.support.kubelet import DATA, PKI, ControlPlane
@@ -152,7 +152,7 @@ def test_a_data_directory_that_is_a_mount_point_stays_mounted(newest_peer: Peer,
         recovery = recovery_on(host)
         with pytest.MonkeyPatch.context() as patch:
             # No pod runs here: what is looked at is where the files are.
-            patch.setattr("backstay.jobs.recover.founding.verify.wait_until_serving", _stop_here)
+            patch.setattr("backstay.recover.bootstrap.verify.wait_until_serving", _stop_here)
             with pytest.raises(StopHere):
                 recovery.begin(plan)
         kept = f"member.before-recover-{plan.id}"

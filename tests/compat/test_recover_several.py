@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from backstay.jobs.recover import parse_survivor
+from backstay.recover import parse_survivor
 from tests.support import peers
 from tests.support.peers import Peer
 from tests.support.recovering import fill, save

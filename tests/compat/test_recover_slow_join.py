@@ -13,14 +13,14 @@ import pytest
 import trustme
 import yaml
 
-from backstay.clock import SystemClock
-from backstay.cluster.host import LocalHost
-from backstay.cluster.start_limits import MARK, without_probes
 from backstay.errors import BackstayError
 from backstay.etcd.client import Client
-from backstay.etcd.connection import ConnectionOptions
-from backstay.jobs.recover.join.facts import JoinOptions, gather_join
-from backstay.jobs.recover.join.plan import plan_join
+from backstay.etcd.connection_options import ConnectionOptions
+from backstay.host import LocalHost
+from backstay.host.start_limits import MARK, without_probes
+from backstay.recover.join.facts import JoinOptions, gather_join
+from backstay.recover.join.plan import plan_join
+from backstay.runtime.clock import SystemClock
 from backstay.telemetry import SilentProgress
 from tests.support.etcd_process import EtcdProcess, free_ports
 from tests.support.kubelet import DATA, ControlPlane

@@ -9,12 +9,12 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
-from backstay.clock import SystemClock
-from backstay.cluster.control_plane import STOP_ORDER
-from backstay.cluster.host import LocalHost
 from backstay.errors import BackstayError
-from backstay.jobs.recover import JoinOptions, RecoverOptions, gather_join
-from backstay.jobs.recover.journal import DIRECTORY
+from backstay.host import LocalHost
+from backstay.host.control_plane import STOP_ORDER
+from backstay.recover import JoinOptions, RecoverOptions, gather_join
+from backstay.recover.journal import DIRECTORY
+from backstay.runtime.clock import SystemClock
 from backstay.telemetry import SilentProgress
 from tests.support import peers
 from tests.support.kubelet import MEMBER_NAME, ControlPlane

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from backstay.cluster.host import LocalHost
-from backstay.jobs.recover.journal import DIRECTORY
+from backstay.host import LocalHost
+from backstay.recover.journal import DIRECTORY
 from tests.support.kubelet import ControlPlane
 from tests.support.peers import Peer
 from tests.support.recovering import break_database, fill, recovery_on, save

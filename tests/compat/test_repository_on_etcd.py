@@ -8,12 +8,12 @@ from pathlib import Path
 
 import pytest
 
-from backstay.cli.main import run
+from backstay.cli.app import run
 from backstay.etcd import Client, ConnectionOptions
 from backstay.etcd.messages.results import KeyValue
 from backstay.formats import schema
 from backstay.snapshot.opened import open_file
-from backstay.values import Revision
+from backstay.text.values import Revision
 from tests.support.backing_up import CANARY
 from tests.support.etcd_process import StartEtcd
 from tests.support.peers import Peer

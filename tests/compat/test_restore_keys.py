@@ -9,11 +9,11 @@ from pathlib import Path
 
 import pytest
 
-from backstay.cli.main import run
+from backstay.cli.app import run
 from backstay.etcd.client import Client
-from backstay.etcd.connection import ConnectionOptions
+from backstay.etcd.connection_options import ConnectionOptions
 from backstay.formats.mvcc import KeyValue
-from backstay.jobs import keys as job
+from backstay.restore import keys as job
 from tests.support import peers
 from tests.support.etcd_process import EtcdProcess
 from tests.support.sampling import few

@@ -18,7 +18,7 @@ from backstay.formats.schema import Lease
 from backstay.snapshot.restore import Changes, LeaseTreatment
 from backstay.snapshot.restore.plan import MISSING_LEASE_SECONDS
 from backstay.testing import Etcd
-from backstay.values import LeaseId
+from backstay.text.values import LeaseId
 from tests.support.etcd_process import StartEtcd
 from tests.support.peers import Peer
 from tests.support.restoring import Restored, restore_one

@@ -8,22 +8,22 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
-from backstay.cli.main import run
-from backstay.clock import SystemClock
+from backstay.cli.app import run
 from backstay.durable import LocalDisk
 from backstay.errors import BackstayError
 from backstay.etcd import Client, ConnectionOptions
-from backstay.etcd.messages.watching import WatchCompacted
+from backstay.etcd.messages.watch import WatchCompacted
 from backstay.formats.hashkv import CURRENT_RULE, rule_of
-from backstay.jobs.points.restore import RestoredPoint, plan_restore, restore
 from backstay.repository.archive.moments import open_chosen
-from backstay.repository.points.choosing import choose
+from backstay.repository.points.selection import choose
+from backstay.restore.restore import RestoredPoint, plan_restore, restore
+from backstay.runtime.clock import SystemClock
 from backstay.snapshot.hash import hash_kv_of
 from backstay.snapshot.opened import open_file
 from backstay.snapshot.restore import Changes
 from backstay.telemetry import SilentProgress
 from backstay.testing import Etcd
-from backstay.values import Revision
+from backstay.text.values import Revision
 from tests.support.archiving import BatchWriter
 from tests.support.backing_up import Cluster, SampleRepository, small_history
 from tests.support.etcd_process import StartEtcd

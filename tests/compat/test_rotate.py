@@ -11,7 +11,7 @@ from pathlib import Path
 import pyrage
 import pytest
 
-from backstay.cli.main import run
+from backstay.cli.app import run
 from backstay.etcd import Client, ConnectionOptions
 from tests.support import peers
 from tests.support.blob_servers import S3Server, SftpServer

@@ -10,21 +10,21 @@ from pathlib import Path
 
 import pytest
 
-from backstay.cli.main import run
-from backstay.clock import SystemClock
-from backstay.cluster.etcd_program import EtcdProgram
+from backstay.cli.app import run
+from backstay.cluster.etcd_binary import EtcdProgram
 from backstay.durable import LocalDisk
 from backstay.errors import BackstayError
 from backstay.etcd.client import Client
-from backstay.etcd.connection import ConnectionOptions
+from backstay.etcd.connection_options import ConnectionOptions
 from backstay.formats import mvcc, schema, wal
 from backstay.formats.bbolt import Meta, open_database
 from backstay.formats.bbolt.pages import decode_branch
-from backstay.formats.wal.remains import LogRemains
-from backstay.jobs.drill import DrillOptions, drill
+from backstay.formats.wal.damaged_log import LogRemains
+from backstay.restore.drill import DrillOptions, drill
+from backstay.runtime.clock import SystemClock
 from backstay.snapshot.opened import Unpacking
 from backstay.snapshot.salvage import Salvage, examine, open_damaged, write
-from backstay.snapshot.salvage.writes import write_of
+from backstay.snapshot.salvage.log_writes import write_of
 from backstay.telemetry import SilentProgress
 from tests.support import golden, peers
 from tests.support.etcd_process import EtcdProcess

@@ -14,7 +14,7 @@ import pytest
 from backstay import errors
 from backstay.errors import BackstayError
 from backstay.etcd import Client, ConnectionOptions
-from backstay.etcd.recipes.session import Candidate, Mutex, Session, leaders
+from backstay.etcd.recipes.lock_and_election import Candidate, Mutex, Session, leaders
 from tests.support import peers
 from tests.support.etcd_process import EtcdProcess
 

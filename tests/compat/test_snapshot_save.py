@@ -11,12 +11,12 @@ from typing import Any
 
 import pytest
 
-from backstay.cli.main import run
-from backstay.clock import SystemClock
+from backstay.cli.app import run
+from backstay.errors.findings import Severity
 from backstay.etcd import Client, ConnectionOptions, Operation
-from backstay.findings import Severity
+from backstay.runtime.clock import SystemClock
 from backstay.snapshot.save import SaveReport, Verdict, save
-from backstay.snapshot.save.running import running_source
+from backstay.snapshot.save.member_choice import running_source
 from tests.support import peers
 from tests.support.etcd_process import EtcdCluster, StartEtcd
 from tests.support.peers import Peer

@@ -8,10 +8,10 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
-from backstay.cli.main import run
+from backstay.cli.app import run
 from backstay.etcd import Client, ConnectionOptions
 from backstay.sources import Selection, open_direct
-from backstay.values import NO_COMPACTION, Revision
+from backstay.text.values import NO_COMPACTION, Revision
 from tests.support.etcd_process import EtcdProcess, StartEtcd
 from tests.support.peers import Peer
 

@@ -12,13 +12,13 @@ from pathlib import Path
 import pytest
 
 from backstay.blobs.local import LocalStore
-from backstay.clock import SystemClock
-from backstay.crypto.signing import SigningKey
+from backstay.crypto.signatures import SigningKey
 from backstay.durable import LocalDisk
-from backstay.jobs.points.restore import plan_restore, restore
-from backstay.repository.points.continuing import BaseRule
-from backstay.repository.trust.changing import put_trust, with_maintainers
+from backstay.repository.points.incremental import BaseRule
 from backstay.repository.trust.documents import TrustedWriter
+from backstay.repository.trust.update import put_trust, with_maintainers
+from backstay.restore.restore import plan_restore, restore
+from backstay.runtime.clock import SystemClock
 from backstay.telemetry import SilentProgress
 from tests.support.backing_up import Cluster, SampleRepository, small_history
 from tests.support.forging import Forger

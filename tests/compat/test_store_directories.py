@@ -15,7 +15,7 @@ from backstay.snapshot.hash import hash_kv_of
 from backstay.snapshot.opened import open_directory
 from backstay.store.durable import Founder, LocalStoreDisk, StoreOptions, checkpoint, open_store
 from backstay.store.durable.checkpoint_child import build_database
-from backstay.values import Revision
+from backstay.text.values import Revision
 from tests.support import peers
 from tests.support.etcd_process import EtcdFailed, EtcdProcess, StartEtcd, free_ports
 from tests.support.peers import Peer

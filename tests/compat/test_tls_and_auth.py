@@ -14,15 +14,10 @@ from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
 from cryptography.hazmat.primitives.asymmetric.types import CertificatePublicKeyTypes
 from cryptography.hazmat.primitives.hashes import SHA256
-from cryptography.hazmat.primitives.serialization import (
-    Encoding,
-    NoEncryption,
-    PrivateFormat,
-    load_pem_private_key,
-)
+from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, load_pem_private_key
 
 from backstay import errors
-from backstay.cli.main import run
+from backstay.cli.app import run
 from backstay.errors import BackstayError, ErrorKind
 from backstay.etcd import Client, ConnectionOptions, Credentials
 from backstay.etcd.messages.results import Permission, PermissionType

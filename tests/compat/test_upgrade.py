@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from backstay import connect
-from backstay.cli.main import run
+from backstay.cli.app import run
 from backstay.testing import Etcd
 from tests.support.released_program import ReleasedProgram
 

@@ -17,14 +17,14 @@ import pytest
 
 from backstay import errors
 from backstay.blobs import Answer, BlobStore, Content, open_store, read_all
+from backstay.blobs.capability_probe import probe
 from backstay.blobs.local import LocalStore
 from backstay.blobs.location import create_sftp_directory, parse_location
-from backstay.blobs.probe import probe
-from backstay.blobs.s3.locks import MODES
+from backstay.blobs.s3.object_lock import MODES
 from backstay.blobs.sftp.store import SftpStore
-from backstay.blobs.wrappers.limited import LimitedStore, Rate
-from backstay.blobs.wrappers.retrying import RetryingStore
-from backstay.clock import SystemClock
+from backstay.blobs.wrappers.rate_limit import LimitedStore, Rate
+from backstay.blobs.wrappers.retry import RetryingStore
+from backstay.runtime.clock import SystemClock
 from backstay.testing import ContractBroken, check_blob_store
 from tests.support import peers
 from tests.support.blob_servers import AzureServer, LockingS3Server, RcloneServer, S3Server, SftpServer

@@ -12,7 +12,7 @@ import pytest
 
 from backstay.server.calls.contract import Conn
 from backstay.server.calls.methods import Op
-from backstay.server.listening.listeners import Listener, Serves
+from backstay.server.listeners.listener import Listener, Serves
 from backstay.server.native import frontend
 from tests.support import http2_bytes
 from tests.support.http2_bytes import PREFACE, frame, headers, literal

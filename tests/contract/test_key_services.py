@@ -16,8 +16,8 @@ import pytest
 from backstay import errors
 from backstay.crypto.key_services import KeyServices
 from backstay.crypto.key_services.addresses import recipient_type
-from backstay.crypto.sealing import EpochId, EpochKey
-from backstay.crypto.slots import SlotContext, open_epoch, wrap_epoch
+from backstay.crypto.key_slots import SlotContext, open_epoch, wrap_epoch
+from backstay.crypto.object_encryption import EpochId, EpochKey
 from backstay.errors import BackstayError
 from backstay.testing import SteppingClock
 from tests.support import peers

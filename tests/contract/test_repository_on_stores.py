@@ -11,17 +11,17 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
-from backstay.blobs import BlobStore, objects, open_store
-from backstay.blobs.contract import Content
+from backstay.blobs import BlobStore, object_store, open_store
+from backstay.blobs.interface import Content
 from backstay.blobs.local import LocalStore
-from backstay.blobs.wrappers.retrying import RetryingStore
-from backstay.clock import SystemClock
+from backstay.blobs.wrappers.retry import RetryingStore
+from backstay.copy.transfer import copy_repository
 from backstay.errors import BackstayError
-from backstay.jobs.copy.run import copy_repository
-from backstay.jobs.points.verify import verify
-from backstay.jobs.retention.locking import extend_locks, lock_point
 from backstay.policy.retention.policy import Policy, Rule
 from backstay.repository.repository import open_repository
+from backstay.restore.verify import verify
+from backstay.retention.object_lock import extend_locks, lock_point
+from backstay.runtime.clock import SystemClock
 from backstay.snapshot.verify import Level
 from backstay.telemetry import SilentProgress
 from tests.support import peers
@@ -90,7 +90,7 @@ def test_backups_round_trip_through_every_store(
 ) -> None:
     """S3, Azure and Google offer conditional writes only for single requests, so large data files are written without one."""
     # As a large cluster's: its runs do not fit into one request.
-    monkeypatch.setattr(objects, "SINGLE_REQUEST_BYTES", 50_000)
+    monkeypatch.setattr(object_store, "SINGLE_REQUEST_BYTES", 50_000)
     with opened(tmp_path) as store:  # type: ignore[attr-defined]
         repo, cluster = SampleRepository(store, spill=tmp_path), small_history()
         wanted = []

@@ -17,12 +17,12 @@ from typing import Any
 import pytest
 
 from backstay import errors
-from backstay.assembly.released import open_location
 from backstay.blobs.local import LocalStore
 from backstay.etcd import Client, ConnectionOptions, Credentials
+from backstay.resolve.deprecated import open_location
 from backstay.snapshot.opened import OpenedStore, open_file
 from backstay.sources import Selection, Source, open_direct
-from backstay.values import Revision
+from backstay.text.values import Revision
 from tests.support import golden, peers
 from tests.support.backing_up import SampleRepository
 from tests.support.etcd_process import StartEtcd

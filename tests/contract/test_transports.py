@@ -15,8 +15,8 @@ from pathlib import Path
 import grpc
 import pytest
 
-from backstay import native
 from backstay.etcd.pb import rpc_pb2 as rpc
+from backstay.runtime import native
 from backstay.server.calls.contract import (
     COUNT_ONLY,
     IGNORE_LEASE,
@@ -29,8 +29,8 @@ from backstay.server.calls.contract import (
     Reply,
 )
 from backstay.server.calls.methods import PATHS, Op
-from backstay.server.listening.listeners import Listener
-from backstay.server.listening.ports import bind
+from backstay.server.listeners.listener import Listener
+from backstay.server.listeners.sockets import bind
 from backstay.server.native import frontend
 from tests.support import http2_bytes
 from tests.support.http2_bytes import PREFACE, frame, headers

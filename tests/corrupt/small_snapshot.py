@@ -13,7 +13,7 @@ from backstay.formats import membership, mvcc, protowire, schema
 from backstay.formats.bbolt import build, layout
 from backstay.formats.membership import ConfState, Member
 from backstay.formats.schema import Lease, Permission, PermissionType, Role, User
-from backstay.values import LeaseId, MemberId
+from backstay.text.values import LeaseId, MemberId
 
 PAGE = layout.DEFAULT_PAGE_SIZE
 COMPACTED = 12

@@ -11,7 +11,7 @@ from backstay.errors import FormatError
 from backstay.formats.bbolt import layout
 from backstay.kube.objects import open_objects
 from backstay.sources import Selection, open_direct
-from backstay.values import Revision
+from backstay.text.values import Revision
 from tests.support import kubernetes_cases
 
 ROUNDS = 60

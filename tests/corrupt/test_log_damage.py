@@ -7,7 +7,7 @@ import tracemalloc
 from hypothesis import given
 from hypothesis import strategies as st
 
-from backstay.findings import Severity, worst
+from backstay.errors.findings import Severity, worst
 from backstay.formats.wal import Log, Segment, SegmentName, read_log
 from backstay.formats.wal import layout as wal_layout
 from tests.unit.formats import logs

@@ -7,18 +7,18 @@ from pathlib import Path
 
 import pytest
 
+from backstay.backup.create import refuse_too_large
 from backstay.errors import FormatError
 from backstay.formats.bbolt import layout
 from backstay.formats.hashkv import CURRENT_RULE
-from backstay.jobs.backup.run import refuse_too_large
 from backstay.kube.objects import open_objects
 from backstay.snapshot.hash import hash_kv_of
 from backstay.snapshot.inspect import inspect
 from backstay.snapshot.opened import OpenedStore, open_file
-from backstay.snapshot.view import view_state
+from backstay.snapshot.read_only_state import view_state
 from backstay.sources import Selection
 from backstay.sources.stored import StoredSource
-from backstay.values import Revision
+from backstay.text.values import Revision
 from tests.support.changing import snapshot_of
 
 READERS = {

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from backstay.errors import FormatError
-from backstay.findings import Severity, worst
+from backstay.errors.findings import Severity, worst
 from backstay.formats.bbolt import open_database
 from backstay.snapshot.inspect import Trailer, inspect_database
 from backstay.snapshot.opened import open_file

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from backstay.errors import FormatError
-from backstay.findings import Finding
+from backstay.errors.findings import Finding
 from backstay.formats.bbolt import open_database
 from backstay.snapshot.inspect import Trailer, inspect_database
 from backstay.snapshot.verify import Level, judge

@@ -14,7 +14,7 @@ import sys
 from pathlib import Path
 
 from backstay.blobs.local import LocalStore
-from backstay.repository.points.memory import encode_memory
+from backstay.repository.points.writer_state import encode_memory
 from tests.support.backing_up import Cluster, SampleRepository
 from tests.support.faulty_disk import DyingDisk
 

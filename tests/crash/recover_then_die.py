@@ -13,10 +13,10 @@ import sys
 import time
 from pathlib import Path
 
-from backstay.cluster.etcd_program import EtcdProgram
-from backstay.cluster.host import LocalHost
+from backstay.cluster.etcd_binary import EtcdProgram
 from backstay.errors import BackstayError
-from backstay.jobs.recover import RecoverOptions
+from backstay.host import LocalHost
+from backstay.recover import RecoverOptions
 from tests.support.faulty_disk import DEAD
 from tests.support.recovering import plan_on, recovery_on
 

@@ -12,10 +12,10 @@ import os
 import sys
 from pathlib import Path
 
-from backstay.clock import SystemClock
 from backstay.durable import Disk
-from backstay.jobs.points.restore import plan_restore, restore
-from backstay.repository.points.reading import PointReader
+from backstay.repository.points.reader import PointReader
+from backstay.restore.restore import plan_restore, restore
+from backstay.runtime.clock import SystemClock
 from backstay.telemetry import SilentProgress
 from tests.support.backing_up import SampleRepository, small_history
 from tests.support.faulty_disk import DyingDisk

@@ -12,15 +12,15 @@ from typing import Any
 import pytest
 
 from backstay import errors
-from backstay.blobs.contract import BlobStore
+from backstay.blobs.interface import BlobStore
 from backstay.blobs.local import LocalStore
-from backstay.blobs.wrappers.retrying import RetryingStore, RetryPolicy
-from backstay.clock import SystemClock
+from backstay.blobs.wrappers.retry import RetryingStore, RetryPolicy
 from backstay.errors import BackstayError
-from backstay.jobs.points.verify import verify
 from backstay.repository.lineage.catalogue import read_catalogue
-from backstay.repository.points.memory import decode_memory
+from backstay.repository.points.writer_state import decode_memory
 from backstay.repository.repository import open_repository
+from backstay.restore.verify import verify
+from backstay.runtime.clock import SystemClock
 from backstay.snapshot.verify import Level
 from backstay.telemetry import SilentProgress
 from tests.crash.backup_then_die import beginning

@@ -10,10 +10,10 @@ from typing import Any
 import pytest
 
 from backstay import errors
-from backstay.blobs.contract import Blob, BlobStore
+from backstay.blobs.interface import Blob, BlobStore
 from backstay.errors import BackstayError
 from backstay.repository.lineage.catalogue import read_catalogue
-from backstay.repository.points.continuing import BaseRule
+from backstay.repository.points.incremental import BaseRule
 from tests.support.backing_up import small_history
 from tests.support.maintenance_events import LONG, WORDS, StoreWithEvents, nothing, ready
 from tests.support.memory_store import MemoryStore

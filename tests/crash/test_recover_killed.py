@@ -11,19 +11,10 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
-from backstay.cluster.host import LocalHost
 from backstay.errors import BackstayError
-from backstay.jobs.recover import RecoverOptions
-from tests.support.broken_control_plane import (
-    KEYS,
-    REPOSITORY,
-    BrokenControlPlane,
-    bring,
-    broken,
-    contend,
-    copy,
-    stop,
-)
+from backstay.host import LocalHost
+from backstay.recover import RecoverOptions
+from tests.support.broken_control_plane import KEYS, REPOSITORY, BrokenControlPlane, bring, broken, contend, copy, stop
 from tests.support.faulty_disk import DEAD
 from tests.support.recovering import plan_on, recovery_on
 from tests.support.sampling import few

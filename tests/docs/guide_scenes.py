@@ -14,11 +14,11 @@ from pathlib import Path
 import pytest
 import trustme
 
-from backstay.cli.main import run
+from backstay.cli.app import run
 from backstay.cluster.certificates import PkiOptions, make_plan, write_certificates
-from backstay.cluster.host import DiskSpace, LocalHost
 from backstay.doctor.commands import PROGRAMS
 from backstay.durable import LocalDisk
+from backstay.host import DiskSpace, LocalHost
 from backstay.store.durable import open_store
 from backstay.testing import Etcd
 from tests.docs.course_scenes import course, course_living, course_served

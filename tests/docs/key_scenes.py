@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from backstay.assembly import repositories
-from backstay.cli.main import run
+from backstay.cli.app import run
+from backstay.resolve import repositories
 from tests.support.backing_up import Cluster
 
 _FILES = {

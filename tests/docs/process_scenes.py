@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from backstay.assembly import clusters
-from backstay.cluster.host import LocalHost
+from backstay.host import LocalHost
+from backstay.resolve import clusters
 from tests.support import golden, peers
 from tests.support.etcd_process import EtcdProcess
 

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from backstay.assembly import repositories
-from backstay.cluster.host import systemd
+from backstay.host import systemd
+from backstay.resolve import repositories
 from backstay.testing import Etcd
 from tests.docs.shop_scenes import shop
 from tests.support import peers

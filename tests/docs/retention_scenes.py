@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 
+from backstay.backup.host_state import WriterState
 from backstay.blobs.local import LocalStore
 from backstay.durable import LocalDisk
-from backstay.jobs.backup.state import WriterState
-from backstay.repository.points.continuing import BaseRule
+from backstay.repository.points.incremental import BaseRule
 from tests.support.backing_up import small_history
 from tests.support.retaining import MaintainedRepository
 

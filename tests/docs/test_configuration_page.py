@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from backstay.cli.main import run
-from backstay.config.document import PAGE
+from backstay.cli.app import run
+from backstay.config.sections import PAGE
 from backstay.policy.schedule import usual_interval
 from backstay.policy.tiers import BUILT_IN
-from backstay.values import span_text
+from backstay.text.values import span_text
 
 TEXT = (Path(__file__).parents[2] / PAGE).read_text(encoding="utf-8")
 

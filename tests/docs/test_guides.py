@@ -9,10 +9,10 @@ from pathlib import Path
 import click
 import pytest
 
-from backstay.cli.learn.messages import MESSAGES
-from backstay.cli.main import build_root, run
+from backstay.cli.app import build_root, run
+from backstay.cli.commands.explain.etcd_messages import MESSAGES
 from backstay.doctor.diagnosis import RULES
-from backstay.lab.lab import NAMES
+from backstay.lab.definition import NAMES
 from tests.docs.guide_runner import Session, command_lines, commands_in_sentences, copied_words, difference, sessions
 from tests.docs.guide_scenes import SCENES, scene
 from tests.support.command_parser import backstay_lines, parse

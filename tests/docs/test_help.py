@@ -9,10 +9,10 @@ from pathlib import Path
 import click
 import pytest
 
-from backstay.cli.commands import GROUPS, TABLE, CommandRow
-from backstay.cli.ctl import table as ctl
-from backstay.cli.groups import Command, LazyGroup, load
-from backstay.cli.main import build_root
+from backstay.cli.app import build_root
+from backstay.cli.command_groups import Command, LazyGroup, load
+from backstay.cli.command_table import GROUPS, TABLE, CommandRow
+from backstay.cli.commands.ctl import command_table as ctl
 from tests.support.command_parser import backstay_lines, parse
 from tools.manpages import write_pages
 

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from backstay import native
+from backstay.runtime import native
 from tools.setup_environment import native_cache
 
 ROOT = Path(__file__).parents[2]

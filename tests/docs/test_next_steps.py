@@ -11,8 +11,8 @@ from pathlib import Path
 import click
 import pytest
 
-from backstay.cli.learn.explain import explanations
-from backstay.cli.main import build_root
+from backstay.cli.app import build_root
+from backstay.cli.commands.explain.command import explanations
 from tests.support.command_parser import backstay_lines, parse
 
 SOURCE = Path(__file__).parents[2] / "src" / "backstay"

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 import backstay
-from backstay.moved import MOVED
+from backstay.moved import MOVED, RENAMED
 from tests.support import released_session
 from tools.surface import call_forms, command_forms, released
 from tools.surface.today import surface
@@ -42,6 +42,15 @@ def test_a_name_that_has_moved_is_found_where_it_was_with_a_warning_that_says_wh
         found = getattr(importlib.import_module(package), name)
     home, _, name_now = now.rpartition(".")
     assert found is getattr(importlib.import_module(home), name_now)
+
+
+@pytest.mark.parametrize("old", RENAMED)
+def test_a_renamed_package_has_the_names_of_the_new_one_with_a_warning(old: str) -> None:
+    new = importlib.import_module(RENAMED[old])
+    name = next(name for name, value in vars(new).items() if callable(value) and not name.startswith("_"))
+    with pytest.warns(DeprecationWarning, match=f"{old}.{name} has moved: use {new.__name__}.{name}"):
+        assert getattr(importlib.import_module(old), name) is getattr(new, name)
+    assert not hasattr(importlib.import_module(old), "no_such_name")
 
 
 @pytest.mark.parametrize(

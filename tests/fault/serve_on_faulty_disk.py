@@ -14,8 +14,8 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from backstay.cli.main import run
-from backstay.server import opening
+from backstay.cli.app import run
+from backstay.server import startup
 from backstay.store.durable import LocalStoreDisk
 from tests.support.etcd_server import READY
 from tests.support.power_loss import SECTOR
@@ -44,7 +44,7 @@ def _break(step: str, number: int, error: int) -> None:
         raise OSError(error, os.strerror(error))
 
     # A class of its own: on `LocalStoreDisk` itself the extension writes without asking it.
-    opening.LocalStoreDisk = type("FaultyDisk", (LocalStoreDisk,), {step: broken})  # type: ignore[misc]
+    startup.LocalStoreDisk = type("FaultyDisk", (LocalStoreDisk,), {step: broken})  # type: ignore[misc]
 
 
 def _is_ready() -> bool:

@@ -12,9 +12,9 @@ import pytest
 
 from backstay import errors
 from backstay.blobs import Content, read_all
-from backstay.blobs.contract import Chunks
+from backstay.blobs.interface import Chunks
 from backstay.blobs.local import LocalStore
-from backstay.blobs.wrappers.retrying import RetriesExhausted, RetryingStore, RetryPolicy
+from backstay.blobs.wrappers.retry import RetriesExhausted, RetryingStore, RetryPolicy
 from backstay.durable import LocalDisk, hold_file, is_temporary
 from backstay.testing import SteppingClock
 from tests.support.faulty_disk import CountingDisk, FailingDisk

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from backstay import open_source
-from backstay.cli.main import run
+from backstay.cli.app import run
 from backstay.errors import BackstayError
 from backstay.snapshot.opened import MappedFile, open_file
 from backstay.testing import Etcd

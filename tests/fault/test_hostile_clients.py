@@ -22,9 +22,9 @@ from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.server.calls.methods import PATHS, Op
 from backstay.server.calls.options import CallOptions, InboxLimits
 from backstay.server.http import connection
-from backstay.server.http.gateway import mapping
-from backstay.server.listening import timeouts
-from backstay.server.listening.listeners import Listener, Serves
+from backstay.server.http.gateway import protojson
+from backstay.server.listeners import timeouts
+from backstay.server.listeners.listener import Listener, Serves
 from backstay.server.native import frontend
 from tests.support import http2_bytes
 from tests.support.serving import Certificates, RecordingServer, answering, call, on_a_loop, serving
@@ -70,7 +70,7 @@ def test_a_long_json_message_does_not_block_other_clients(monkeypatch: pytest.Mo
         assert others.wait(10)
 
     async def story() -> None:
-        monkeypatch.setattr(mapping, "decode", decode)
+        monkeypatch.setattr(protojson, "decode", decode)
         async with serving() as served:
             head = b"POST /v3/kv/range HTTP/1.1\r\nHost: a\r\nConnection: close\r\nContent-Length: 100000\r\n\r\n"
             asking = asyncio.ensure_future(_http(served, head + b" " * 100_000))

@@ -17,7 +17,7 @@ from pathlib import Path
 
 import pytest
 
-from backstay.cli.main import run
+from backstay.cli.app import run
 from backstay.testing import Etcd
 from tests.support import peers
 from tests.support.backing_up import Cluster

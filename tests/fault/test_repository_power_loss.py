@@ -10,9 +10,9 @@ from pathlib import Path
 
 from backstay.blobs.local import LocalStore
 from backstay.errors import BackstayError
-from backstay.jobs.points.verify import verify
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.repository import open_repository
+from backstay.restore.verify import verify
 from backstay.snapshot.verify import Level
 from backstay.telemetry import SilentProgress
 from tests.support.backing_up import Cluster, SampleRepository

@@ -8,12 +8,13 @@ from pathlib import Path
 
 import pytest
 
-from backstay import errors, native
-from backstay.clock import SystemClock
+from backstay import errors
 from backstay.durable import Disk, LocalDisk
 from backstay.errors import BackstayError
-from backstay.jobs.points.restore import RestoredPoint, plan_restore, restore
 from backstay.repository.points import native_records
+from backstay.restore.restore import RestoredPoint, plan_restore, restore
+from backstay.runtime import native
+from backstay.runtime.clock import SystemClock
 from backstay.telemetry import SilentProgress
 from tests.support.backing_up import SampleRepository, small_history
 from tests.support.faulty_disk import CountingDisk, FailingDisk
@@ -62,8 +63,8 @@ def test_a_failing_step_leaves_nothing(
 def test_a_full_disk_is_reported_before_anything_is_read(
     repo: SampleRepository, is_directory: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("backstay.durable.room.free_bytes", lambda _: 5_000)
-    monkeypatch.setattr("backstay.repository.points.reading.PointReader.run", None)
+    monkeypatch.setattr("backstay.durable.free_space.free_bytes", lambda _: 5_000)
+    monkeypatch.setattr("backstay.repository.points.reader.PointReader.run", None)
     with pytest.raises(BackstayError) as raised:
         restored(repo, tmp_path / "target", LocalDisk(), is_directory=is_directory)
     assert raised.value.kind is errors.TARGET_FULL
@@ -77,7 +78,7 @@ def test_a_restore_into_a_volume_needs_no_space_on_the_parent_disk(
     """In a pod, the file system above the volume is often read-only."""
     volume = tmp_path / "volume"
     (volume / "lost+found").mkdir(parents=True)
-    monkeypatch.setattr("backstay.durable.room.free_bytes", lambda where: 1 << 30 if where == volume else 0)
+    monkeypatch.setattr("backstay.durable.free_space.free_bytes", lambda where: 1 << 30 if where == volume else 0)
     before = tmp_path.stat().st_mtime_ns
     restored(repo, volume, LocalDisk(), is_directory=True)
     assert tmp_path.stat().st_mtime_ns == before, "something was written beside the volume"
@@ -89,7 +90,7 @@ def test_records_that_memory_does_not_hold_need_room_too(
     repo: SampleRepository, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     size = repo.reader(repo.catalogue().points[-1]).facts.file.size
-    monkeypatch.setattr("backstay.durable.room.free_bytes", lambda _: size + 10)
+    monkeypatch.setattr("backstay.durable.free_space.free_bytes", lambda _: size + 10)
     restored(repo, tmp_path / "small.db", LocalDisk())
     monkeypatch.setattr(native_records, "_PART_BYTES", 20)
     with pytest.raises(BackstayError) as raised:

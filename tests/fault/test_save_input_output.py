@@ -10,7 +10,7 @@ import pytest
 from backstay import errors
 from backstay.errors import BackstayError
 from backstay.snapshot.save import save
-from backstay.values import size_text
+from backstay.text.values import size_text
 from tests.support.faulty_disk import CountingDisk, FailingDisk
 from tests.support.saving import SteppingClock, content_of, save_content, source_of
 

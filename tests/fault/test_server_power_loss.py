@@ -14,12 +14,12 @@ from pathlib import Path
 import pytest
 
 from backstay.etcd import Client, ConnectionOptions
-from backstay.server import opening
-from backstay.server.running import checkpointing
+from backstay.server import startup
+from backstay.server.runner import checkpoint_scheduler
 from backstay.store.durable import DurableStore, StoreOptions, run_checkpoint
 from backstay.store.durable.checkpoint import CheckpointPlan
 from backstay.store.durable.checkpoint_child import build_database
-from backstay.store.durable.growing import BuiltBase
+from backstay.store.durable.incremental_checkpoint import BuiltBase
 from backstay.testing import Etcd
 from tests.support import peers
 from tests.support.acknowledged import held
@@ -61,9 +61,9 @@ def recorded(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> RecordedDisk:
     disk = RecordedDisk(root)
     checkpoints = Checkpoints()
     with monkeypatch.context() as patch:
-        patch.setattr(opening, "LocalStoreDisk", lambda waits: disk)
-        patch.setattr(opening, "StoreOptions", partial(StoreOptions, segment_size=SEGMENT_BYTES))
-        patch.setattr(checkpointing, "run_checkpoint", checkpoints)
+        patch.setattr(startup, "LocalStoreDisk", lambda waits: disk)
+        patch.setattr(startup, "StoreOptions", partial(StoreOptions, segment_size=SEGMENT_BYTES))
+        patch.setattr(checkpoint_scheduler, "run_checkpoint", checkpoints)
         live(root / "data", disk, checkpoints)
     return disk
 

@@ -20,7 +20,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from backstay import errors
 from backstay.errors import BackstayError
 from backstay.server.calls.methods import Op
-from backstay.server.listening.tls import ServerTls
+from backstay.server.listeners.tls import ServerTls
 from tests.support.serving import Certificates, NoStatistics, RecordingServer, call, needs_native, on_a_loop, serving
 
 pytestmark = pytest.mark.usefixtures("each_transport")

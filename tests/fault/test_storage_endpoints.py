@@ -14,10 +14,10 @@ from pathlib import Path
 
 import pytest
 
-from backstay.blobs import objects
+from backstay.blobs import object_store
 from backstay.blobs.sftp import connection as sftp
-from backstay.blobs.wrappers import retrying
-from backstay.blobs.wrappers.retrying import RetryPolicy
+from backstay.blobs.wrappers import retry
+from backstay.blobs.wrappers.retry import RetryPolicy
 from tests.support import peers
 from tests.support.backing_up import Cluster, small_history
 from tests.support.blob_servers import AzureServer, RcloneServer, S3Server, SftpServer
@@ -94,7 +94,7 @@ class StorageCli(RepositoryCli):
 def hand(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], storage: Storage, monkeypatch: pytest.MonkeyPatch
 ) -> StorageCli:
-    monkeypatch.setattr(retrying, "RetryPolicy", lambda: QUICK)
+    monkeypatch.setattr(retry, "RetryPolicy", lambda: QUICK)
     return StorageCli(tmp_path, capsys, storage)
 
 
@@ -171,8 +171,8 @@ def test_every_storage_fault_gives_a_clear_error_and_loses_nothing(
         proxy.behave(answer(503, BODY % (b"SlowDown" if hand.place.startswith("s3") else b"ServerBusy"), times=2))
         hand.json("list", hand.place)
         assert proxy.answered == 2
-    monkeypatch.setattr(objects, "_SILENCE", timedelta(seconds=0.3))
-    monkeypatch.setattr(objects, "_CONNECT", timedelta(seconds=0.3))
+    monkeypatch.setattr(object_store, "_SILENCE", timedelta(seconds=0.3))
+    monkeypatch.setattr(object_store, "_CONNECT", timedelta(seconds=0.3))
     monkeypatch.setattr(sftp, "CONNECT_SECONDS", 0.3)
     monkeypatch.setattr(sftp, "KEEPALIVE_SECONDS", 0.1)
     proxy.behave(STALL)
@@ -188,7 +188,7 @@ def test_every_storage_fault_gives_a_clear_error_and_loses_nothing(
 def test_a_server_that_ignores_conditional_writes_gets_no_repository(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(retrying, "RetryPolicy", lambda: QUICK)
+    monkeypatch.setattr(retry, "RetryPolicy", lambda: QUICK)
     cli = RepositoryCli(tmp_path, capsys)
     with RcloneServer(peers.tool("rclone"), tmp_path) as server:
         made = ("init", server.location("repository"), "--new-identity", cli.key, "--recovery-kit", cli.kit)

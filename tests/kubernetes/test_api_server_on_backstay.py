@@ -17,7 +17,7 @@ import pytest
 
 from backstay import errors
 from backstay.errors import BackstayError
-from backstay.native import IMPLEMENTATION
+from backstay.runtime.native import IMPLEMENTATION
 from tests.support.kubelet import PKI, ControlPlane
 from tests.support.kubernetes_api import GONE, Informer, KubernetesApi, Refused
 from tests.support.kubernetes_latencies import CLIENT_REQUESTS, STORE_CALLS, latencies

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 import trustme
 
-from backstay.formats.directory import MEMBER
+from backstay.formats.data_directory import MEMBER
 from tests.support.kms_plugin import running_plugin
 from tests.support.kubelet import PKI, ControlPlane
 from tests.support.kubernetes_api import KubernetesApi

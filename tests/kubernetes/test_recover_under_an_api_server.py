@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from backstay.cluster.readiness import readiness
+from backstay.host.api_server_readiness import readiness
 from tests.support import peers
 from tests.support.evenings import backstay, damage_pages
 from tests.support.kubelet import PKI, ControlPlane

@@ -17,10 +17,10 @@ sys.path.insert(0, str(Path(__file__).parent))
 
 from claims import CLAIMS  # type: ignore[import-not-found]  # beside this file
 
-from backstay.cluster.etcd_program import find_etcd, version_numbers
-from backstay.lab.proving import Bench, bench
+from backstay.cluster.etcd_binary import find_etcd, version_numbers
 from backstay.lab.quiz import WORLD, read_questions
 from backstay.lab.quiz.facts import answer_of, is_right
+from backstay.lab.reference_solutions import Bench, bench
 from backstay.telemetry import SilentProgress
 
 

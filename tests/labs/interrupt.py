@@ -20,14 +20,14 @@ sys.path.insert(0, str(Path(__file__).parent))
 from kernel import be_alone  # type: ignore[import-not-found]  # beside this file
 
 from backstay.errors import BackstayError
-from backstay.lab.cluster.running import find_supervisor, wait_for
+from backstay.lab.cluster.launcher import find_supervisor, wait_for
 from backstay.lab.current import Current
-from backstay.lab.isolation import enclosure, marks
-from backstay.lab.lab import load
-from backstay.lab.notes.attempt import now
-from backstay.lab.notes.place import labs_directory
-from backstay.lab.practice import Practice, Start
+from backstay.lab.definition import load
+from backstay.lab.isolation import linux_namespaces, process_marks
+from backstay.lab.lifecycle import Practice, Start
 from backstay.lab.shell import shell_environment
+from backstay.lab.state.attempt import now
+from backstay.lab.state.directories import labs_directory
 from backstay.telemetry import SilentProgress
 
 DISK_MEBIBYTES = 1200
@@ -48,7 +48,7 @@ def listening() -> list[str]:
 
 def tell(step: str, practice: Practice, mark: str, **more: object) -> None:
     """What runs, and what a learner finds; nothing may run, and everything be there."""
-    gone = wait_for(lambda: not any(marks.marked(mark)) and not listening(), 20)
+    gone = wait_for(lambda: not any(process_marks.marked(mark)) and not listening(), 20)
     current = practice.current()
     assert current is not None
     said = {
@@ -103,7 +103,7 @@ def main() -> None:
     disk = home / ".local/state"
     disk.mkdir(parents=True, exist_ok=True)
     before = {*os.listdir(home), ".local"}
-    assert enclosure.mount_disk(disk, DISK_MEBIBYTES)
+    assert linux_namespaces.mount_disk(disk, DISK_MEBIBYTES)
     Path("/proc/sys/user/max_user_namespaces").write_text("0")
     practice = Practice(labs_directory(os.environ), os.environ)
     start = Start(until=now() + 600)
@@ -143,18 +143,18 @@ def main() -> None:
     environment = shell_environment(current.lab, current.place, current.settings, os.environ)
     typed = [current.place.behind / "bin/lab", "start", "namespace", "--yes", "--no-shell"]  # in the shell of the first
     subprocess.run(typed, env=environment, cwd=current.place.host, check=True, stdout=subprocess.DEVNULL)
-    assert not any(marks.marked(mark)), "the first lab runs beside the second"
+    assert not any(process_marks.marked(mark)), "the first lab runs beside the second"
     other = practice.current()
     assert other is not None and other.lab.name == "namespace" and list(practice.left()) == ["exam"]
     current, supervisor = practice.resume(start, "exam")
-    assert not any(marks.marked(other.settings.mark)), "the second lab runs beside the first"
+    assert not any(process_marks.marked(other.settings.mark)), "the second lab runs beside the first"
 
     status = os.statvfs(disk)
     resize(disk, f"size={(status.f_blocks - status.f_bfree) * status.f_frsize}")
     practice.hint(current)
     not_saved = current.not_saved
     os.kill(supervisor.pid, signal.SIGKILL)
-    wait_for(lambda: not any(marks.marked(mark)), 20)
+    wait_for(lambda: not any(process_marks.marked(mark)), 20)
     refused = ""
     try:
         practice.resume(start)
@@ -167,7 +167,7 @@ def main() -> None:
     assert current.scene().wait_settled(20) and current.scene().api_server_status() == 200
     practice.clean()
     assert (current.place.host / "notes/mine").exists()
-    assert not listening() and not any(marks.marked(mark))
+    assert not listening() and not any(process_marks.marked(mark))
     assert set(os.listdir(home)) <= before, "a lab writes below its state directory alone"
 
 

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from backstay.lab.isolation import enclosure
+from backstay.lab.isolation import linux_namespaces
 
 
 def be_alone(*, others: bool) -> None:
     """Leave every network of this machine for a new one. Not `others`: a lab that is started here gets no room of its own."""
-    refused = enclosure.enclose()
+    refused = linux_namespaces.enclose()
     assert not refused, f"this test needs a kernel that lets ordinary users have a network of their own: {refused}"
     if not others:
         Path("/proc/sys/user/max_user_namespaces").write_text("0")

@@ -24,9 +24,9 @@ sys.path.insert(0, str(Path(__file__).parent))
 
 from kernel import be_alone  # type: ignore[import-not-found]  # beside this file
 
-from backstay.cluster.etcd_program import find_etcd
-from backstay.lab.lab import load
-from backstay.lab.proving import bench
+from backstay.cluster.etcd_binary import find_etcd
+from backstay.lab.definition import load
+from backstay.lab.reference_solutions import bench
 from backstay.sources import Selection, open_direct
 from backstay.telemetry import SilentProgress
 

@@ -11,9 +11,9 @@ import time
 from contextlib import ExitStack
 from pathlib import Path
 
-from backstay.cluster.etcd_program import find_etcd
-from backstay.lab.lab import load, wrong_turns
-from backstay.lab.proving import bench
+from backstay.cluster.etcd_binary import find_etcd
+from backstay.lab.definition import load, wrong_turns
+from backstay.lab.reference_solutions import bench
 from backstay.telemetry import SilentProgress
 
 PATIENCE = 20.0

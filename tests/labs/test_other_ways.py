@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from backstay.lab.lab import NAMES
+from backstay.lab.definition import NAMES
 from tests.support import peers
 from tests.support.ordinary_user import OrdinaryUser
 

@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from backstay.lab.lab import NAMES
+from backstay.lab.definition import NAMES
 from tests.support import peers
 from tests.support.ordinary_user import OrdinaryUser
 

@@ -12,8 +12,8 @@ import sys
 import time
 from typing import ClassVar
 
-from backstay.cli.main import run
-from backstay.server import opening
+from backstay.cli.app import run
+from backstay.server import startup
 from backstay.store.durable import LocalStoreDisk
 
 SYNC_SECONDS = 0.004
@@ -42,5 +42,5 @@ class LazyDisk(LocalStoreDisk):
 
 
 if __name__ == "__main__":
-    opening.LocalStoreDisk = LazyDisk  # type: ignore[misc]
+    startup.LocalStoreDisk = LazyDisk  # type: ignore[misc]
     sys.exit(run(sys.argv[1:]))

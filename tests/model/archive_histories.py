@@ -17,16 +17,11 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 from backstay import errors
-from backstay.crypto.sealing import SALT_SIZE, ObjectClass
-from backstay.crypto.signing import SigningKey
+from backstay.copy.transfer import copy_repository
+from backstay.crypto.object_encryption import SALT_SIZE, ObjectClass
+from backstay.crypto.signatures import SigningKey
 from backstay.formats import mvcc
-from backstay.jobs.copy.run import copy_repository
-from backstay.jobs.points.archive import archive_findings
-from backstay.jobs.points.private import open_private
-from backstay.jobs.retention.apply import commit_change
-from backstay.jobs.retention.merge import merge
-from backstay.jobs.retention.sweep import sweep
-from backstay.repository import names
+from backstay.repository import object_names
 from backstay.repository.archive.batches import Sealing, open_batch, write_batch
 from backstay.repository.archive.history import Archived
 from backstay.repository.archive.moments import open_chosen
@@ -34,15 +29,20 @@ from backstay.repository.archive.notes import Notes
 from backstay.repository.archive.spans import ArchivedSpan, archived_spans
 from backstay.repository.archive.timeline import State, Timeline
 from backstay.repository.lineage.catalogue import read_catalogue
-from backstay.repository.lineage.changes import Expiry, Fade, Recall
+from backstay.repository.lineage.maintenance_changes import Expiry, Fade, Recall
 from backstay.repository.lineage.manifest import Manifest
-from backstay.repository.points.choosing import choose, choose_newest
-from backstay.repository.points.memory import WriterMemory
+from backstay.repository.points.selection import choose, choose_newest
+from backstay.repository.points.writer_state import WriterMemory
 from backstay.repository.records import StoredRecord, record_of
 from backstay.repository.repository import Repository, open_repository
-from backstay.repository.trust.changing import plan_revocation
 from backstay.repository.trust.documents import TrustedWriter
 from backstay.repository.trust.revocation import archive_loss, put_revocation
+from backstay.repository.trust.update import plan_revocation
+from backstay.restore.temporary_snapshot import open_private
+from backstay.restore.verify_archive import archive_findings
+from backstay.retention.mark import commit_change
+from backstay.retention.merge import merge
+from backstay.retention.sweep import sweep
 from backstay.telemetry import SilentProgress
 from tests.support.backing_up import Cluster, SampleRepository, SetClock
 from tests.support.memory_store import MemoryStore
@@ -207,7 +207,7 @@ class Life:
         self.place.store = target
 
     def lose_batch(self) -> Collection[Item]:
-        stored = {blob.name for blob in self.place.store.list(names.RUNS)}
+        stored = {blob.name for blob in self.place.store.list(object_names.RUNS)}
         found = [(chain, at) for chain in self.chains for at, name in enumerate(chain.names) if name in stored]
         if not found:
             return ()
@@ -332,12 +332,12 @@ class Life:
         self, chain: Chain, records: list[StoredRecord], end: int, seconds: list[tuple[int, int]], key: SigningKey
     ) -> str:
         place, root, salt = self.place, chain.root, self.place.entropy(SALT_SIZE)
-        before = names.run_sha256(chain.names[-1]) if chain.names else ""
+        before = object_names.run_sha256(chain.names[-1]) if chain.names else ""
         notes = Notes(root.lineage, chain.end, end, before, root.sequence, len(records), tuple(seconds), {})
         sealing = Sealing(place.repository().id, place.epoch, key)
         with write_batch(sorted(records), notes, sealing, salt=salt, spill=place.spill) as written:
             if self.is_dated:
-                name = names.run(root.lineage, ObjectClass.LOG, place.now, salt, written.sha256)
+                name = object_names.run(root.lineage, ObjectClass.LOG, place.now, salt, written.sha256)
             else:
                 name = notes.batch_name(len(chain.names) + 1, written.sha256)
             for store in (self.spool, place.store):
@@ -393,7 +393,7 @@ class Life:
         assert opened.rebuilt.keys == len(content)
         assert content in self.contents[state.point.lineage, revision]
         assert self.newest in (None, content)
-        last = {blob.name for blob in self.place.store.list(names.RUNS)}.issuperset(chain.names[-1:])
+        last = {blob.name for blob in self.place.store.list(object_names.RUNS)}.issuperset(chain.names[-1:])
         assert problem is not None or revision >= chain.end or not last, "an older state, without a warning"
         if not chain.is_broken and chain.seconds:
             for reader in (repository, open_repository(self.place.store, ())) if not self.is_dated else (repository,):

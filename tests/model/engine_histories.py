@@ -11,17 +11,17 @@ from collections.abc import Iterable
 
 import grpc
 
-from backstay.clock import SystemClock
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.formats import schema
 from backstay.formats.bbolt import build, open_database
 from backstay.formats.requests import Message
-from backstay.store.answers import DeleteAnswer, LeaseAnswer, PutAnswer, RangeAnswer, TxnAnswer
+from backstay.runtime.clock import SystemClock
 from backstay.store.engine import Engine, EngineOptions
-from backstay.store.loading import load_state
-from backstay.store.refusals import Refused
-from backstay.store.watching import WatchSpec
-from backstay.values import ClusterId, LeaseId, MemberId
+from backstay.store.loader import load_state
+from backstay.store.request_errors import Refused
+from backstay.store.responses import DeleteAnswer, LeaseAnswer, PutAnswer, RangeAnswer, TxnAnswer
+from backstay.store.watch import WatchSpec
+from backstay.text.values import ClusterId, LeaseId, MemberId
 from tests.model import wire
 from tests.model.random_requests import ENDS, KEYS, random_request
 from tests.support.etcd_process import EtcdProcess

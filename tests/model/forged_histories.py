@@ -19,15 +19,10 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
-from backstay.crypto.sealing import ObjectClass
-from backstay.crypto.signing import SigningKey
+from backstay.crypto.object_encryption import ObjectClass
+from backstay.crypto.signatures import SigningKey
 from backstay.errors import BackstayError
 from backstay.formats.mvcc import decode_key_value
-from backstay.jobs.retention.apply import apply, recallable, undelete
-from backstay.jobs.retention.judging import every_point, judge, leaving_points, stored_runs
-from backstay.jobs.retention.merge import merge
-from backstay.jobs.retention.plan import make_plan
-from backstay.jobs.retention.sweep import sweep
 from backstay.policy.retention.decide import Kept
 from backstay.policy.retention.guards import Guard
 from backstay.policy.retention.policy import Policy, Rule
@@ -36,12 +31,17 @@ from backstay.repository.lineage import catalogue
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.lineage.point_states import as_stored, point_states_of, without_history
-from backstay.repository.points.continuing import BaseRule
 from backstay.repository.points.draft import CommittedPoint
-from backstay.repository.points.reading import PointReader
+from backstay.repository.points.incremental import BaseRule
+from backstay.repository.points.reader import PointReader
 from backstay.repository.retention.holds import put_hold, read_holds
-from backstay.repository.trust.changing import put_trust, with_maintainers
 from backstay.repository.trust.documents import TrustedWriter
+from backstay.repository.trust.update import put_trust, with_maintainers
+from backstay.retention.mark import apply, recallable, undelete
+from backstay.retention.merge import merge
+from backstay.retention.plan import make_plan
+from backstay.retention.policy_check import every_point, judge, leaving_points, stored_runs
+from backstay.retention.sweep import sweep
 from backstay.telemetry import SilentProgress
 from tests.support.backing_up import Cluster, SampleRepository
 from tests.support.forging import FORGERIES, Forger

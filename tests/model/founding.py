@@ -22,8 +22,8 @@ from functools import lru_cache
 from itertools import product
 from typing import Any, NamedTuple
 
-from backstay.jobs.recover import founder
-from backstay.jobs.recover.founder import NEVER, RELEASED, Vote, Voter
+from backstay.recover import first_member
+from backstay.recover.first_member import NEVER, RELEASED, Vote, Voter
 
 EARLIER, LATER, NOW = 1, 2, 3
 """Times of votes: those that exist, the next one, and the present."""
@@ -245,10 +245,10 @@ class Search:
         return Voter(NAMES[number], EARLIER if host.has_voted else NEVER, bound, host.is_open)
 
     def _asked_whether_it_counts(self, voter: Voter, vote: Vote) -> bool:
-        return any(founder.counted(voter, [vote], NOW))
+        return any(first_member.counted(voter, [vote], NOW))
 
     def _asked_whether_it_binds(self, voter: Voter, vote: Vote) -> bool:
-        return bool(founder.bound_to(voter, [vote], (), NOW))
+        return bool(first_member.bound_to(voter, [vote], (), NOW))
 
     def _asked_to_found(
         self, number: int, lines: tuple[Line, ...], is_open: bool, has_voted: bool, gone: frozenset[int]
@@ -256,7 +256,7 @@ class Search:
         voter = Voter(NAMES[number], EARLIER if has_voted else NEVER, "", is_open)
         votes = [self.line(voter.name, other, line) for other, line in enumerate(lines) if line]
         members = NAMES[: self.count]
-        return not founder.missing_votes(voter, members, votes, {NAMES[each] for each in gone}, NOW)
+        return not first_member.missing_votes(voter, members, votes, {NAMES[each] for each in gone}, NOW)
 
     def normal(self, state: State) -> tuple[State, Sequence[int]]:
         """The state without what cannot matter any more, and with its hosts in one order."""
@@ -266,7 +266,7 @@ class Search:
             if host.mode in (Mode.RUNS, Mode.STANDS):
                 if bound != NOBODY and state[bound].mode is Mode.GONE:
                     voter = Voter("", EARLIER, NAMES[bound])
-                    bound = bound if founder.bound_to(voter, (), {NAMES[bound]}, NOW) else NOBODY
+                    bound = bound if first_member.bound_to(voter, (), {NAMES[bound]}, NOW) else NOBODY
                 hosts.append(host._replace(bound=bound))
             elif host.mode is Mode.FOUNDS:
                 hosts.append(host)

@@ -9,8 +9,8 @@ from backstay.formats import mvcc
 from backstay.formats.bbolt import check_structure, open_database
 from backstay.formats.crc32c import crc32c, extend
 from backstay.formats.hashkv import HashKV, hash_kv, rule_of
-from backstay.formats.survey import KeyspaceSurvey
-from backstay.values import Revision
+from backstay.formats.record_scan import KeyspaceSurvey
+from backstay.text.values import Revision
 from tests.model.etcd_model import EtcdModel
 from tests.model.steps import Check, Compact, DeleteRange, Grant, Put, RandomHistory, Range, Revoke, Step, Txn
 from tests.support.etcd_process import EtcdProcess

@@ -7,16 +7,16 @@ from datetime import timedelta
 from pathlib import Path
 
 from backstay import errors
+from backstay.agent.journal import RunMemory
+from backstay.agent.maintainer import maintain
+from backstay.agent.repository_destination import RepositoryCopy
+from backstay.agent.scheduler import Agent, AgentReport
 from backstay.errors import ExitStatus
-from backstay.jobs.automation.agent import Agent, AgentReport
-from backstay.jobs.automation.journal import RunMemory
-from backstay.jobs.automation.maintainer import maintain
-from backstay.jobs.automation.repository_copy import RepositoryCopy
-from backstay.jobs.retention.locking import NOT_LOCKED
 from backstay.policy.retention.periods import Period
 from backstay.policy.tiers import Tier, retention_of
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.lineage.manifest import Manifest
+from backstay.retention.object_lock import NOT_LOCKED
 from tests.support.backing_up import SampleRepository
 from tests.support.days import DAY, DOWN, Outage
 from tests.support.simulated_deployment import SimulatedDeployment

@@ -11,14 +11,14 @@ from typing import Any
 
 import pytest
 
-from backstay.jobs.recover import founder
-from backstay.jobs.recover.founder import NEVER, Vote, Voter
+from backstay.recover import first_member
+from backstay.recover.first_member import NEVER, Vote, Voter
 from tests.model.founding import Search, TwoClustersError, search
 
 STATES_OF_THREE = 2_000
 """At least so many: a search that stops early would find nothing."""
 
-counted, missing_votes = founder.counted, founder.missing_votes
+counted, missing_votes = first_member.counted, first_member.missing_votes
 
 
 def test_three_hosts_bootstrap_one_cluster_in_every_order_of_events_and_are_never_stuck() -> None:
@@ -77,6 +77,6 @@ PLANTED: Mapping[str, Mapping[str, Callable[..., Any]]] = {
 @pytest.mark.parametrize("fault", PLANTED)
 def test_a_rule_that_fails_is_found(fault: str, monkeypatch: pytest.MonkeyPatch) -> None:
     for name, function in PLANTED[fault].items():
-        monkeypatch.setattr(founder, name, function)
+        monkeypatch.setattr(first_member, name, function)
     with pytest.raises(TwoClustersError):
         search(3)

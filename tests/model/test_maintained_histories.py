@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from backstay.repository.lineage.catalogue import read_catalogue
-from backstay.repository.points.continuing import BaseRule
+from backstay.repository.points.incremental import BaseRule
 from tests.support.backing_up import Cluster
 from tests.support.maintained_histories import HISTORIES, maintained_history
 from tests.support.retaining import MaintainedRepository

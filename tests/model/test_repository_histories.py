@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from backstay.crypto.sealing import ObjectClass
+from backstay.agent.repository_state import read_heads
+from backstay.crypto.object_encryption import ObjectClass
 from backstay.errors import BackstayError
-from backstay.jobs.automation.copy_state import read_heads
-from backstay.repository import names
+from backstay.repository import object_names
 from backstay.repository.lineage.catalogue import read_catalogue
 from tests.support.backing_up import Cluster, SampleRepository
 from tests.support.repository_histories import HISTORIES, check_history
@@ -97,7 +97,7 @@ def test_a_junk_object_above_the_head_does_not_block_backups(above: int, is_reme
     repo, cluster = SampleRepository(), Cluster()
     cluster.put(b"a", b"1")
     point = repo.back_up(cluster).manifest
-    repo.store.put(names.manifest(point.lineage, point.sequence + above), b"planted")
+    repo.store.put(object_names.manifest(point.lineage, point.sequence + above), b"planted")
     assert read_heads(repo.repository()).newest == (point,)
     cluster.put(b"a", b"2")
     if not is_remembered:
@@ -108,7 +108,7 @@ def test_a_junk_object_above_the_head_does_not_block_backups(above: int, is_reme
     assert [each.id for each in catalogue.points] == [point.id, second.id]
     with pytest.raises(BackstayError) as raised:
         catalogue.require_sound()
-    assert names.manifest(point.lineage, 2) in str(raised.value)
+    assert object_names.manifest(point.lineage, 2) in str(raised.value)
 
 
 def test_revisions_that_left_nothing_behind_keep_no_later_point_from_coming_back(tmp_path: Path) -> None:

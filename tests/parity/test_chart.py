@@ -13,8 +13,8 @@ import pytest
 import yaml
 
 import backstay
-from backstay.cli.main import run
-from backstay.config import document
+from backstay.cli.app import run
+from backstay.config import sections
 from tests.support import peers
 from tools.chart import CHART, pack_chart
 
@@ -196,10 +196,10 @@ def test_typing_errors_are_refused_and_named(values: dict[str, Any], said: str, 
 
 def test_the_schema_has_every_key_of_the_configuration() -> None:
     known = json.loads((CHART / "values.schema.json").read_text())["definitions"]
-    assert known["configuration"]["properties"].keys() == set(document._SECTIONS)
-    assert known["tier"]["properties"].keys() == document._TIER.keys()
-    assert known["repository"]["properties"].keys() == document._REPOSITORY.keys()
-    assert known["cluster"]["properties"].keys() == set(document._CLUSTER_KEYS)
+    assert known["configuration"]["properties"].keys() == set(sections._SECTIONS)
+    assert known["tier"]["properties"].keys() == sections._TIER.keys()
+    assert known["repository"]["properties"].keys() == sections._REPOSITORY.keys()
+    assert known["cluster"]["properties"].keys() == set(sections._CLUSTER_KEYS)
 
 
 def test_every_value_is_explained_and_checked() -> None:

@@ -8,9 +8,9 @@ from pathlib import Path
 from typing import Any
 
 from backstay.errors import FormatError
-from backstay.kube.printing.jsonpath import read_template
-from backstay.kube.printing.label_selectors import read_label_selector
-from backstay.kube.printing.yaml_text import yaml_of
+from backstay.kube.printers.jsonpath import read_template
+from backstay.kube.printers.label_selectors import read_label_selector
+from backstay.kube.printers.yaml_text import yaml_of
 
 DATA = Path(__file__).resolve().parents[1] / "data" / "kubectl"
 

@@ -11,10 +11,10 @@ from datetime import datetime, timedelta
 
 import pytest
 
-from backstay.kube.printing.columns import Context
-from backstay.kube.printing.objects import without_managed_fields
-from backstay.kube.printing.tables import Options, draw
-from backstay.kube.printing.yaml_text import yaml_of
+from backstay.kube.printers.columns import Context
+from backstay.kube.printers.objects import without_managed_fields
+from backstay.kube.printers.tables import Options, draw
+from backstay.kube.printers.yaml_text import yaml_of
 from tests.support.kubectl_output import CASES, cluster, printed, without_ages
 from tests.support.kubernetes_cases import ROOT
 

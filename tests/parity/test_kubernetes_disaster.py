@@ -11,10 +11,10 @@ import pytest
 from backstay.kube.compare import Change, ObjectChange
 from backstay.kube.compare.changes import changes
 from backstay.kube.compare.sets import uid_of
-from backstay.kube.exporting import Left
-from backstay.kube.exporting.export import Export
-from backstay.kube.exporting.lost import Fate, lost
-from backstay.kube.exporting.remarks import Remark
+from backstay.kube.export import Left
+from backstay.kube.export.export import Export
+from backstay.kube.export.lost import Fate, lost
+from backstay.kube.export.warnings import Remark
 from backstay.kube.objects import Objects, open_objects
 from backstay.sources import open_direct
 from tests.support import kubernetes_cases

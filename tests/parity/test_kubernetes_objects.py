@@ -12,7 +12,7 @@ from pathlib import Path
 import click
 import pytest
 
-from backstay.cli.main import run
+from backstay.cli.app import run
 from tests.support import kubernetes_cases
 from tests.support.kubernetes_cases import differences
 

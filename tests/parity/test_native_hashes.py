@@ -6,15 +6,15 @@ import random
 
 import pytest
 
-from backstay import native
 from backstay.formats import hashkv
 from backstay.formats.mvcc import KeyValue, Record, RevisionKey
 from backstay.formats.requests import Compaction, DeleteRange, LeaseGrant, Operation, Put, Txn
-from backstay.store import hashing
-from backstay.store.hashing import plan_hash_kv
-from backstay.store.loading import load_state
+from backstay.runtime import native
+from backstay.store import hashkv as store_hashkv
+from backstay.store.hashkv import plan_hash_kv
+from backstay.store.loader import load_state
 from backstay.store.state import StoreState
-from backstay.values import Revision
+from backstay.text.values import Revision
 from tests.unit.store.building import database, do
 
 pytestmark = pytest.mark.skipif(native.absent is not None, reason=f"there is nothing to compare: {native.absent}")
@@ -44,7 +44,7 @@ def written(chance: random.Random) -> StoreState:
 
 
 def test_both_give_the_same_hash_at_every_revision(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(hashing, "_MEMORY_BYTES", 500)
+    monkeypatch.setattr(store_hashkv, "_MEMORY_BYTES", 500)
     for seed in range(40):
         state = written(random.Random(seed))
         compacted = state.compact_revision

@@ -6,10 +6,10 @@ import random
 
 import pytest
 
-from backstay import native
 from backstay.errors import FormatError
 from backstay.formats import mvcc
 from backstay.formats.bbolt import open_database
+from backstay.runtime import native
 from backstay.store.base import Base, PackedHead
 from tests.unit.formats.databases import build_records
 

@@ -11,16 +11,16 @@ from typing import Any, NamedTuple, cast
 
 import pytest
 
-from backstay import native
 from backstay.formats.membership import ConfState
 from backstay.formats.raft import HardState
 from backstay.formats.wal import Metadata, SnapshotRecord
+from backstay.runtime import native
 from backstay.store.durable import StoreOptions, open_store
 from backstay.store.durable.journal import NativeLogWriter
-from backstay.store.durable.log_writer import LogStart, LogWriter, PythonLogWriter
-from backstay.store.durable.segments import Segments
+from backstay.store.durable.wal_segments import Segments
+from backstay.store.durable.wal_writer import LogStart, LogWriter, PythonLogWriter
 from backstay.store.membership_entry import MembershipEntry
-from backstay.values import ClusterId, MemberId
+from backstay.text.values import ClusterId, MemberId
 
 pytestmark = pytest.mark.skipif(native.absent is not None, reason=f"there is nothing to compare: {native.absent}")
 

@@ -6,10 +6,10 @@ import random
 
 import pytest
 
-from backstay import native
 from backstay.errors import FormatError
 from backstay.formats.bbolt import PagePlace, PageWriter, open_database
 from backstay.formats.mvcc import KeyValue, Record, RevisionKey, encode_rows
+from backstay.runtime import native
 from backstay.store.base import Base
 from backstay.store.key_index import KeyIndex, pack, unpack
 from backstay.store.record_leaves import Row, write_records

@@ -8,13 +8,13 @@ from typing import Any
 
 import pytest
 
-from backstay import native
 from backstay.kube.decode.plan import Plans
 from backstay.kube.decode.value import ValueDecoder
 from backstay.kube.release import Release
 from backstay.kube.schema import shipped_table
-from backstay.kube.searching import for_text
-from backstay.kube.text_sieve import sieve_for
+from backstay.kube.search import for_text
+from backstay.kube.search_prefilter import sieve_for
+from backstay.runtime import native
 from backstay.sources import open_direct
 from backstay.sources.selection import Selection
 from tests.support import kubernetes_cases

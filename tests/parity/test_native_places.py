@@ -7,14 +7,14 @@ from pathlib import Path
 
 import pytest
 
-from backstay import native
 from backstay.formats import mvcc, schema
 from backstay.formats.bbolt import build
+from backstay.runtime import native
 from backstay.sources import Selection, Source, open_direct
-from backstay.sources.newest import NativeLocations
-from backstay.sources.sieve import Sieve
+from backstay.sources.offset_tables import NativeLocations
+from backstay.sources.prefilter import Sieve
 from backstay.sources.stored import StoredSource
-from backstay.values import Revision
+from backstay.text.values import Revision
 from tests.support import golden
 from tests.support.native_twins import both, random_records
 

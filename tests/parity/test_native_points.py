@@ -8,12 +8,12 @@ from pathlib import Path
 
 import pytest
 
-from backstay import native
-from backstay.jobs.backup.computing import compute
-from backstay.jobs.points.rebuild import rebuild
+from backstay.backup.changed_records import compute
 from backstay.repository.points.native_records import base_rows, proven_revisions
 from backstay.repository.records import record_of
 from backstay.repository.run.rows import decode_rows, encode_rows
+from backstay.restore.rebuild import rebuild
+from backstay.runtime import native
 from backstay.snapshot.opened import OpenedStore, open_file
 from backstay.telemetry import SilentProgress
 from tests.support.backing_up import Cluster, SampleRepository, entropy_of, small_history

@@ -6,13 +6,13 @@ import random
 
 import pytest
 
-from backstay import native
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.formats.mvcc import KeyValue
+from backstay.runtime import native
 from backstay.server.handler.kubernetes_update import recognise_update, recogniser
 from backstay.server.handler.watch_messages import encode_events
 from backstay.store.engine import log_entries
-from backstay.store.watching import WatchEvent
+from backstay.store.watch import WatchEvent
 
 pytestmark = pytest.mark.skipif(native.absent is not None, reason=f"there is nothing to compare: {native.absent}")
 

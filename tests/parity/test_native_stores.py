@@ -10,15 +10,15 @@ from unittest import mock
 
 import pytest
 
-from backstay import native
 from backstay.formats import mvcc, schema
 from backstay.formats.bbolt import Grown, build, open_database
 from backstay.formats.hashkv import CURRENT_RULE, rule_of
+from backstay.runtime import native
 from backstay.snapshot import native_walk
 from backstay.snapshot.hash import hash_kv_of
 from backstay.snapshot.inspect import Inspection, inspect, inspect_database
 from backstay.snapshot.opened import open_store
-from backstay.values import Revision
+from backstay.text.values import Revision
 from tests.corrupt.small_snapshot import content
 from tests.support import golden
 from tests.support.native_twins import both, random_records
@@ -164,6 +164,6 @@ except MemoryError:
 @pytest.mark.parametrize("work", [_PAGES, _SORTING], ids=["pages", "sorting"])
 def test_too_little_memory_in_the_extension_is_an_error(work: str) -> None:
     """A panic in the extension needs memory itself, and can hang without it."""
-    program = f"import resource\nfrom pathlib import Path\nfrom backstay import native\n{work}{_TOO_LITTLE}"
+    program = f"import resource\nfrom pathlib import Path\nfrom backstay.runtime import native\n{work}{_TOO_LITTLE}"
     done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, timeout=60, check=False)
     assert (done.stdout, done.stderr) == ("said\n", "")

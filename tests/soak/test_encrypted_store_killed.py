@@ -12,7 +12,7 @@ from backstay.etcd.pb import election_pb2 as election
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.formats import requests
 from backstay.formats.requests import Compare, CompareTarget, Message, Operation
-from backstay.store.sealing.key_file import new_key_file
+from backstay.store.encryption.key_file import new_key_file
 from backstay.testing import Etcd
 from tests.model import wire
 from tests.support.encrypting import MARKER, plain_values

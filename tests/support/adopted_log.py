@@ -6,7 +6,7 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from backstay.etcd.client import Client
-from backstay.etcd.connection import ConnectionOptions
+from backstay.etcd.connection_options import ConnectionOptions
 from backstay.formats import wal
 from backstay.snapshot.opened import OpenedStore, open_directory
 from tests.support.acknowledged import Writer, writing

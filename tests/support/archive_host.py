@@ -6,15 +6,15 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-from backstay.closing import Closing
+from backstay.backup.archive.batch_writer import Cutter, Tail
+from backstay.backup.archive.root_backup import archive_directory, put_root
+from backstay.backup.archive.spool import Spool
+from backstay.backup.archive.uploader import Sender
 from backstay.durable import LocalDisk
-from backstay.jobs.archive.roots import archive_directory, put_root
-from backstay.jobs.archive.sending import Sender
-from backstay.jobs.archive.spool import Spool
-from backstay.jobs.archive.tail import Cutter, Tail
 from backstay.repository.archive.moments import open_chosen
-from backstay.repository.points.choosing import choose
+from backstay.repository.points.selection import choose
 from backstay.repository.records import StoredRecord, record_of
+from backstay.runtime.closeable import Closing
 from tests.support.archiving import CLUSTER, REACH_SECONDS, state_of
 from tests.support.backing_up import Cluster, SampleRepository, small_history
 

@@ -15,36 +15,36 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
+from backstay.backup.archive.base_backup import make_base
+from backstay.backup.archive.follower import Follower, FollowerStatus, Pace
+from backstay.backup.archive.service import opened_follower
+from backstay.backup.archive.spool import MOST_BYTES
+from backstay.backup.host_state import WriterState
 from backstay.blobs.local import LocalStore
-from backstay.clock import SystemClock
-from backstay.crypto.sealing import SALT_SIZE
-from backstay.crypto.signing import SigningKey
+from backstay.crypto.object_encryption import SALT_SIZE
+from backstay.crypto.signatures import SigningKey
 from backstay.durable import LocalDisk
 from backstay.etcd import Client, ConnectionOptions
 from backstay.formats.hashkv import rule_of
-from backstay.jobs.archive.basing import make_base
-from backstay.jobs.archive.following import Follower, FollowerStatus, Pace
-from backstay.jobs.archive.spool import MOST_BYTES
-from backstay.jobs.archive.working import opened_follower
-from backstay.jobs.backup.state import WriterState
-from backstay.jobs.points.private import open_private
-from backstay.repository import names
+from backstay.repository import object_names
 from backstay.repository.archive.batches import Sealing, open_batch, write_batch
 from backstay.repository.archive.history import Archived
 from backstay.repository.archive.moments import open_chosen
 from backstay.repository.archive.notes import Notes
 from backstay.repository.archive.timeline import Timeline
 from backstay.repository.lineage.catalogue import read_catalogue
-from backstay.repository.points.choosing import choose
 from backstay.repository.points.draft import CommittedPoint
-from backstay.repository.points.memory import WriterMemory
+from backstay.repository.points.selection import choose
+from backstay.repository.points.writer_state import WriterMemory
 from backstay.repository.records import record_of
 from backstay.repository.repository import Repository
-from backstay.repository.trust.changing import put_trust
 from backstay.repository.trust.documents import TrustedWriter
+from backstay.repository.trust.update import put_trust
+from backstay.restore.temporary_snapshot import open_private
+from backstay.runtime.clock import SystemClock
 from backstay.snapshot.hash import hash_kv_at
 from backstay.telemetry import SilentProgress
-from backstay.values import Revision
+from backstay.text.values import Revision
 from tests.support.backing_up import Cluster, SampleRepository
 
 CLUSTER = "prod"
@@ -223,6 +223,6 @@ class BatchWriter:
         if self.end < revision:
             return None
         repository = self._place.repository()
-        sizes = {blob.name: blob.size for blob in self._place.store.list(names.RUNS)}
+        sizes = {blob.name: blob.size for blob in self._place.store.list(object_names.RUNS)}
         batches = [open_batch(repository, name, sizes[name]) for name in self.names]
         return Archived(batches)

@@ -14,31 +14,31 @@ from collections.abc import Callable, Iterator, Sequence
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
-from backstay.blobs.contract import BlobStore
-from backstay.clock import SystemClock
-from backstay.crypto.sealing import EpochKey
-from backstay.crypto.signing import SigningKey
-from backstay.crypto.slots import identity_of
+from backstay.blobs.interface import BlobStore
+from backstay.crypto.key_slots import identity_of
+from backstay.crypto.object_encryption import EpochKey
+from backstay.crypto.signatures import SigningKey
 from backstay.formats import mvcc, schema
 from backstay.formats.bbolt import build
 from backstay.formats.hashkv import RecordPage, hash_kv
 from backstay.formats.mvcc import KeyValue, RevisionKey
 from backstay.repository.archive.history import Archived
 from backstay.repository.description import Encryption
+from backstay.repository.external_sort import RecordSorter, by_revision
 from backstay.repository.lineage.catalogue import Catalogue, read_catalogue
 from backstay.repository.lineage.manifest import FileFacts, HashFacts, Manifest
-from backstay.repository.points.continuing import BaseRule
 from backstay.repository.points.draft import BackupDraft, CommittedPoint, Writer
-from backstay.repository.points.memory import WriterMemory, decode_memory, encode_memory
-from backstay.repository.points.reading import PointReader
+from backstay.repository.points.incremental import BaseRule
+from backstay.repository.points.reader import PointReader
 from backstay.repository.points.source import classify
-from backstay.repository.points.writing import back_up
+from backstay.repository.points.writer import back_up
+from backstay.repository.points.writer_state import WriterMemory, decode_memory, encode_memory
 from backstay.repository.repository import Founding, Repository, create, new_epoch, open_repository
-from backstay.repository.sorting import RecordSorter, by_revision
 from backstay.repository.trust.documents import TrustedRecipient, TrustedWriter
+from backstay.runtime.clock import SystemClock
 from backstay.snapshot.canonical import build_canonical
 from backstay.telemetry import SilentProgress
-from backstay.values import LeaseId, Revision
+from backstay.text.values import LeaseId, Revision
 from tests.support.memory_store import MemoryStore
 
 Element = tuple[bytes, bytes]

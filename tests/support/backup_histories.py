@@ -10,14 +10,14 @@ from pathlib import Path
 
 import pytest
 
-from backstay.cli.main import run
+from backstay.cli.app import run
 from backstay.etcd import AlarmType, Client, Compare, ConnectionOptions, Operation
 from backstay.etcd.messages.results import KeyValue
 from backstay.formats import schema
 from backstay.formats.mvcc import decode_revision
 from backstay.snapshot.opened import open_file
 from backstay.testing import Etcd
-from backstay.values import Revision
+from backstay.text.values import Revision
 from tests.support.etcd_process import EtcdProcess, StartEtcd
 from tests.support.peers import Peer
 

@@ -25,7 +25,7 @@ from typing import Self
 
 import asyncssh
 
-from backstay.https.exchange import exchange
+from backstay.https.request import exchange
 from backstay.https.signature_v4 import Credentials, Scope, signed_headers
 from tests.support.etcd_process import free_ports
 from tests.support.peers import Tool

@@ -13,9 +13,9 @@ from typing import NamedTuple
 
 import pytest
 
-from backstay.cluster.host import LocalHost
 from backstay.errors import BackstayError
-from backstay.jobs.recover import RecoverOptions
+from backstay.host import LocalHost
+from backstay.recover import RecoverOptions
 from tests.support import peers
 from tests.support.kubelet import ControlPlane
 from tests.support.peers import Peer

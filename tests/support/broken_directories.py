@@ -9,7 +9,7 @@ from backstay.formats import schema, wal
 from backstay.formats.raft import HardState
 from backstay.snapshot.canonical import build_canonical
 from backstay.snapshot.opened import open_file
-from backstay.snapshot.save.stored import save_stored
+from backstay.snapshot.save.offline import save_stored
 from backstay.telemetry import SilentProgress
 
 FIRST_SEGMENT = "0000000000000000-0000000000000000.wal"

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from backstay.errors import BackstayError
-from backstay.values import MemberId
+from backstay.text.values import MemberId
 from tests.support.kubelet import ControlPlane
 from tests.support.peers import Peer
 from tests.support.recovering import save

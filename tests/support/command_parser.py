@@ -8,8 +8,8 @@ from collections.abc import Iterator
 
 import click
 
-from backstay.cli.commands import ALONE
-from backstay.cli.groups import LazyGroup
+from backstay.cli.command_groups import LazyGroup
+from backstay.cli.command_table import ALONE
 from backstay.cli.invocation import Invocation
 
 

@@ -16,13 +16,13 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import NamedTuple
 
-from backstay.assembly.connection_settings import resolve
-from backstay.assembly.repositories import Access
-from backstay.assembly.sources import NO_CACHE, Sources
-from backstay.console.answers import Options
+from backstay.console.responses import Options
 from backstay.console.server import Console
 from backstay.console.site import Site, books_of
 from backstay.kube.objects import Settings
+from backstay.resolve.connection_options import resolve
+from backstay.resolve.repositories import Access
+from backstay.resolve.sources import NO_CACHE, Sources
 
 SECONDS = 60.0
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
+from backstay.agent.status import ClusterStatus
 from backstay.console.backup_list import Backup
 from backstay.console.site import Book, Site
-from backstay.jobs.automation.status import ClusterStatus
 from tests.support.console_server import site_of
 
 

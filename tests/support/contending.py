@@ -24,15 +24,15 @@ from datetime import timedelta
 from pathlib import Path
 
 from backstay.blobs.local import LocalStore
-from backstay.cli.main import run
-from backstay.clock import SystemClock
+from backstay.cli.app import run
 from backstay.crypto import read_recipients
 from backstay.durable import LocalDisk
 from backstay.errors import BackstayError
-from backstay.jobs.rotate.places import Destination, examine, flaw_of_bytes
-from backstay.jobs.rotate.run import RotateOptions, rotate
-from backstay.jobs.rotate.seal import Sealing
 from backstay.policy.plain_retention import Retention
+from backstay.rotate.compress_encrypt import Sealing
+from backstay.rotate.destination import Destination, examine, flaw_of_bytes
+from backstay.rotate.run import RotateOptions, rotate
+from backstay.runtime.clock import SystemClock
 from backstay.telemetry import SilentProgress
 from tests.support.backing_up import CANARY, Cluster
 from tests.support.saving import save_content, source_of

@@ -9,14 +9,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from backstay.cli.main import run as run_backstay
+from backstay.cli.app import run as run_backstay
 from tests.compat.etcdctl_running import Program
-from tests.compat.etcdctl_script import (
-    Outcome,
-    Run,
-    Step,
-    replay,
-)
+from tests.compat.etcdctl_script import Outcome, Run, Step, replay
 from tests.support import peers
 from tests.support.etcd_process import EtcdProcess, Tls
 

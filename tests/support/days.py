@@ -18,18 +18,18 @@ from datetime import UTC, datetime, timedelta
 from zoneinfo import ZoneInfo
 
 from backstay import errors
-from backstay.jobs.automation.agent import Agent, AgentReport
-from backstay.jobs.automation.copy import Care, CopyState, Stored
-from backstay.jobs.automation.journal import RunMemory, decode, encode
-from backstay.jobs.automation.metrics import Sample, samples
-from backstay.jobs.automation.promised import Promised, promised
-from backstay.policy.copies import CopyStorage
+from backstay.agent.destination import Care, CopyState, Stored
+from backstay.agent.journal import RunMemory, decode, encode
+from backstay.agent.metrics import Sample, samples
+from backstay.agent.objectives import Promised, promised
+from backstay.agent.scheduler import Agent, AgentReport
 from backstay.policy.retention.decide import Kept, decide, only_oldest
 from backstay.policy.retention.guards import LARGEST_SHARE, Guard, Reach, guards_of
 from backstay.policy.retention.points import Point
+from backstay.policy.three_two_one import CopyStorage
 from backstay.policy.tiers import Tier
 from backstay.policy.verification import Checked, due, oldest
-from backstay.repository.notes.facts import rank
+from backstay.repository.notes.verification_results import rank
 
 BEGIN = datetime(2026, 9, 1, tzinfo=UTC)
 """Ninety days from here hold the night in which Europe's clocks go back."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from pathlib import Path
 
-from backstay.etcd.discovery import Discovery, Installation, discover
+from backstay.host.discovery import Discovery, Installation, discover
 
 MANIFEST = """\
 apiVersion: v1

@@ -6,7 +6,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from backstay.doctor.facts import Facts
-from backstay.etcd.discovery import Discovery, InstallationKind, KubernetesServer
+from backstay.host.discovery import Discovery, InstallationKind, KubernetesServer
 from tests.unit.doctor.healthy import facts
 
 SERVER = KubernetesServer(

@@ -9,8 +9,7 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, cast
 
-from backstay import errors, findings
-from backstay.cluster.host import ClockState, Connection, Listener, LockHolder, Process
+from backstay import errors
 from backstay.doctor import checks
 from backstay.doctor.check import run_checks
 from backstay.doctor.facts import (
@@ -26,17 +25,19 @@ from backstay.doctor.facts import (
 )
 from backstay.doctor.silent_mounts import Mount
 from backstay.doctor.start_facts import ClosedPath, History, LastWords, StartFacts
-from backstay.etcd.connection import Endpoint
-from backstay.etcd.discovery import Discovery, InstallationKind, KubernetesServer, StaticPod
-from backstay.etcd.discovery.search import INSTALLATION_UNREADABLE
+from backstay.errors import findings
+from backstay.errors.findings import Severity
+from backstay.etcd.connection_options import Endpoint
 from backstay.etcd.health import EndpointHealth
 from backstay.etcd.messages.results import Alarm, AlarmType
-from backstay.findings import Severity
 from backstay.formats.membership import Member as RaftMember
 from backstay.formats.wal import Metadata
+from backstay.host import ClockState, Connection, Listener, LockHolder, Process
+from backstay.host.discovery import Discovery, InstallationKind, KubernetesServer, StaticPod
+from backstay.host.discovery.search import INSTALLATION_UNREADABLE
 from backstay.snapshot.contents import Contents
 from backstay.snapshot.inspect import Inspection
-from backstay.values import ClusterId, MemberId
+from backstay.text.values import ClusterId, MemberId
 from tests.unit.doctor import healthy
 from tests.unit.doctor.healthy import (
     DISK,

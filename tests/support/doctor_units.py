@@ -9,7 +9,7 @@ from backstay.doctor import checks
 from backstay.doctor.check import run_checks
 from backstay.doctor.diagnosis import Diagnosis, diagnose
 from backstay.doctor.facts import Facts, StoredFacts
-from backstay.etcd.discovery import discover
+from backstay.host.discovery import discover
 from tests.unit.doctor.healthy import facts
 
 UNIT = "etc/systemd/system/etcd.service"

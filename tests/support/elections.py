@@ -29,12 +29,12 @@ from typing import Any
 
 import trustme
 
-from backstay.cli.main import run
-from backstay.cluster import patience
+from backstay.cli.app import run
+from backstay.cluster import start_timeouts
 from backstay.errors import BackstayError
 from backstay.etcd.client import Client
-from backstay.jobs.recover.founding import old_cluster
-from backstay.jobs.recover.journal import RecoveryJournal
+from backstay.recover.bootstrap import old_cluster
+from backstay.recover.journal import RecoveryJournal
 from tests.support import peers
 from tests.support.kubelet import ControlPlane, Ports
 from tests.support.peers import Peer
@@ -69,7 +69,7 @@ def typed(process: int, root: str, words: list[str], lines: int, said: str) -> N
     file = os.open(said, os.O_CREAT | os.O_WRONLY | os.O_TRUNC, 0o600)
     os.dup2(file, 1)
     os.dup2(file, 2)
-    patience.LASTING_SECONDS = old_cluster.ASK_SECONDS = IMPATIENT_SECONDS
+    start_timeouts.LASTING_SECONDS = old_cluster.ASK_SECONDS = IMPATIENT_SECONDS
     written, add = 0, RecoveryJournal.add
 
     def add_and_die(self: RecoveryJournal, kind: str, **fields: Any) -> None:
@@ -291,7 +291,7 @@ def finish(hosts: Elections, type_on: Any, others: Any, chance: random.Random) -
 @contextlib.contextmanager
 def elections(peer: Peer, place: Path) -> Iterator[Elections]:
     commands = multiprocessing.get_context("forkserver")
-    commands.set_forkserver_preload([__name__, "backstay.cli.recover.command"])
+    commands.set_forkserver_preload([__name__, "backstay.cli.commands.recover.command"])
     network = Network()
     hosts = Elections(peer, place, network, commands)
     with contextlib.ExitStack() as opened:

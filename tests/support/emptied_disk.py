@@ -10,8 +10,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from backstay.doctor.emptied import PUBLISHED
-from backstay.sources.opening import open_direct
+from backstay.doctor.emptied_disk import PUBLISHED
+from backstay.sources.open import open_direct
 from tests.support.kubelet import PKI, ControlPlane
 from tests.support.kubernetes_cases import ROOT
 from tests.support.peers import Peer

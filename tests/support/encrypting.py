@@ -14,7 +14,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from backstay.store.sealing.key_file import new_key_file
+from backstay.store.encryption.key_file import new_key_file
 from backstay.testing import Etcd
 
 MARKER = b"marmalade"

@@ -22,7 +22,7 @@ from backstay.formats import schema
 from backstay.formats.bbolt import open_database
 from backstay.formats.hashkv import RecordPage, hash_kv
 from backstay.snapshot.inspect import inspect_database
-from backstay.values import Revision
+from backstay.text.values import Revision
 
 CHUNK_BYTES = 32 << 10
 MEMBER_ID, CLUSTER_ID = 0xA1, 0xC1

@@ -12,15 +12,25 @@ from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime
 from pathlib import Path
 
-from backstay.crypto.sealing import ObjectClass
-from backstay.crypto.signing import SigningKey, sign_document
-from backstay.repository import names
-from backstay.repository.fields import head_of, time_text
+from backstay.crypto.object_encryption import ObjectClass
+from backstay.crypto.signatures import SigningKey, sign_document
+from backstay.repository import object_names
+from backstay.repository.document_fields import head_of, time_text
 from backstay.repository.lineage.catalogue import Lineage, head_number, read_catalogue
-from backstay.repository.lineage.changes import Change, Expiry, Fade, Floor, Merge, Recall, Row, Sweep, kind_of
 from backstay.repository.lineage.commit import put_slots
+from backstay.repository.lineage.maintenance_changes import (
+    Change,
+    Expiry,
+    Fade,
+    Floor,
+    Merge,
+    Recall,
+    Row,
+    Sweep,
+    kind_of,
+)
 from backstay.repository.lineage.manifest import BACKUP, Manifest, RunReference, SlotReference, encode_manifest
-from backstay.repository.points import merging
+from backstay.repository.points import merge
 from backstay.repository.records import StoredRecord
 from backstay.repository.repository import new_epoch, open_repository, sha256_text
 from backstay.repository.run.reader import RunReader
@@ -53,7 +63,7 @@ class Forger:
     ) -> Manifest:
         """A manifest under the next number, or under another one."""
         head = head_number(self.repository, lineage)
-        previous = sha256_text(self.repository.fetch(names.manifest(lineage, head))) if head else ""
+        previous = sha256_text(self.repository.fetch(object_names.manifest(lineage, head))) if head else ""
         manifest = Manifest(
             lineage=lineage,
             sequence=sequence or head + 1,
@@ -109,7 +119,7 @@ class Forger:
             own = [each for each in points if each.lineage == lineage]
             runs = sorted({run.name for each in own for run in (*each.runs, *named[each.id].runs)})
             head = head_number(self.repository, lineage)
-            floor = Floor(head, sha256_text(self.repository.fetch(names.manifest(lineage, head))))
+            floor = Floor(head, sha256_text(self.repository.fetch(object_names.manifest(lineage, head))))
             numbers = tuple(sorted(each.sequence for each in own))
             self.commit(lineage, Sweep(numbers, tuple(runs), floor if with_floor else None))
 
@@ -172,7 +182,7 @@ class Forger:
             records, facts, repository=self.repository.id, epoch=epoch, salt=self._source.randbytes(32),
             spill=Path(self._place.spill),
         ) as written:  # fmt: skip
-            name = names.run(lineage, ObjectClass.MERGED, self._place.now, written.salt, written.sha256)
+            name = object_names.run(lineage, ObjectClass.MERGED, self._place.now, written.salt, written.sha256)
             if almost is not None or self._source.random() < 0.8:
                 self._place.store.put(name, written.content)
             run = RunReference(ObjectClass.MERGED, name, written.size)
@@ -189,7 +199,7 @@ class Forger:
         if not readers:
             return RunFacts(ObjectClass.MERGED, lineage, 1, 2, "", "", ()), []
         first, last = readers[0].footer, readers[-1].footer
-        records = list(merging.merged(each.records() for each in readers))
+        records = list(merge.merged(each.records() for each in readers))
         if records:
             records.remove(self._source.choice(records))
         facts = RunFacts(ObjectClass.MERGED, lineage, first.start, last.end, first.before, last.after, first.vanished)

@@ -12,10 +12,10 @@ from datetime import timedelta
 from pathlib import Path
 
 from backstay.blobs.local import LocalStore
-from backstay.clock import SystemClock
 from backstay.durable import LocalDisk
-from backstay.jobs.points.restore import plan_restore, restore
-from backstay.repository.points.memory import encode_memory
+from backstay.repository.points.writer_state import encode_memory
+from backstay.restore.restore import plan_restore, restore
+from backstay.runtime.clock import SystemClock
 from backstay.telemetry import SilentProgress
 from tests.support.backing_up import small_history
 from tests.support.retaining import MaintainedRepository

@@ -15,7 +15,7 @@ from pathlib import Path
 
 import yaml
 
-from backstay.cluster.host import ClockState, Connection, DiskSpace, Listener, LocalHost, Process, UnitState
+from backstay.host import ClockState, Connection, DiskSpace, Listener, LocalHost, Process, UnitState
 
 PEERS = "one=https://127.0.0.1:2380"
 ROOMY = 60 << 30

@@ -11,9 +11,9 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from backstay.kube.crds import resources_of
-from backstay.kube.printing.kinds.custom import custom_columns
-from backstay.kube.printing.kinds.table import columns_of, in_order
-from backstay.kube.printing.tables import Section
+from backstay.kube.printers.kinds.custom import custom_columns
+from backstay.kube.printers.kinds.table import columns_of, in_order
+from backstay.kube.printers.tables import Section
 from backstay.kube.release import Release
 from backstay.kube.resources import Resource, Resources
 from tests.support import kubernetes_cases

@@ -26,9 +26,9 @@ from typing import Self
 import trustme
 import yaml
 
-from backstay.cluster.readiness import readiness
 from backstay.etcd.client import Client
-from backstay.etcd.connection import ConnectionOptions, Credentials
+from backstay.etcd.connection_options import ConnectionOptions, Credentials
+from backstay.host.api_server_readiness import readiness
 from backstay.lab.cluster.kubelet import Kubelet
 from backstay.lab.tools import api_server
 from tests.support.etcd_process import free_ports

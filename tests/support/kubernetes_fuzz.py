@@ -25,21 +25,21 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
-from backstay.cli.render import object_changes
-from backstay.cli.render.plain import json_text
+from backstay.cli.output import object_changes
+from backstay.cli.output.json_yaml import json_text
 from backstay.formats.mvcc import KeyValue
 from backstay.kube.audit import Audit, Terms
 from backstay.kube.compare import Change, ObjectChange, shown
 from backstay.kube.compare.sets import differences
 from backstay.kube.decode import ObjectDecoder
 from backstay.kube.encryption import read_configuration
-from backstay.kube.exporting import ExportContext, applicable, left_out, sort_key
+from backstay.kube.export import ExportContext, applicable, left_out, sort_key
+from backstay.kube.history.trace import Story, is_ready
 from backstay.kube.keys import Layout
-from backstay.kube.printing.json_text import compact_json, json_of
-from backstay.kube.printing.yaml_text import yaml_of
+from backstay.kube.printers.json_text import compact_json, json_of
+from backstay.kube.printers.yaml_text import yaml_of
 from backstay.kube.redaction import is_secret, redact
 from backstay.kube.release import Release
-from backstay.kube.tracing.story import Story, is_ready
 from backstay.kube.values import KubernetesObject
 from backstay.sources import Selection, open_direct
 from tests.support import kubernetes_cases

@@ -6,7 +6,7 @@ import random
 from datetime import timedelta
 from pathlib import Path
 
-from backstay.repository.points.continuing import BaseRule
+from backstay.repository.points.incremental import BaseRule
 from tests.support.backing_up import Cluster
 from tests.support.repository_histories import step
 from tests.support.retaining import MaintainedRepository

@@ -6,8 +6,8 @@ from collections.abc import Callable
 from datetime import timedelta
 from typing import Any
 
-from backstay.blobs.contract import BlobStore
-from backstay.repository.points.continuing import BaseRule
+from backstay.blobs.interface import BlobStore
+from backstay.repository.points.incremental import BaseRule
 from tests.support.backing_up import Cluster, small_history
 from tests.support.retaining import MaintainedRepository
 

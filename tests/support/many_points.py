@@ -17,9 +17,9 @@ from datetime import timedelta
 from types import FrameType
 from typing import Any
 
-from backstay.crypto.sealing import SALT_SIZE, ObjectClass
-from backstay.repository import names
-from backstay.repository.lineage.changes import Merge, Row
+from backstay.crypto.object_encryption import SALT_SIZE, ObjectClass
+from backstay.repository import object_names
+from backstay.repository.lineage.maintenance_changes import Merge, Row
 from backstay.repository.lineage.manifest import (
     BACKUP,
     FileFacts,
@@ -31,7 +31,7 @@ from backstay.repository.lineage.manifest import (
     encode_manifest,
     seal_facts,
 )
-from backstay.repository.notes.facts import Fact, PointFact, put_fact
+from backstay.repository.notes.verification_results import Fact, PointFact, put_fact
 from backstay.repository.repository import Repository, new_epoch
 from backstay.repository.retention.holds import put_hold, release_hold
 from tests.support.backing_up import BEGIN, SampleRepository
@@ -55,7 +55,7 @@ class LargeRepository(SampleRepository):
         epoch = new_epoch(BEGIN, self.entropy)
         slots = []
         for recipient in repository.trust.recipients:
-            name = names.slot(epoch.id, recipient.id, recipient.type)
+            name = object_names.slot(epoch.id, recipient.id, recipient.type)
             self.store.put(name, b"slot")
             slots.append(SlotReference(name, 4, hashlib.sha256(b"slot").hexdigest()))
         sealed = seal_facts(_FACTS, repository.id, epoch, self.entropy(SALT_SIZE))
@@ -83,7 +83,7 @@ class LargeRepository(SampleRepository):
         put_fact(repository, Fact(self.now, "test", known), self.writer, self.entropy)
 
     def _run(self, lineage: str, kind: ObjectClass) -> RunReference:
-        name = names.run(lineage, kind, BEGIN, self.entropy(8), self.entropy(32).hex())
+        name = object_names.run(lineage, kind, BEGIN, self.entropy(8), self.entropy(32).hex())
         self.store.put(name, b"r")
         return RunReference(kind, name, 1)
 

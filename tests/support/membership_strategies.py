@@ -5,7 +5,7 @@ from __future__ import annotations
 from hypothesis import strategies as st
 
 from backstay.formats.membership import ConfState, Member
-from backstay.values import MemberId
+from backstay.text.values import MemberId
 
 TEXT = st.text(st.characters(exclude_categories=["Cs"]), max_size=20)
 IDS = st.integers(0, (1 << 64) - 1).map(MemberId)

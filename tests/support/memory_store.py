@@ -6,7 +6,7 @@ import threading
 from collections.abc import Sequence
 from datetime import datetime
 
-from backstay.blobs.contract import (
+from backstay.blobs.interface import (
     CHUNK_BYTES,
     Answer,
     Blob,
@@ -21,7 +21,7 @@ from backstay.blobs.contract import (
     pieces,
     sorted_by_name,
 )
-from backstay.clock import Clock, SystemClock
+from backstay.runtime.clock import Clock, SystemClock
 
 
 class MemoryStore:

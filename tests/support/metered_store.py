@@ -12,8 +12,8 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import datetime
 
-from backstay.blobs.contract import Blob, BlobStore, Chunks, Content, Features, observed
-from backstay.clock import Clock
+from backstay.blobs.interface import Blob, BlobStore, Chunks, Content, Features, observed
+from backstay.runtime.clock import Clock
 
 OPERATIONS = ("put", "get", "stat", "list", "delete")
 

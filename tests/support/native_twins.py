@@ -8,9 +8,9 @@ from contextlib import contextmanager
 from typing import TypeVar
 from unittest import mock
 
-from backstay import native
 from backstay.errors import BackstayError
 from backstay.formats import mvcc
+from backstay.runtime import native
 
 Result = TypeVar("Result")
 

@@ -22,7 +22,7 @@ from pathlib import Path
 from typing import Any
 
 import backstay
-from backstay.lab.notes.place import remove
+from backstay.lab.state.directories import remove
 from tests.support.onlooker import NOBODY
 from tests.support.peers import Peer
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from backstay.blobs.contract import Content
+from backstay.blobs.interface import Content
 from tests.support.memory_store import MemoryStore
 
 

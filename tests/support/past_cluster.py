@@ -12,7 +12,7 @@ from pathlib import Path
 
 from backstay.blobs.local import LocalStore
 from backstay.formats.mvcc import KeyValue, Record
-from backstay.repository.notes.facts import Fact, PointFact, put_fact
+from backstay.repository.notes.verification_results import Fact, PointFact, put_fact
 from backstay.snapshot.opened import open_file
 from tests.support.backing_up import Cluster, SampleRepository
 

@@ -14,7 +14,7 @@ from collections.abc import Iterable
 from backstay.formats import mvcc
 from backstay.formats.hashkv import RecordPage, user_key
 from backstay.formats.mvcc import KeyValue
-from backstay.values import Revision
+from backstay.text.values import Revision
 
 
 def range_at(pages: Iterable[RecordPage], at: Revision) -> list[KeyValue]:

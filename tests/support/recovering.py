@@ -5,11 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from pathlib import Path
 
-from backstay.clock import SystemClock
-from backstay.cluster.etcd_program import EtcdProgram
-from backstay.cluster.host import Host, LocalHost
+from backstay.cluster.etcd_binary import EtcdProgram
 from backstay.durable import LocalDisk
-from backstay.jobs.recover import (
+from backstay.host import Host, LocalHost
+from backstay.recover import (
     RecoverOptions,
     RecoverPlan,
     RecoverReport,
@@ -19,6 +18,7 @@ from backstay.jobs.recover import (
     make_plan,
     refuse_unasked,
 )
+from backstay.runtime.clock import SystemClock
 from backstay.telemetry import SilentProgress
 from tests.support.kubelet import ControlPlane
 from tests.support.peers import Peer

@@ -28,7 +28,7 @@ from tests.support.peers import NOT_FOUND
 ROOT = Path(__file__).parents[2]
 _PROGRAM = """
 import contextlib, io, json, os, sys
-from backstay.cli.main import run
+from backstay.cli.app import run
 from backstay.testing import Etcd
 
 answers, store = os.fdopen(os.dup(1), "w"), None

@@ -19,7 +19,7 @@ from io import BytesIO, StringIO, TextIOWrapper
 from pathlib import Path
 from typing import Any
 
-from backstay.cli.main import run
+from backstay.cli.app import run
 from backstay.testing import Etcd
 from tests.docs.shop_scenes import shop
 

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from backstay.durable import Disk, LocalDisk
-from backstay.jobs.points.restore import DataDirOptions
+from backstay.restore.restore import DataDirOptions
 from backstay.snapshot.restore import (
     Changes,
     NewCluster,

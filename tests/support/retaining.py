@@ -13,20 +13,20 @@ from collections.abc import Sequence
 from datetime import timedelta
 from pathlib import Path
 
-from backstay.blobs.contract import BlobStore
+from backstay.blobs.interface import BlobStore
 from backstay.formats.mvcc import decode_key_value
-from backstay.jobs.retention.apply import Applied, commit_change, recallable, undelete
-from backstay.jobs.retention.judging import stored_runs
-from backstay.jobs.retention.merge import Merged, merge
-from backstay.jobs.retention.sweep import Swept, sweep
 from backstay.repository.lineage.catalogue import read_catalogue
-from backstay.repository.lineage.changes import Expiry, Fade
+from backstay.repository.lineage.maintenance_changes import Expiry, Fade
 from backstay.repository.lineage.manifest import Manifest
-from backstay.repository.points.continuing import BaseRule
 from backstay.repository.points.draft import CommittedPoint
-from backstay.repository.points.reading import PointReader
+from backstay.repository.points.incremental import BaseRule
+from backstay.repository.points.reader import PointReader
 from backstay.repository.repository import Repository, open_repository
 from backstay.repository.retention.pins import TTL
+from backstay.retention.mark import Applied, commit_change, recallable, undelete
+from backstay.retention.merge import Merged, merge
+from backstay.retention.policy_check import stored_runs
+from backstay.retention.sweep import Swept, sweep
 from backstay.telemetry import SilentProgress
 from tests.support.backing_up import Cluster, Element, SampleRepository, SetClock, normalised
 from tests.support.memory_store import MemoryStore

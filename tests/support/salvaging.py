@@ -7,7 +7,7 @@ from collections.abc import Collection, Mapping
 from pathlib import Path
 
 from backstay.etcd.client import Client
-from backstay.etcd.messages.operations import Compare, Operation
+from backstay.etcd.messages.transactions import Compare, Operation
 from backstay.formats import mvcc, schema
 from backstay.formats.bbolt import open_database
 from backstay.snapshot.opened import open_store

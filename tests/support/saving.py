@@ -21,7 +21,7 @@ from backstay.formats.hashkv import RecordPage
 from backstay.formats.schema import KEY
 from backstay.snapshot.inspect import inspect_database
 from backstay.snapshot.save import HashSource, SaveReport, SnapshotSource, save
-from backstay.values import MemberId, Revision
+from backstay.text.values import MemberId, Revision
 from tests.support import golden
 
 CHUNK_BYTES = 32 << 10

@@ -9,8 +9,8 @@ import subprocess
 from pathlib import Path
 
 from backstay import errors
-from backstay.cluster.host import UnitState
-from backstay.etcd.discovery import HostFiles, units
+from backstay.host import UnitState
+from backstay.host.discovery import HostFiles, systemd_unit
 from tests.support.kubelet import DATA
 
 UNIT = "/etc/systemd/system/etcd.service"
@@ -33,7 +33,7 @@ class Units:
 
     def reload(self) -> None:
         self.calls.append("reload")
-        service = units.read_service(self._files, UNIT)
+        service = systemd_unit.read_service(self._files, UNIT)
         data = f"--data-dir={self._files.path(DATA)}"
         self._words = [*(service.arguments_of("etcd") or ()), data]
         self._variables = dict(service.variables)

@@ -13,17 +13,17 @@ import grpc
 import pytest
 import trustme
 
-from backstay import native as extension
 from backstay.etcd.pb import rpc_pb2 as rpc
+from backstay.runtime import native as extension
 from backstay.server.calls.contract import Call, Reply
 from backstay.server.calls.methods import PATHS, Op
+from backstay.server.etcd_version import CLUSTER_VERSION
 from backstay.server.http.statistics import Statistics
 from backstay.server.identity import MemberIdentity
-from backstay.server.listening.listeners import EVERYTHING, Listener, Serves, TlsFiles
-from backstay.server.release import CLUSTER_VERSION
+from backstay.server.listeners.listener import EVERYTHING, Listener, Serves, TlsFiles
 from backstay.server.store_server import ServerOptions, StoreServer
-from backstay.telemetry.durations import Durations
-from backstay.values import ClusterId, MemberId
+from backstay.telemetry.histograms import Durations
+from backstay.text.values import ClusterId, MemberId
 from tests.unit.server.inboxing import HeldJournal, QuickJournal, RecordingHandler
 
 IDENTITY = MemberIdentity(ClusterId(7), MemberId(8), 2)

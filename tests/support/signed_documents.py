@@ -6,8 +6,8 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
-from backstay.crypto.signing import SigningKey, parse_object, sign_document
-from backstay.repository import names
+from backstay.crypto.signatures import SigningKey, parse_object, sign_document
+from backstay.repository import object_names
 from backstay.repository.trust.documents import Trust, encode_trust
 from tests.support.backing_up import SampleRepository
 from tests.support.memory_store import MemoryStore
@@ -32,4 +32,6 @@ def with_trust(repo: SampleRepository, change: Callable[[Trust], Trust]) -> None
     """Put the next trust document."""
     before = repo.repository().trust
     after = change(replace(before, number=before.number + 1))
-    repo.store.put(names.trust(after.number), encode_trust(after, repo.repository().id, before.sha256, repo.root))
+    repo.store.put(
+        object_names.trust(after.number), encode_trust(after, repo.repository().id, before.sha256, repo.root)
+    )

@@ -7,18 +7,18 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from backstay import errors
-from backstay.blobs.contract import Blob, Chunks, Content
-from backstay.crypto.signing import SigningKey
+from backstay.agent.objectives import promised
+from backstay.agent.plain_destination import PlainCopy
+from backstay.agent.repository_destination import RepositoryCopy, Tools
+from backstay.backup.host_state import WriterState
+from backstay.backup.live_snapshot import ReadCluster
+from backstay.blobs.interface import Blob, Chunks, Content
+from backstay.crypto.signatures import SigningKey
 from backstay.durable import LocalDisk
-from backstay.jobs.automation.plain_copy import PlainCopy
-from backstay.jobs.automation.promised import promised
-from backstay.jobs.automation.repository_copy import RepositoryCopy, Tools
-from backstay.jobs.backup.reading import ReadCluster
-from backstay.jobs.backup.state import WriterState
-from backstay.jobs.rotate.places import Destination as PlainPlace
-from backstay.jobs.rotate.seal import Sealing
 from backstay.policy.tiers import BUILT_IN, Tier
 from backstay.repository.repository import Repository, open_repository
+from backstay.rotate.compress_encrypt import Sealing
+from backstay.rotate.destination import Destination as PlainPlace
 from backstay.snapshot.save import SnapshotSource, save
 from backstay.telemetry import SilentProgress
 from tests.support.backing_up import Cluster, SampleRepository, entropy_of

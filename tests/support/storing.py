@@ -10,7 +10,7 @@ from backstay.formats import requests
 from backstay.formats.requests import Message, Request, encode_request
 from backstay.store.apply import apply_request
 from backstay.store.durable import DurableStore, StoreOptions
-from backstay.store.ranges import key_range
+from backstay.store.key_ranges import key_range
 
 SMALL = StoreOptions(segment_size=4096)
 """Segments that end after a few dozen entries."""

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator
 
 from backstay.formats.hashkv import HashRule
 from backstay.formats.mvcc import Record
-from backstay.values import Revision
+from backstay.text.values import Revision
 
 
 def surviving_records(records: Iterable[Record], at: Revision, rule: HashRule) -> Iterator[Record]:

@@ -28,14 +28,14 @@ from typing import Any, Self
 
 import trustme
 
-from backstay.cli.main import run
-from backstay.clock import SystemClock
-from backstay.cluster.agreement import HashPromise, agreed
-from backstay.cluster.sealing import guarded_manifest
+from backstay.cli.app import run
+from backstay.cluster.hash_check import HashPromise, agreed
 from backstay.errors import BackstayError
 from backstay.etcd.client import Client
-from backstay.etcd.connection import ConnectionOptions
-from backstay.jobs.recover.journal import DIRECTORY
+from backstay.etcd.connection_options import ConnectionOptions
+from backstay.host.bootstrap_guard_manifest import guarded_manifest
+from backstay.recover.journal import DIRECTORY
+from backstay.runtime.clock import SystemClock
 from tests.support.kubelet import ControlPlane, Ports
 from tests.support.peers import Peer
 

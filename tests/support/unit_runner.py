@@ -9,8 +9,8 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from backstay import errors
-from backstay.children import python_environment
-from backstay.cluster.host.systemd import Systemd
+from backstay.host.systemd import Systemd
+from backstay.runtime.child_processes import python_environment
 
 
 class UnitRunner(Systemd):

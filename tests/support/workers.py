@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 
 from backstay import errors
-from backstay.jobs.automation.workers import Result, outcome
+from backstay.runtime.workers import Result, outcome
 
 
 class SequentialWorkers:

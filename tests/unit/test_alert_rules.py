@@ -10,7 +10,7 @@ from typing import Any
 
 import yaml
 
-from backstay.jobs.automation.metrics import METRICS
+from backstay.agent.metrics import METRICS
 from tests.support import peers
 
 REFERENCE = Path(__file__).parents[2] / "docs" / "reference"

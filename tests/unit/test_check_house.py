@@ -61,7 +61,7 @@ def test_printing_is_for_the_command_line(tmp_path: Path) -> None:
 )
 def test_a_value_in_a_suggested_command_is_found(tmp_path: Path, line: str) -> None:
     text = f'"""Something."""\nx = {line}\n'
-    assert "`backstay.suggest` quotes it" in breaches(tmp_path, "src/backstay/a.py", text)[0]
+    assert "`backstay.errors.suggest` quotes it" in breaches(tmp_path, "src/backstay/a.py", text)[0]
     assert breaches(tmp_path, "src/backstay/a.py", text.replace("\nx", "\n# house: allow-command\nx")) != []
     assert breaches(tmp_path, "src/backstay/a.py", text[:-1] + "  # house: allow-command\n") == []
 

@@ -9,7 +9,13 @@ from pathlib import Path
 
 import pytest
 
-from backstay.children import environment_for, open_process, python_command, python_environment, send_signal
+from backstay.runtime.child_processes import (
+    environment_for,
+    open_process,
+    python_command,
+    python_environment,
+    send_signal,
+)
 
 
 def test_a_child_gets_what_it_needs_and_no_secret() -> None:

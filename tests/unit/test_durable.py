@@ -22,13 +22,13 @@ from backstay.durable import (
     LocalDisk,
     durable_directory,
     durable_file,
-    shortcomings,
     target_error,
+    unsupported_operations,
     write_durable,
 )
-from backstay.durable.flushing import Flushing
-from backstay.durable.room import require_room
-from backstay.durable.writing import make_parents
+from backstay.durable.atomic_write import make_parents
+from backstay.durable.free_space import require_room
+from backstay.durable.writeback import Flushing
 from backstay.errors import BackstayError, ErrorKind
 
 
@@ -340,7 +340,7 @@ def test_a_share_that_cannot_sync_directories_gets_the_file_and_one_warning(
         raise OSError(errno.ENOTSUP, "no links")
 
     warnings: list[str] = []
-    shortcomings.report_to(warnings.append)
+    unsupported_operations.report_to(warnings.append)
     monkeypatch.setattr(os, "fsync", fsync)
     monkeypatch.setattr(os, "link", link)
     for name in ("a.db", "b.db"):

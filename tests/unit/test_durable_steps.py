@@ -20,15 +20,15 @@ from backstay.durable import (
     LocalDisk,
     durable_directory,
     durable_file,
-    flushing,
     make_parents,
     rewrite,
     scratch_directory,
-    shortcomings,
     temporary,
+    unsupported_operations,
     write_durable,
+    writeback,
 )
-from backstay.durable.flushing import Flushing
+from backstay.durable.writeback import Flushing
 from backstay.errors import BackstayError
 
 
@@ -128,7 +128,7 @@ def test_a_directory_that_cannot_be_read_gets_the_file_and_a_warning(
             raise PermissionError(errno.EACCES, os.strerror(errno.EACCES))
         return open_one(path, flags, *mode)
 
-    shortcomings.report_to(warnings.append)
+    unsupported_operations.report_to(warnings.append)
     monkeypatch.setattr(os, "open", refused)
     write_durable(LocalDisk(), tmp_path / "f", b"x")
     assert (tmp_path / "f").read_bytes() == b"x" and len(warnings) == 1
@@ -209,7 +209,7 @@ def test_an_error_of_the_last_write_reaches_the_caller() -> None:
 
 
 def test_a_large_file_is_flushed_each_time_that_enough_is_written(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(flushing, "_FLUSH_BYTES", 10)
+    monkeypatch.setattr(writeback, "_FLUSH_BYTES", 10)
     file: Any = File()
     with Flushing(file) as at_once:
         for size in (5, 4, 1, 9):

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
-from backstay.blobs.wrappers.retrying import Attempt, RetriesExhausted
+from backstay.blobs.wrappers.retry import Attempt, RetriesExhausted
 from tools import generate_reference
 
 

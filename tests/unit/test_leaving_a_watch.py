@@ -8,12 +8,12 @@ import subprocess
 import sys
 from contextlib import suppress
 
-from backstay.cli.ctl.interruptions import interruptible
+from backstay.cli.commands.ctl.signals import interruptible
 from backstay.errors import ExitStatus
 
 LOST = """
 import os, signal, time
-from backstay.cli.ctl.interruptions import interruptible
+from backstay.cli.commands.ctl.signals import interruptible
 
 class Ending:
     def __del__(self):

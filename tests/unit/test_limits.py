@@ -15,17 +15,18 @@ from typing import NamedTuple
 import pytest
 
 from backstay import errors
-from backstay.crypto import sealing, signing
+from backstay.backup.companions import collect
+from backstay.crypto import object_encryption, signatures
 from backstay.errors import BackstayError
 from backstay.formats import cbor
 from backstay.formats.mvcc import KeyValue
-from backstay.jobs.companions import collecting
-from backstay.jobs.retention import closure
 from backstay.kube.decode import ObjectDecoder, text_json
 from backstay.kube.keys import Layout
 from backstay.kube.release import Release
 from backstay.repository.compression import pack, unpack
-from backstay.snapshot.opened import archives, compression, open_file, unpacking
+from backstay.retention import reachability
+from backstay.snapshot.opened import compression, open_file, zip_tar
+from backstay.snapshot.opened import unpack as opened_unpack
 from tests.support.backing_up import Cluster
 from tests.support.retaining import MaintainedRepository
 
@@ -39,8 +40,8 @@ def refused(act: Callable[[], object]) -> BackstayError:
 def test_a_file_is_unpacked_only_so_many_times_over(tmp_path: Path) -> None:
     path = tmp_path / "snapshot.db"
     Cluster().file(path)
-    for layer in range(unpacking.MOST_LAYERS + 1):
-        if layer == unpacking.MOST_LAYERS:
+    for layer in range(opened_unpack.MOST_LAYERS + 1):
+        if layer == opened_unpack.MOST_LAYERS:
             open_file(path).close()
         path.write_bytes(gzip.compress(path.read_bytes()))
     assert refused(lambda: open_file(path)).kind is errors.BACKUP_UNPACKABLE
@@ -53,7 +54,7 @@ def test_unpacking_leaves_room_on_the_disk_to_others(tmp_path: Path, monkeypatch
 
     path = tmp_path / "snapshot.db.gz"
     path.write_bytes(gzip.compress(bytes(1000)))
-    monkeypatch.setattr(shutil, "disk_usage", lambda _: Usage(100 << 30, unpacking.KEPT_FREE_BYTES - 1))
+    monkeypatch.setattr(shutil, "disk_usage", lambda _: Usage(100 << 30, opened_unpack.KEPT_FREE_BYTES - 1))
     assert refused(lambda: open_file(path)).kind is errors.TARGET_FULL
 
 
@@ -79,7 +80,7 @@ def test_the_number_of_files_read_from_an_archive_is_limited(tmp_path: Path, mon
             archive.addfile(tarfile.TarInfo(f"{number}.txt"), io.BytesIO())
         archive.add(tmp_path / "a.db", "a.db")
     open_file(tmp_path / "a.tar").close()
-    monkeypatch.setattr(archives, "MOST_ENTRIES", 20)
+    monkeypatch.setattr(zip_tar, "MOST_ENTRIES", 20)
     assert "no snapshot" in refused(lambda: open_file(tmp_path / "a.tar")).what
 
 
@@ -90,21 +91,21 @@ def test_a_frame_of_a_repository_unpacks_to_no_more_than_it_may() -> None:
 
 
 def test_a_sealed_frame_that_says_it_is_larger_than_any_is_damage() -> None:
-    size = sealing.LARGEST_FRAME + 1
-    trailer = sealing._TRAILER.pack(sealing.HEADER_SIZE, size, 1, sealing.TRAILER_MAGIC)
-    whole = sealing.HEADER_SIZE + sealing.LENGTH_SIZE + size + sealing.TRAILER_SIZE
-    assert refused(lambda: sealing.decode_trailer(trailer, whole, "here")).kind is errors.OBJECT_DAMAGED
+    size = object_encryption.LARGEST_FRAME + 1
+    trailer = object_encryption._TRAILER.pack(object_encryption.HEADER_SIZE, size, 1, object_encryption.TRAILER_MAGIC)
+    whole = object_encryption.HEADER_SIZE + object_encryption.LENGTH_SIZE + size + object_encryption.TRAILER_SIZE
+    assert refused(lambda: object_encryption.decode_trailer(trailer, whole, "here")).kind is errors.OBJECT_DAMAGED
 
 
 def test_companions_are_few_and_small(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     (tmp_path / "pki").mkdir()
     for number in range(6):
         (tmp_path / "pki" / f"{number}.crt").write_bytes(b"certificate")
-    collecting.collect(tmp_path, ("/pki",), ())
-    monkeypatch.setattr(collecting, "MOST_FILES", 5)
-    assert refused(lambda: collecting.collect(tmp_path, ("/pki",), ())).kind is errors.COMPANION_UNREADABLE
-    monkeypatch.setattr(collecting, "LARGEST_FILE", 10)
-    assert len(collecting.collect(tmp_path, ("/pki",), ())[1]) == 6
+    collect.collect(tmp_path, ("/pki",), ())
+    monkeypatch.setattr(collect, "MOST_FILES", 5)
+    assert refused(lambda: collect.collect(tmp_path, ("/pki",), ())).kind is errors.COMPANION_UNREADABLE
+    monkeypatch.setattr(collect, "LARGEST_FILE", 10)
+    assert len(collect.collect(tmp_path, ("/pki",), ())[1]) == 6
 
 
 def test_objects_are_only_so_deep() -> None:
@@ -122,11 +123,11 @@ def test_objects_are_only_so_deep() -> None:
 
 
 def test_a_document_that_readers_would_refuse_is_not_signed(monkeypatch: pytest.MonkeyPatch) -> None:
-    key = signing.SigningKey(bytes(32))
+    key = signatures.SigningKey(bytes(32))
     fields = {"points": list(range(20))}
-    size = len(signing.sign_document(fields, key))
-    monkeypatch.setattr(signing, "LARGEST_DOCUMENT", size - 1)
-    assert refused(lambda: signing.sign_document(fields, key)).kind is errors.DOCUMENT_TOO_LARGE
+    size = len(signatures.sign_document(fields, key))
+    monkeypatch.setattr(signatures, "LARGEST_DOCUMENT", size - 1)
+    assert refused(lambda: signatures.sign_document(fields, key)).kind is errors.DOCUMENT_TOO_LARGE
 
 
 def test_a_sweep_deletes_up_to_the_document_limit_and_the_next_sweep_the_rest(
@@ -140,7 +141,7 @@ def test_a_sweep_deletes_up_to_the_document_limit_and_the_next_sweep_the_rest(
     points = repo.catalogue().points
     repo.expire(points[:-1])
     repo.pass_time(days=2)
-    monkeypatch.setattr(closure, "MOST_RUNS", 4)
+    monkeypatch.setattr(reachability, "MOST_RUNS", 4)
     removed = []
     while len(repo.run_names()) > len(points[-1].runs):
         removed.append(repo.sweep().removed)

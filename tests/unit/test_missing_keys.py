@@ -13,14 +13,14 @@ import pytest
 from obstore.exceptions import BaseError, UnauthenticatedError
 
 from backstay import errors
-from backstay.assembly import hints
 from backstay.blobs.azure import AZURE
+from backstay.blobs.error_responses import Asked, ServiceCodes, refusal
 from backstay.blobs.gcs import GCS
-from backstay.blobs.refusals import Asked, ServiceCodes, refusal
 from backstay.blobs.s3.store import S3
 from backstay.blobs.sftp.connection import SftpConnection, SftpOptions
-from backstay.crypto.slots import AgeRecipient
+from backstay.crypto.key_slots import AgeRecipient
 from backstay.errors import BackstayError
+from backstay.resolve import hints
 
 ASKED = Asked("cannot write `a`", "s3://b/p", "b", "a", writing=True)
 NO_ROLE = "error sending request for url (http://169.254.169.254/token)"

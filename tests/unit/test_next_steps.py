@@ -12,9 +12,9 @@ from backstay import errors
 from backstay.blobs.local import LocalStore
 from backstay.durable import LocalDisk, write_durable
 from backstay.durable.mounts import unmounted
-from backstay.durable.shortcomings import report_to
+from backstay.durable.unsupported_operations import report_to
 from backstay.errors import BackstayError
-from backstay.snapshot.opened.files import source_error
+from backstay.snapshot.opened.mapped_files import source_error
 
 
 @pytest.mark.parametrize(

@@ -21,7 +21,7 @@ from backstay.durable import (
     temporary,
     write_durable,
 )
-from backstay.durable.released import unproven
+from backstay.durable.legacy_cleanup import unproven
 from backstay.errors import BackstayError
 
 DISK = LocalDisk()

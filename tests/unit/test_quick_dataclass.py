@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from backstay.quick_dataclass import dataclass
+from backstay.runtime.quick_dataclass import dataclass
 
 
 class _Body:

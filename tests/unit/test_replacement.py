@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
-from backstay.cli.main import run
+from backstay.cli.app import run
 from backstay.durable import LocalDisk, durable_file, rewrite
 
 OTHER = 65534

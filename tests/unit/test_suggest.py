@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from backstay.suggest import Command, arguments, on_host, options, quoted, replace_unquoted, split_note, suggest
+from backstay.errors.suggest import Command, arguments, on_host, options, quoted, replace_unquoted, split_note, suggest
 from tests.support.typed_commands import arguments_of
 
 AWKWARD = (

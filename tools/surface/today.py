@@ -12,11 +12,11 @@ from collections.abc import Iterator, Mapping
 from types import ModuleType
 
 from backstay import errors
-from backstay.cli.learn.explain import explanations
-from backstay.cli.main import NAME, build_root
+from backstay.agent.metrics import METRICS as RUN_METRICS
+from backstay.cli.app import NAME, build_root
+from backstay.cli.commands.explain.command import explanations
 from backstay.cli.options import shared as options
 from backstay.etcd import Client, ConnectionOptions
-from backstay.jobs.automation.metrics import METRICS as RUN_METRICS
 from backstay.server.calls.methods import CLIENT_STREAMS, PATHS, STREAMS
 from backstay.server.http.metric_table import METRICS as SERVER_METRICS
 from backstay.server.settings import FLAGS

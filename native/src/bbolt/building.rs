@@ -1,4 +1,4 @@
-//! Writes a bucket as a new tree of full pages. The Python twin is `formats/bbolt/building.py`: the same elements give the
+//! Writes a bucket as a new tree of full pages. The Python twin is `formats/bbolt/builder.py`: the same elements give the
 //! same bytes.
 
 use super::page::{BRANCH, ELEMENT, Element, HEADER, LEAF, LONGEST_KEY};

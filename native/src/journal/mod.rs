@@ -4,7 +4,7 @@
 //! submit --frames--> [buffer] --> journal's thread: one write, one fdatasync --> gate: durable up to here
 //! ```
 //!
-//! The Python twin is `src/backstay/store/durable/log_writer.py`, which writes the same bytes.
+//! The Python twin is `src/backstay/store/durable/wal_writer.py`, which writes the same bytes.
 
 pub mod frames;
 pub mod gate;

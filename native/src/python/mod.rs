@@ -32,7 +32,7 @@ mod update;
 mod value_cipher;
 mod wire;
 
-/// The parts of backstay that run without Python's lock. Use them through `backstay.native`, which checks whether the
+/// The parts of backstay that run without Python's lock. Use them through `backstay.runtime.native`, which checks whether the
 /// extension is available.
 #[pymodule]
 mod _native {

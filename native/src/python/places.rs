@@ -29,7 +29,7 @@ pub struct NewestRecords {
     order: Option<Vec<Place>>,
 }
 
-/// The number of bytes at the beginning of a value that are checked, as in `sources/sieve.py`.
+/// The number of bytes at the beginning of a value that are checked, as in `sources/prefilter.py`.
 const HEAD: usize = 256;
 
 fn number(place: Place) -> u128 {

@@ -1,4 +1,4 @@
-//! The files of the log, which `src/backstay/store/durable/segments.py` opens, prepares and replaces.
+//! The files of the log, which `src/backstay/store/durable/wal_segments.py` opens, prepares and replaces.
 
 use std::io;
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! Finds the newest record of every key, and stores its place in the file. The Python twin is `sources/newest.py`.
+//! Finds the newest record of every key, and stores its place in the file. The Python twin is `sources/offset_tables.py`.
 //!
 //! Keys are not copied but read from the file when they are needed, so each takes only 16 bytes. As Python objects, the
 //! millions of keys of a large store would take more memory than everything else.

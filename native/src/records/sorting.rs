@@ -1,5 +1,5 @@
 //! Sorts more records than fit into memory: sorted parts are written to a temporary file (`spill`), and merged when they are
-//! read (`sorted`). The Python twin is `repository/sorting.py`.
+//! read (`sorted`). The Python twin is `repository/external_sort.py`.
 
 use std::fs::File;
 use std::io::{Error, ErrorKind, Result};

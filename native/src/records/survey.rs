@@ -1,5 +1,5 @@
 //! One pass over all records: counts them, and checks whether each one follows from the record before it. The Python twin is
-//! `formats/survey.py`.
+//! `formats/record_scan.py`.
 //!
 //! For each user key it stores only the place of its newest record in 16 bytes, so that millions of keys take little memory.
 

@@ -1,7 +1,7 @@
 //! Decodes the two most frequent requests, Range and Put, so that Python gets them as tuples.
 //!
 //! Requests with fields that the tuple does not have reach Python as protobuf, like all others. The twin is
-//! `server/calls/hot_calls.py`.
+//! `server/calls/range_put_codec.py`.
 
 use crate::protobuf::{Fields, Malformed, Value};
 use bytes::Bytes;

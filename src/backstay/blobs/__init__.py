@@ -1,10 +1,10 @@
-"""Objects by name, on disks and in clouds: an interface (`contract`), its drivers, and `wrappers/` with the same interface.
+"""Objects by name, on disks and in clouds: an interface (`interface`), its drivers, and `wrappers/` with the same interface.
 
 `open_store` opens the store at a location. A client library is imported only when a location needs it, so a base installation
 does not need the client libraries. This package does not interpret the objects.
 """
 
-from backstay.blobs.contract import Answer, Blob, BlobStore, Content, Features, file_content, read_all
+from backstay.blobs.interface import Answer, Blob, BlobStore, Content, Features, file_content, read_all
 from backstay.blobs.location import Location, open_store, parse_location
 
 __all__ = [

@@ -1,4 +1,4 @@
-"""A blob store in a container of Azure Blob Storage, or of its emulator Azurite, through obstore (see `objects`).
+"""A blob store in a container of Azure Blob Storage, or of its emulator Azurite, through obstore (see `object_store`).
 
 The credentials are searched in this order: a connection string; an account key; a shared access signature; a service principal's
 secret; the federated token of a pod (workload identity); and without any of these, the machine's managed identity. The
@@ -23,10 +23,10 @@ from typing import TYPE_CHECKING
 from obstore.store import AzureStore
 
 from backstay import errors
-from backstay.blobs.contract import Answer
 from backstay.blobs.endpoint import authority_of, first_of, invalid, is_plain_http
-from backstay.blobs.objects import PART_ATTEMPTS, ObjectBlobStore, client_options, retry_config
-from backstay.blobs.refusals import ServiceCodes
+from backstay.blobs.error_responses import ServiceCodes
+from backstay.blobs.interface import Answer
+from backstay.blobs.object_store import PART_ATTEMPTS, ObjectBlobStore, client_options, retry_config
 
 if TYPE_CHECKING:
     from obstore.store import AzureConfig

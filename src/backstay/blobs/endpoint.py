@@ -10,7 +10,7 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 from backstay import errors
-from backstay.https.address import is_loopback
+from backstay.https.loopback import is_loopback
 from backstay.https.pem import tidy_pem
 
 _SWITCH = {"yes": True, "no": False, "true": True, "false": False}

@@ -1,4 +1,4 @@
-"""A blob store in a bucket of Google Cloud Storage, through obstore (see `objects`), which uses Google's XML interface.
+"""A blob store in a bucket of Google Cloud Storage, through obstore (see `object_store`), which uses Google's XML interface.
 
 The credentials are searched in this order. The variables are those of Google's own tools:
 
@@ -23,10 +23,10 @@ from obstore.exceptions import BaseError
 from obstore.store import GCSStore
 
 from backstay import errors
-from backstay.blobs.contract import Answer
 from backstay.blobs.endpoint import authority_of, first_of, is_plain_http, unreadable
-from backstay.blobs.objects import PART_ATTEMPTS, ObjectBlobStore, client_options, retry_config
-from backstay.blobs.refusals import ServiceCodes
+from backstay.blobs.error_responses import ServiceCodes
+from backstay.blobs.interface import Answer
+from backstay.blobs.object_store import PART_ATTEMPTS, ObjectBlobStore, client_options, retry_config
 
 if TYPE_CHECKING:
     from obstore.store import GCSConfig

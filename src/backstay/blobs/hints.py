@@ -22,7 +22,7 @@ from pathlib import Path
 from backstay import errors
 from backstay.blobs.endpoint import invalid
 from backstay.durable.mounts import unmounted
-from backstay.suggest import Command, suggest
+from backstay.errors.suggest import Command, suggest
 
 _SCHEMES = {"s3": "s3", "gs": "gs", "gcs": "gs", "azure": "az", "az": "az", "azureblob": "az"}
 _REMOTE = re.compile(r"(?:(?P<user>[^@/:\s]+)@)?(?P<host>[A-Za-z0-9][A-Za-z0-9.-]*):(?P<path>.*)", re.DOTALL)

@@ -24,7 +24,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from backstay import errors
-from backstay.blobs.contract import (
+from backstay.blobs.interface import (
     CHUNK_BYTES,
     Answer,
     Blob,
@@ -41,7 +41,7 @@ from backstay.blobs.contract import (
     sorted_by_name,
 )
 from backstay.durable import Disk, Held, LocalDisk, hold_file, remove_leftovers
-from backstay.durable.next_steps import step_for
+from backstay.durable.hints import step_for
 
 UNTIL = ".until-"
 _MODE = 0o600

@@ -27,11 +27,11 @@ from pathlib import Path
 from urllib.parse import parse_qsl, unquote, urlsplit
 
 from backstay import errors
-from backstay.blobs.contract import BlobStore, check_name
 from backstay.blobs.endpoint import authority_of, first_of, invalid, is_plain_http, switch
-from backstay.clock import SystemClock
-from backstay.https.variables import tidied
-from backstay.quick_dataclass import dataclass
+from backstay.blobs.interface import BlobStore, check_name
+from backstay.https.credential_variables import tidied
+from backstay.runtime.clock import SystemClock
+from backstay.runtime.quick_dataclass import dataclass
 
 SCHEMES = ("file", "s3", "az", "gs", "sftp")
 _PARAMETERS = {
@@ -166,7 +166,7 @@ def open_store(location: str | Location, environment: Mapping[str, str]) -> Blob
 
 def _open_s3(where: Location, environment: Mapping[str, str]) -> BlobStore:
     try:
-        from backstay.blobs.s3.locks import MODES
+        from backstay.blobs.s3.object_lock import MODES
         from backstay.blobs.s3.store import S3BlobStore, S3Options
         from backstay.https.aws_credentials import AwsCredentials
     except ImportError as problem:

@@ -12,8 +12,8 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 import click
 
 from backstay import errors
-from backstay.cli.options.given import given_flags
-from backstay.suggest import Command, suggest
+from backstay.cli.options.option_groups import given_flags
+from backstay.errors.suggest import Command, suggest
 
 _COMMANDS = {
     "backstay list": "snapshots, archives, ls, rlist, repo-list, snapshot list, snapshot ls",

@@ -1,6 +1,6 @@
 """One run of the program: its environment, and the running command.
 
-`main.run` stores an `Invocation` in click's context, and commands get it from `current()`. Commands read environment
+`app.run` stores an `Invocation` in click's context, and commands get it from `current()`. Commands read environment
 variables only from this object, so that tests can set the variables.
 """
 

@@ -5,15 +5,15 @@
     with connect("localhost:2379") as etcd:
         etcd.put("color", "blue")
 
-`opening` finds the server. `plain` has the client, and `concurrent` has the client for `async` programs. `keys` has the methods
-that both clients share, `values` has the types of their results, and `sentences` has the parts of a transaction. The clients use
-`backstay.etcd`, which has every option of every call.
+`factory` finds the server. `sync_client` has the client, and `async_client` has the client for `async` programs. `keys` has the
+methods that both clients share, `values` has the types of their results, and `transactions` has the parts of a transaction. The
+clients use `backstay.etcd`, which has every option of every call.
 """
 
-from backstay.client.concurrent import AsyncEtcd
-from backstay.client.opening import connect, connect_async
-from backstay.client.plain import Etcd
-from backstay.client.sentences import delete, get, key, put
+from backstay.client.async_client import AsyncEtcd
+from backstay.client.factory import connect, connect_async
+from backstay.client.sync_client import Etcd
+from backstay.client.transactions import delete, get, key, put
 from backstay.client.values import Change, Outcome, Value
 
 __all__ = [

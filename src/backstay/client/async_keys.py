@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import overload
 
-from backstay.client.sentences import Condition, Leased, bounds
+from backstay.client.transactions import Condition, Leased, bounds
 from backstay.client.values import Outcome, Text, Value, as_bytes, name_of, outcome_of
 from backstay.etcd.asynchronous import AsyncClient
-from backstay.etcd.messages.operations import Operation
+from backstay.etcd.messages.transactions import Operation
 
 
 class AsyncKeys:
@@ -56,5 +56,5 @@ class AsyncKeys:
     async def transact(
         self, *, when: Sequence[Condition] = (), then: Sequence[Operation] = (), otherwise: Sequence[Operation] = ()
     ) -> Outcome:
-        """Do all of `then` at once if all conditions in `when` are true, else all of `otherwise` (see `sentences`)."""
+        """Do all of `then` at once if all conditions in `when` are true, else all of `otherwise` (see `transactions`)."""
         return outcome_of(await self.raw.kv.txn(tuple(when), tuple(then), tuple(otherwise)))

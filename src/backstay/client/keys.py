@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import overload
 
-from backstay.client.sentences import Condition, Leased, bounds
+from backstay.client.transactions import Condition, Leased, bounds
 from backstay.client.values import Outcome, Text, Value, as_bytes, name_of, outcome_of
 from backstay.etcd.client import Client
-from backstay.etcd.messages.operations import Operation
+from backstay.etcd.messages.transactions import Operation
 
 
 class Keys:
@@ -51,5 +51,5 @@ class Keys:
     def transact(  # used by: programs
         self, *, when: Sequence[Condition] = (), then: Sequence[Operation] = (), otherwise: Sequence[Operation] = ()
     ) -> Outcome:
-        """Do all of `then` at once if all conditions in `when` are true, else all of `otherwise` (see `sentences`)."""
+        """Do all of `then` at once if all conditions in `when` are true, else all of `otherwise` (see `transactions`)."""
         return outcome_of(self.raw.kv.txn(tuple(when), tuple(then), tuple(otherwise)))

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Any, AnyStr, Generic, Self
 
 from backstay.etcd.messages.results import DeleteResult, KeyValue, PutResult, RangeResult, TxnResult
-from backstay.etcd.messages.watching import Event, EventType
+from backstay.etcd.messages.watch import Event, EventType
 
 Text = str | bytes
 

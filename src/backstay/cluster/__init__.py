@@ -1,6 +1,6 @@
-"""Real etcd on real machines: the host, the installation of etcd, its processes, and how they are stopped and started.
+"""Clusters of real etcd: their members, their certificates, and the etcd processes that backstay starts itself.
 
-Jobs, doctor and the labs use this package. It deals with machines, not with backups.
+Restore, recover, doctor and the labs use this package. It does not deal with backups.
 """
 
 __all__ = ["MOST_MEMBERS"]

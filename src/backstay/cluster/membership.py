@@ -14,11 +14,11 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
 from backstay import errors
-from backstay.clock import Clock
 from backstay.errors import BackstayError, ErrorKind
 from backstay.etcd.client import Client
 from backstay.etcd.messages.results import Member
-from backstay.values import MemberId
+from backstay.runtime.clock import Clock
+from backstay.text.values import MemberId
 
 CHANGE_SECONDS = 90.0
 POLL_SECONDS = 0.2

@@ -16,14 +16,14 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from backstay import errors
-from backstay.children import linked_command
-from backstay.clock import Clock
-from backstay.cluster.etcd_program import EtcdProgram, etcd_environment, log_tail
-from backstay.cluster.patience import seconds_to_start
+from backstay.cluster.etcd_binary import EtcdProgram, etcd_environment, log_tail
+from backstay.cluster.start_timeouts import seconds_to_start
 from backstay.durable import scratch_directory
 from backstay.errors import BackstayError
 from backstay.etcd.client import Client
-from backstay.etcd.connection import ConnectionOptions
+from backstay.etcd.connection_options import ConnectionOptions
+from backstay.runtime.child_processes import linked_command
+from backstay.runtime.clock import Clock
 
 READY_SECONDS = 60.0
 POLL_SECONDS = 0.05

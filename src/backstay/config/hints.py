@@ -10,8 +10,8 @@ import re
 from collections.abc import Collection, Mapping
 from typing import Any, NamedTuple
 
-from backstay.config.mistakes import PAGE, KeyPath, nearest
-from backstay.formats.schedules import interval_of, is_time_of_day
+from backstay.config.problems import PAGE, KeyPath, nearest
+from backstay.formats.cron import interval_of, is_time_of_day
 from backstay.text.encoding import odd_character
 
 _SYNTAX_HINTS = (

@@ -12,16 +12,16 @@ from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
 from typing import TypeVar
 
+from backstay.agent.alert_receivers import meant_receiver, read_receiver
+from backstay.backup.companions.paths import LAYOUTS
 from backstay.blobs.endpoint import is_plain_http, switch
 from backstay.blobs.location import SCHEMES, parse_location
-from backstay.config.configuration import Form
-from backstay.config.mistakes import Wrong, Wrongs, nearest, one_of, shown
+from backstay.config.model import Form
+from backstay.config.problems import Wrong, Wrongs, nearest, one_of, shown
 from backstay.crypto.recipients import read_recipients
 from backstay.errors import BackstayError
-from backstay.etcd.connection import Endpoint, meant_endpoint
-from backstay.formats.schedules import interval_of
-from backstay.jobs.automation.receivers import meant_receiver, read_receiver
-from backstay.jobs.companions.layouts import LAYOUTS
+from backstay.etcd.connection_options import Endpoint, meant_endpoint
+from backstay.formats.cron import interval_of
 from backstay.policy.retention.periods import Period
 
 Value = TypeVar("Value")

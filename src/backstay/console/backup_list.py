@@ -9,11 +9,11 @@ from dataclasses import dataclass, field
 from datetime import datetime
 
 from backstay import errors
-from backstay.console.texts import stamp
+from backstay.console.text_format import stamp
 from backstay.repository.lineage.catalogue import read_catalogue, readable_facts
 from backstay.repository.lineage.manifest import Manifest
-from backstay.repository.notes.facts import newest_by_point, read_facts
 from backstay.repository.notes.tags import read_tags, tags_by_point
+from backstay.repository.notes.verification_results import newest_by_point, read_facts
 from backstay.repository.repository import Repository
 from backstay.repository.retention.holds import Hold, read_holds
 

@@ -18,18 +18,18 @@ from contextlib import suppress
 from http import HTTPStatus
 
 from backstay import errors
-from backstay.console.addresses import without
-from backstay.console.answers import Answer, Output, Page, Redirect
-from backstay.console.guard import SAFETY, TOKEN, Guard, Visitor
+from backstay.console.access_control import SAFETY, TOKEN, Guard, Visitor
 from backstay.console.pages import clusters, page_of
-from backstay.console.pages.problem import page as problem_page
+from backstay.console.pages.error import page as problem_page
+from backstay.console.request_context import Elsewhere
+from backstay.console.responses import Answer, Output, Page, Redirect
 from backstay.console.site import Book, Site
-from backstay.console.states import Shelf
+from backstay.console.source_cache import Shelf
 from backstay.console.templates import filled, static
-from backstay.console.visits import Elsewhere
+from backstay.console.urls import without
 from backstay.server.calls.contract import Conn
 from backstay.server.http.connection import HttpConnection, Serve
-from backstay.server.http.exchange import Exchange, Headers, Request, Response
+from backstay.server.http.messages import Exchange, Headers, Request, Response
 
 HOST = "127.0.0.1"
 PATIENCE_SECONDS = 0.8

@@ -13,25 +13,25 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from backstay import errors
-from backstay.assembly.dated import opened_objects
-from backstay.assembly.quotas import quota_of
-from backstay.assembly.repositories import Access, opened_repository
-from backstay.assembly.sources import Sources, find_repository
-from backstay.clock import Clock, SystemClock
-from backstay.console.answers import Options
+from backstay.agent.status import ClusterStatus
 from backstay.console.backup_list import Backup, read_backups
-from backstay.jobs.automation.status import ClusterStatus
+from backstay.console.responses import Options
 from backstay.kube.objects import Objects, Settings
-from backstay.repository import names
+from backstay.repository import object_names
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.repository import Repository
+from backstay.resolve.point_in_time import opened_objects
+from backstay.resolve.quota import quota_of
+from backstay.resolve.repositories import Access, opened_repository
+from backstay.resolve.sources import Sources, find_repository
+from backstay.runtime.clock import Clock, SystemClock
 from backstay.sources.live_members import MemberHealth, members_of
 from backstay.telemetry import SilentReporter
-from backstay.values import Revision
+from backstay.text.values import Revision
 
 FRESH_SECONDS = 30.0
 _JUST_READ_SECONDS = 1.0
-_LISTED = tuple(prefix for prefix in names.PREFIXES if prefix not in (names.KEYS, names.RUNS))
+_LISTED = tuple(prefix for prefix in object_names.PREFIXES if prefix not in (object_names.KEYS, object_names.RUNS))
 LIVE = "live"
 
 

@@ -7,14 +7,14 @@ from collections.abc import Iterator, Sequence
 from datetime import datetime
 from typing import NamedTuple
 
-from backstay.clock import SystemClock
-from backstay.console.states import State
-from backstay.kube.printing.columns import Column, Context, text
-from backstay.kube.printing.sections import section_of
-from backstay.kube.printing.tables import cells_of
+from backstay.console.source_cache import State
+from backstay.kube.printers.column_selection import section_of
+from backstay.kube.printers.columns import Column, Context, text
+from backstay.kube.printers.tables import cells_of
 from backstay.kube.quantities import quantity
-from backstay.kube.reading import mapping
 from backstay.kube.resources import Resource
+from backstay.kube.safe_access import mapping
+from backstay.runtime.clock import SystemClock
 
 _AT_ONCE = 1000
 _NUMBER = re.compile(r"-?[0-9][0-9.,]*%?")

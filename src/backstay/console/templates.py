@@ -10,11 +10,11 @@ from typing import Any
 import jinja2
 from markupsafe import Markup
 
-from backstay.console import texts
-from backstay.console.addresses import address
-from backstay.console.drawing import percent
-from backstay.suggest import Command, quoted
-from backstay.values import size_text
+from backstay.console import text_format
+from backstay.console.charts import percent
+from backstay.console.urls import address
+from backstay.errors.suggest import Command, quoted
+from backstay.text.values import size_text
 
 
 def static(name: str) -> str:
@@ -50,14 +50,14 @@ def _environment() -> jinja2.Environment:
         loader=jinja2.FunctionLoader(static),
         autoescape=True,
         undefined=jinja2.StrictUndefined,
-        finalize=texts.visible,
+        finalize=text_format.visible,
         lstrip_blocks=True,
     )
     environment.globals |= {"address": address, "command_text": command_text, "style": _style}
     environment.filters |= {
-        "number": texts.number, "size": size_text, "moment": texts.moment, "full_moment": texts.full_moment,
-        "ago": texts.ago, "exact": texts.exact,
-        "day": texts.day, "span": texts.span, "stamp": texts.stamp, "counted": texts.counted,
+        "number": text_format.number, "size": size_text, "moment": text_format.moment, "full_moment": text_format.full_moment,
+        "ago": text_format.ago, "exact": text_format.exact,
+        "day": text_format.day, "span": text_format.span, "stamp": text_format.stamp, "counted": text_format.counted,
         "share": percent,
         "path": lambda target: target.partition("?")[0],
     }  # fmt: skip

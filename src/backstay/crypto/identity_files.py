@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from backstay import errors
-from backstay.crypto.pasted import AGE_IDENTITY, AGE_LETTERS, SIGNING_KEY, age_identities_in, ssh_key_in
+from backstay.crypto.pasted_keys import AGE_IDENTITY, AGE_LETTERS, SIGNING_KEY, age_identities_in, ssh_key_in
 
 _AGE_FILE = ("age-encryption.org/v1", "-----BEGIN AGE ENCRYPTED FILE-----")
 _PUBLIC = ("age1", "ssh-")
@@ -23,7 +23,7 @@ _BY_HAND = "decrypt the backup with `age -d -i IDENTITY`, and specify the decryp
 
 def read_age_identities(texts: Sequence[tuple[str, str]]) -> list[Any]:
     """The identities in files, given as (name, content). Raises `IDENTITY_INVALID`."""
-    from backstay.crypto.age_library import pyrage
+    from backstay.crypto.pyrage_import import pyrage
 
     found: list[Any] = []
     for where, text in texts:
@@ -88,7 +88,7 @@ def _lines(text: str) -> list[str]:
 
 
 def _ssh_identity(content: bytes, where: str) -> Any:
-    from backstay.crypto.age_library import pyrage
+    from backstay.crypto.pyrage_import import pyrage
 
     try:
         return pyrage.ssh.Identity.from_buffer(content)

@@ -22,8 +22,8 @@ from dataclasses import dataclass, field
 from typing import Any, BinaryIO, Protocol
 
 from backstay import errors
-from backstay.children import environment_for
-from backstay.suggest import suggest
+from backstay.errors.suggest import suggest
+from backstay.runtime.child_processes import environment_for
 
 _CHUNK_BYTES = 1 << 20
 _AGE = re.compile(r"age1[a-z0-9]*|AGE1[A-Z0-9]*")
@@ -104,7 +104,7 @@ class AgeRecipients:
         return self.texts
 
     def encrypt(self, source: Readable, target: BinaryIO) -> None:
-        from backstay.crypto.age_library import pyrage
+        from backstay.crypto.pyrage_import import pyrage
 
         noted = _ErrorKeeper(source, target)
         try:
@@ -116,7 +116,7 @@ class AgeRecipients:
 
     def encrypt_bytes(self, content: bytes) -> bytes:
         """Encrypt a small content to an age file. Raises `ENCRYPTION_FAILED`."""
-        from backstay.crypto.age_library import pyrage
+        from backstay.crypto.pyrage_import import pyrage
 
         try:
             return bytes(pyrage.encrypt(content, list(self.keys)))
@@ -198,7 +198,7 @@ class GpgRecipients:
 
 
 def _age_recipient(text: str) -> Any:
-    from backstay.crypto.age_library import pyrage
+    from backstay.crypto.pyrage_import import pyrage
 
     kind = pyrage.ssh if text.startswith(_SSH) else pyrage.x25519
     try:

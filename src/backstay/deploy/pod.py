@@ -21,8 +21,8 @@ from dataclasses import dataclass
 from pathlib import PurePosixPath
 from typing import Any, NamedTuple
 
+from backstay.backup.companions.paths import LAYOUTS
 from backstay.deploy.deployment import Deployment, outermost
-from backstay.jobs.companions.layouts import LAYOUTS
 
 KubernetesObject = dict[str, Any]
 

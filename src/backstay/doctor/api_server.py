@@ -9,14 +9,14 @@ from __future__ import annotations
 from dataclasses import replace
 from pathlib import Path
 
-from backstay.cluster.certificates.files import CertificatePaths, read
-from backstay.cluster.control_plane import API_SERVER
-from backstay.cluster.host import Host
-from backstay.cluster.readiness import DEFAULT_PORT, address_of, readiness
+from backstay.cluster.certificates.inspect import CertificatePaths, read
 from backstay.doctor.facts import ApiServerFacts
-from backstay.etcd.discovery import EtcdHost, HostFiles, Installation, units
-from backstay.etcd.discovery.static_pod import read_api_server
-from backstay.etcd.discovery.systemd import read_api_server_unit
+from backstay.host import Host
+from backstay.host.api_server_readiness import DEFAULT_PORT, address_of, readiness
+from backstay.host.control_plane import API_SERVER
+from backstay.host.discovery import EtcdHost, HostFiles, Installation, systemd_unit
+from backstay.host.discovery.static_pod import read_api_server
+from backstay.host.discovery.systemd import read_api_server_unit
 
 UNIT = f"{API_SERVER}.service"
 
@@ -30,7 +30,9 @@ def look_at_api_server(host: Host, discovery: EtcdHost | None) -> ApiServerFacts
     processes = [process for process in own if Path(process.arguments[0]).name == API_SERVER]
     if pods := discovery.pods_running(API_SERVER):
         found, reader = ApiServerFacts(pods[0].path, is_running=bool(processes)), read_api_server
-    elif (unit := units.find_unit(files, UNIT)) is not None and (processes or units.is_enabled(files, UNIT)):
+    elif (unit := systemd_unit.find_unit(files, UNIT)) is not None and (
+        processes or systemd_unit.is_enabled(files, UNIT)
+    ):
         found, reader = ApiServerFacts(files.path(unit), is_running=bool(processes), unit=UNIT), read_api_server_unit
     else:
         return None

@@ -11,14 +11,14 @@ from collections.abc import Iterable, Iterator, Sequence
 from datetime import UTC, datetime
 from pathlib import Path
 
-from backstay.cluster.host import Host
 from backstay.doctor.facts import BackupFacts, BackupFile
 from backstay.doctor.silent_mounts import Mount, is_below
 from backstay.errors import BackstayError
-from backstay.jobs.rotate.names import record_name
-from backstay.jobs.rotate.record import LONGEST_BYTES, BackupRecord, decode_record, origin_of
+from backstay.host import Host
+from backstay.rotate.file_names import record_name
+from backstay.rotate.metadata_file import LONGEST_BYTES, BackupRecord, decode_record, origin_of
 from backstay.snapshot.opened import open_file
-from backstay.snapshot.opened.recognition import HEAD_BYTES, UNFINISHED, is_database, packing
+from backstay.snapshot.opened.file_type import HEAD_BYTES, UNFINISHED, is_database, packing
 
 USUAL_DIRECTORIES = (
     "/var/lib/backstay/snapshots",

@@ -8,16 +8,16 @@ from __future__ import annotations
 from collections.abc import Iterable
 from pathlib import Path
 
-from backstay.cluster.certificates.files import CertificateFile
-from backstay.cluster.service_commands import ServiceManager, control
+from backstay.cluster.certificates.inspect import CertificateFile
 from backstay.doctor import supervisor
 from backstay.doctor.certificate_renewal import AUTHORITY, sign_again, sign_authority_again
 from backstay.doctor.checks.connections import UNKNOWN_AUTHORITY
 from backstay.doctor.facts import Facts
 from backstay.doctor.setting_commands import sources_of
 from backstay.doctor.supervisor import server_of
-from backstay.etcd.discovery import InstallationKind
-from backstay.suggest import Command, arguments, suggest
+from backstay.errors.suggest import Command, arguments, suggest
+from backstay.host.discovery import InstallationKind
+from backstay.host.service_commands import ServiceManager, control
 
 _LOCALHOST_KUBECONFIG = (
     "/etc/kubernetes/static-pod-resources/kube-apiserver-certs/secrets/node-kubeconfigs/localhost-recovery.kubeconfig"

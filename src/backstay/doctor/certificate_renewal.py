@@ -10,8 +10,8 @@ from collections.abc import Iterator
 from ipaddress import ip_address
 from pathlib import Path
 
-from backstay.cluster.certificates.files import CertificateFile, CertificatePaths, read
-from backstay.suggest import Command, arguments, suggest
+from backstay.cluster.certificates.inspect import CertificateFile, CertificatePaths, read
+from backstay.errors.suggest import Command, arguments, suggest
 
 AUTHORITY = "certificate authority"
 """What `certificate_files.places` calls the certificate of a CA."""

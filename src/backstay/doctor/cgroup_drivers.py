@@ -9,9 +9,9 @@ import re
 from collections.abc import Mapping
 from pathlib import Path
 
-from backstay.cluster.host import Host
-from backstay.etcd.discovery import HostFiles
 from backstay.formats.go_yaml import load_yaml
+from backstay.host import Host
+from backstay.host.discovery import HostFiles
 
 SETTINGS = "/etc/containerd/config.toml"
 _PROGRAM = "/usr/bin/containerd"

@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import NamedTuple
 
-from backstay import findings
 from backstay.doctor.facts import Facts
-from backstay.findings import Finding, Severity
+from backstay.errors import findings
+from backstay.errors.findings import Finding, Severity
 
 Examine = Callable[[Facts], Iterable[Finding]]
 

@@ -10,16 +10,16 @@ import re
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from backstay.cluster.service_commands import control
 from backstay.doctor.checks.backups import OLD
 from backstay.doctor.facts import BackupFile, Facts, OtherMember, Rest, RestoreSource
 from backstay.doctor.firewall import open_ports
+from backstay.doctor.member_replacement import is_by_hand, remove_lost, replace_member, url_of_joined
 from backstay.doctor.quorum import blocked
-from backstay.doctor.replacing import is_by_hand, remove_lost, replace_member, url_of_joined
 from backstay.doctor.supervisor import is_pod, server_of, show_etcd_log, unit_of
-from backstay.etcd.discovery import InstallationKind, KubernetesServer
-from backstay.jobs.recover.founding.survivors import IN_USE, Survivor, best
-from backstay.suggest import Command, Word, on_host, options, suggest
+from backstay.errors.suggest import Command, Word, on_host, options, suggest
+from backstay.host.discovery import InstallationKind, KubernetesServer
+from backstay.host.service_commands import control
+from backstay.recover.bootstrap.survivors import IN_USE, Survivor, best
 
 PROGRAMS = ("crictl", "kubeadm", "ssh")
 """Programs that the suggested commands use, and that a host may lack."""

@@ -9,19 +9,19 @@ import json
 import re
 from pathlib import Path
 
-from backstay.cluster.control_plane import KUBELET
-from backstay.cluster.service_commands import control, restart_changed
 from backstay.doctor.facts import Facts
-from backstay.doctor.mistakes import OF_SYSTEMD, REDIRECTION
 from backstay.doctor.mounts import has_unit
 from backstay.doctor.supervisor import is_pod, restart, server_of, unit_of
-from backstay.etcd.discovery import Installation, InstallationKind, KubernetesServer
-from backstay.etcd.discovery.pods import EMPTY
-from backstay.suggest import Command, arguments, suggest
+from backstay.doctor.wrong_settings import OF_SYSTEMD, REDIRECTION
+from backstay.errors.suggest import Command, arguments, suggest
+from backstay.host.control_plane import KUBELET
+from backstay.host.discovery import Installation, InstallationKind, KubernetesServer
+from backstay.host.discovery.pod_manifest import EMPTY
+from backstay.host.service_commands import control, restart_changed
 
 _RESCUED = "/var/lib/etcd-rescued.db"
 _SEAL = r"s/^\( *- \)--initial-cluster=.*/&\n\1--initial-cluster-state=existing/"
-"""A sed script with the same effect as `cluster.sealing` on kubeadm's manifest."""
+"""A sed script with the same effect as `host.bootstrap_guard_manifest` on kubeadm's manifest."""
 
 
 def move_copy_away(facts: Facts) -> str:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from backstay.doctor.facts import Facts
-from backstay.suggest import Command, suggest
+from backstay.errors.suggest import Command, suggest
 
 _REPAIRS = {"xfs": "xfs_repair", "btrfs": "btrfs check"}
 """`fsck` does nothing for these file systems."""

@@ -14,19 +14,19 @@ from pathlib import Path
 from types import MappingProxyType
 
 from backstay import errors
-from backstay.cluster.certificates.files import CertificateFile
-from backstay.cluster.host import ClockState, Connection, DiskSpace, Listener, Process, UnitState
-from backstay.cluster.service_commands import ServiceManager
+from backstay.cluster.certificates.inspect import CertificateFile
 from backstay.doctor.silent_mounts import Mount
 from backstay.doctor.start_facts import NOTHING_SEEN, StartFacts
 from backstay.errors import BackstayError
-from backstay.etcd.discovery import Discovery, Installation, InstallationKind
+from backstay.errors.findings import Finding, Severity
 from backstay.etcd.health import EndpointHealth
 from backstay.etcd.messages.results import HashKV, Member
-from backstay.findings import Finding, Severity
-from backstay.jobs.recover.founding.survivors import Survivor
+from backstay.host import ClockState, Connection, DiskSpace, Listener, Process, UnitState
+from backstay.host.discovery import Discovery, Installation, InstallationKind
+from backstay.host.service_commands import ServiceManager
+from backstay.recover.bootstrap.survivors import Survivor
 from backstay.snapshot.inspect import Inspection
-from backstay.values import hex_id
+from backstay.text.values import hex_id
 
 _SERVERS = ("k3s", "k3s-server", "rke2")
 _HOLDERS = ("etcd", "k3s", "k3s-server")

@@ -9,7 +9,7 @@ from urllib.parse import urlsplit
 
 from backstay.doctor.checks.peers import stored_members
 from backstay.doctor.facts import Facts
-from backstay.suggest import Command, suggest
+from backstay.errors.suggest import Command, suggest
 
 
 def open_ports(facts: Facts) -> Command:

@@ -14,23 +14,19 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from backstay.clock import Clock
-from backstay.cluster.certificates import files as certificate_files
-from backstay.cluster.certificates.files import CertificateFile, CertificatePaths
-from backstay.cluster.control_plane import KUBELET, is_locked
-from backstay.cluster.host import Host, UnitState
-from backstay.cluster.service_commands import manager_of
+from backstay.cluster.certificates import inspect as certificate_files
+from backstay.cluster.certificates.inspect import CertificateFile, CertificatePaths
 from backstay.doctor import (
     backup_files,
-    emptied,
+    emptied_disk,
+    host_search,
     large_keys,
-    live,
+    live_members,
+    restorable_files,
     second_etcd,
     start,
     store_files,
-    surroundings,
     sync_probe,
-    ways_back,
 )
 from backstay.doctor.api_server import look_at_api_server
 from backstay.doctor.checks.addresses import ports_of
@@ -45,20 +41,24 @@ from backstay.doctor.facts import (
     PathFact,
     StoredFacts,
 )
-from backstay.doctor.others import look_at_others
+from backstay.doctor.other_members import look_at_others
 from backstay.doctor.silent_mounts import Mount
 from backstay.doctor.start_facts import StartFacts
-from backstay.etcd.connection import ConnectionOptions, Endpoint
-from backstay.etcd.discovery import EtcdHost, Installation, InstallationKind
-from backstay.findings import Severity, worst
+from backstay.errors.findings import Severity, worst
+from backstay.etcd.connection_options import ConnectionOptions, Endpoint
 from backstay.formats.wal import Metadata
-from backstay.jobs.recover.founding.survivors import NO_LOG, Survivor, end_of_log, look
+from backstay.host import Host, UnitState
+from backstay.host.control_plane import KUBELET, is_locked
+from backstay.host.discovery import EtcdHost, Installation, InstallationKind
+from backstay.host.service_commands import manager_of
+from backstay.recover.bootstrap.survivors import NO_LOG, Survivor, end_of_log, look
+from backstay.runtime.clock import Clock
 from backstay.snapshot.opened import Unpacking
 from backstay.store.quota import quota_in
 from backstay.telemetry import Progress, SilentProgress
 
 if TYPE_CHECKING:
-    from backstay.repository.points.memory import RememberedPoint
+    from backstay.repository.points.writer_state import RememberedPoint
 
 CLIENT_PORT = 2379
 WITH_MEMBERS = (
@@ -116,9 +116,9 @@ def gather(search: Search, host: Host, clock: Clock, progress: Progress | None =
         return _of_files(search, host, clock, progress)
     discovery = search.discovery
     if discovery is not None and search.seen:  # `recover --stand-by` may have moved the manifests of this host
-        discovery = surroundings.as_it_ran(discovery, host, clock)
+        discovery = host_search.as_it_ran(discovery, host, clock)
     if discovery is not None and discovery.chosen is None and discovery.server is None and search.options is None:
-        discovery = surroundings.with_process(discovery, host)
+        discovery = host_search.with_process(discovery, host)
         if discovery.chosen is not None:
             own = ConnectionOptions.of(discovery.chosen.client_urls[:1], discovery.chosen.credentials)
             search = replace(search, options=own)
@@ -130,16 +130,16 @@ def gather(search: Search, host: Host, clock: Clock, progress: Progress | None =
     is_hidden = search.options is not None and second_etcd.answers_instead(
         search.options, installation, listeners, strangers
     )
-    answers = live.ask(search.options, clock) if search.options is not None and not is_hidden else None
+    answers = live_members.ask(search.options, clock) if search.options is not None and not is_hidden else None
     stored, way_back = None, None
     if installation is not None and data_dir is not None and not (answers is not None and answers.serves):
         progress.begin("reading the database", None)
         if not _is_closed(data_dir):
             stored = store_files.of_directory(data_dir, installation.wal_dir)
         if stored is not None and stored.is_damaged:
-            way_back = ways_back.of_member(data_dir, installation.wal_dir, progress)
+            way_back = restorable_files.of_member(data_dir, installation.wal_dir, progress)
             if is_locked(data_dir / "member" / "snap" / "db"):
-                way_back = ways_back.of_silent_member(data_dir, stored) or way_back
+                way_back = restorable_files.of_silent_member(data_dir, stored) or way_back
     api_server = look_at_api_server(host, discovery)
     others: tuple[OtherMember, ...] = ()
     has_members = installation is not None and (installation.kind in WITH_MEMBERS or bool(installation.process))
@@ -181,15 +181,15 @@ def gather(search: Search, host: Host, clock: Clock, progress: Progress | None =
         sync_seconds=sync_probe.measure(data_dir) if search.probe and data_dir is not None else (),
         own_way_back=way_back,
         unreadable=tuple(_unreadable(discovery, data_dir)),
-        other_stores=surroundings.other_stores(
+        other_stores=host_search.other_stores(
             host, data_dir, discovery.server if discovery is not None else None, search.silent_mounts
         )
         if data_dir is not None or _is_without_etcd(discovery, host)
         else (),
-        moved_manifest=surroundings.moved_manifest(host, discovery) if discovery is not None else None,
-        unfinished_recovery=surroundings.unfinished_recovery(host, clock),
+        moved_manifest=host_search.moved_manifest(host, discovery) if discovery is not None else None,
+        unfinished_recovery=host_search.unfinished_recovery(host, clock),
         units=_units(host, discovery),
-        masked_unit=surroundings.masked_unit(host),
+        masked_unit=host_search.masked_unit(host),
         services=manager_of(host.root),
         missing_programs=_missing_programs(host),
         others=others,
@@ -199,7 +199,7 @@ def gather(search: Search, host: Host, clock: Clock, progress: Progress | None =
         if any(file.cluster for backup in backups for file in backup.files)
         else 0,
         server_log=host.journal(discovery.server.unit) if discovery and discovery.server and not serves else (),
-        earlier=emptied.earlier_history(answers, api_server, backups, search.remembered),
+        earlier=emptied_disk.earlier_history(answers, api_server, backups, search.remembered),
         start=start.look(
             host,
             installation,
@@ -303,7 +303,7 @@ def _of_files(search: Search, host: Host, clock: Clock, progress: Progress) -> F
     stored = store_files.of_directory(search.data_dir, log_dir)
     return Facts(
         now=clock.now(),
-        own_way_back=ways_back.of_member(search.data_dir, log_dir, progress) if stored.is_damaged else None,
+        own_way_back=restorable_files.of_member(search.data_dir, log_dir, progress) if stored.is_damaged else None,
         data_dir=search.data_dir,
         repositories=search.repositories,
         data_disk=host.disk(search.data_dir),

@@ -7,8 +7,8 @@ from pathlib import Path
 
 from backstay.doctor import setting_commands, supervisor
 from backstay.doctor.facts import Facts
-from backstay.etcd.discovery import InstallationKind
-from backstay.suggest import Command, arguments, suggest
+from backstay.errors.suggest import Command, arguments, suggest
+from backstay.host.discovery import InstallationKind
 
 _DIRECTORY = Path("DIRECTORY")
 _SERVER = re.compile(r"(?://)?(?:\[([\da-f:]+)\]|(\w[\w.-]*)):?/", re.ASCII)

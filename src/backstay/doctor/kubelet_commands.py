@@ -6,7 +6,7 @@ from backstay.doctor import supervisor
 from backstay.doctor.corrections import contains
 from backstay.doctor.facts import Facts
 from backstay.doctor.kubelet_log import command_for, missing_image, reason_in
-from backstay.suggest import Command, suggest
+from backstay.errors.suggest import Command, suggest
 
 
 def repair_kubelet(facts: Facts) -> str:

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from backstay.doctor.log_lines import message_of
-from backstay.suggest import Command, suggest
+from backstay.errors.suggest import Command, suggest
 
 
 class Reason(NamedTuple):

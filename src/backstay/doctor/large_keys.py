@@ -12,7 +12,7 @@ from pathlib import Path
 from backstay.doctor.facts import LargeKey
 from backstay.errors import BackstayError
 from backstay.sources import Selection, key_text
-from backstay.sources.opening import open_direct
+from backstay.sources.open import open_direct
 
 LISTED = 5
 WORTH_A_WORD_BYTES = 512 << 10

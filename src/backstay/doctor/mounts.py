@@ -10,7 +10,7 @@ import os
 from collections.abc import Iterator
 from pathlib import Path
 
-from backstay.cluster.host import Host
+from backstay.host import Host
 
 _UNITS = "/etc/systemd/system"
 

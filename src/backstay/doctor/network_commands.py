@@ -11,7 +11,6 @@ from ipaddress import ip_address
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from backstay.cluster.service_commands import control, restart_changed
 from backstay.doctor import commands, setting_commands, supervisor
 from backstay.doctor.certificate_commands import correct_certificates
 from backstay.doctor.checks.addresses import refused_address
@@ -21,9 +20,10 @@ from backstay.doctor.checks.peers import own_member
 from backstay.doctor.corrections import contains, replace_path, sed_pattern, text_of
 from backstay.doctor.facts import Facts, RestoreSource
 from backstay.doctor.firewall import open_ports
-from backstay.doctor.mistakes import Mistake, own_address
-from backstay.etcd.discovery import InstallationKind
-from backstay.suggest import Command, arguments, on_host, suggest
+from backstay.doctor.wrong_settings import Mistake, own_address
+from backstay.errors.suggest import Command, arguments, on_host, suggest
+from backstay.host.discovery import InstallationKind
+from backstay.host.service_commands import control, restart_changed
 
 _LOOPBACK = ("127.0.0.1", "::1", "localhost")
 _LISTENING = ("listen-client-urls", "listen-peer-urls", "listen-metrics-urls")

@@ -7,14 +7,14 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from backstay.cluster.service_commands import control
 from backstay.doctor import supervisor
 from backstay.doctor.checks.peers import LISTEN, PEER_FLAGS, new_address, own_member
 from backstay.doctor.corrections import contains
 from backstay.doctor.facts import Facts
 from backstay.doctor.setting_commands import sources_of
-from backstay.suggest import Command, arguments, suggest
-from backstay.values import hex_id
+from backstay.errors.suggest import Command, arguments, suggest
+from backstay.host.service_commands import control
+from backstay.text.values import hex_id
 
 _PATTERN = "peer-urls|PEER_URLS|initial-cluster|INITIAL_CLUSTER="
 _ON_EACH = "do the same on each host, because all members must use the same scheme"

@@ -8,16 +8,12 @@ from datetime import datetime
 from pathlib import Path
 
 from backstay import errors
-from backstay.cluster.certificates import (
-    AUTHORITY,
-    KINDS,
-    CertificateKind,
-)
-from backstay.cluster.certificates.files import CertificateFile, CertificatePaths, read
+from backstay.cluster.certificates import AUTHORITY, KINDS, CertificateKind
+from backstay.cluster.certificates.inspect import CertificateFile, CertificatePaths, read
 from backstay.doctor.checks.certificates import judge
 from backstay.doctor.checks.permissions import MODE_TOO_OPEN
-from backstay.findings import Finding
-from backstay.suggest import suggest
+from backstay.errors.findings import Finding
+from backstay.errors.suggest import suggest
 
 KEY_MODE = 0o600
 

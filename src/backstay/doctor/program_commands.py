@@ -10,8 +10,8 @@ from pathlib import Path
 
 from backstay.doctor import commands, remedies, supervisor
 from backstay.doctor.facts import Facts
-from backstay.etcd.discovery import Installation
-from backstay.suggest import Command, arguments, suggest
+from backstay.errors.suggest import Command, arguments, suggest
+from backstay.host.discovery import Installation
 
 _FAILURE = re.compile(r"Failed at step ([A-Z]+) spawning|Failed to (?:load environment files|set up mount namespacing)")
 _ABSENT = re.compile(r"mount namespacing: (?:/run/systemd/(?:unit-root|mount-rootfs))?(/[^:]+): No such file")

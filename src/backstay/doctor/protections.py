@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from backstay.etcd.discovery import Installation
+from backstay.host.discovery import Installation
 
 _OF_UNITS = r"(?:ProtectSystem|ProtectHome|ReadOnlyPaths|ReadOnlyDirectories)=(?!no\b|false\b)\S.*"
 _OF_CONTAINERS = r".*(?::ro\b|--read-only\b|read_only: *true|readOnly(?:RootFilesystem)?: *true).*"

@@ -9,15 +9,15 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-from backstay.cluster.host import Process
-from backstay.cluster.service_commands import ServiceManager, restart_changed
 from backstay.doctor import commands, setting_commands, supervisor
 from backstay.doctor.corrections import contains, replace_path
 from backstay.doctor.facts import Facts, RestoreSource
 from backstay.doctor.second_etcd import data_dir_of
-from backstay.etcd.discovery import InstallationKind
-from backstay.suggest import Command, arguments, suggest
-from backstay.values import hex_id
+from backstay.errors.suggest import Command, arguments, suggest
+from backstay.host import Process
+from backstay.host.discovery import InstallationKind
+from backstay.host.service_commands import ServiceManager, restart_changed
+from backstay.text.values import hex_id
 
 _DENIED = re.compile(r"(/[^\s:\"]+): permission denied")
 

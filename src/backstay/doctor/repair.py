@@ -12,13 +12,13 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from pathlib import Path
 
-from backstay.clock import Clock
+from backstay.defragment.online import compact, disarm, plan_round, take_turn
+from backstay.defragment.plan import Turn
 from backstay.doctor.facts import Facts
 from backstay.errors import BackstayError
-from backstay.etcd.connection import ConnectionOptions
-from backstay.findings import Finding
-from backstay.jobs.defragment.members import compact, disarm, plan_round, take_turn
-from backstay.jobs.defragment.round import Turn
+from backstay.errors.findings import Finding
+from backstay.etcd.connection_options import ConnectionOptions
+from backstay.runtime.clock import Clock
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from backstay.doctor import commands, supervisor
 from backstay.doctor.facts import Facts
 from backstay.doctor.log_lines import line_before_failure, message_of, newest_error, time_prefix
-from backstay.etcd.discovery import InstallationKind
+from backstay.host.discovery import InstallationKind
 
 Command = Callable[[Facts], str]
 """Returns the command, or the sentence, for this host."""

@@ -10,11 +10,11 @@ from backstay.doctor import (
     container_repair,
     corrections,
     disk_commands,
-    joining,
     peer_commands,
     program_commands,
     remedies,
     setting_commands,
+    unjoined_members,
 )
 from backstay.doctor.rule import DOWN, Rule, fixed, free_space_then_recover
 from backstay.doctor.rules_of_hosts import RULES_OF_HOSTS
@@ -247,7 +247,7 @@ RULES_OF_FILES = (
         "two-clusters",
         frozenset({"two-clusters"}),
         "Some control-plane hosts belong to a different etcd cluster than this host",
-        joining.stop_other_cluster,
+        unjoined_members.stop_other_cluster,
     ),
     Rule(
         "cluster-emptied",

@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from backstay.doctor import joining, server_reasons
+from backstay.doctor import server_reasons, unjoined_members
 from backstay.doctor.rule import DOWN, Rule
 
 RULES_OF_SERVERS = (
@@ -24,7 +24,7 @@ RULES_OF_MEMBERS = (
         "database-damaged",
         frozenset({"member-list-damaged"}),
         "etcd panics at each start, because its list of members contradicts its log; the keys and values are not affected",
-        joining.rewrite_members,
+        unjoined_members.rewrite_members,
         explains=DOWN | frozenset({"etcd-not-listening", "member-unreachable", "no-quorum", "api-server-not-ready"}),
     ),
 )

@@ -9,7 +9,6 @@ from backstay.doctor import (
     certificate_commands,
     commands,
     corrections,
-    joining,
     kubelet_commands,
     network_commands,
     peer_commands,
@@ -17,6 +16,7 @@ from backstay.doctor import (
     server_reasons,
     setting_commands,
     supervisor,
+    unjoined_members,
 )
 from backstay.doctor.quorum import describe_lost_quorum
 from backstay.doctor.rule import DOWN, Rule, fixed, is_down
@@ -97,8 +97,8 @@ RULES_OF_PROCESSES = (
     Rule(
         "database-damaged",
         frozenset({"directory-no-member"}),
-        joining.describe("This member has no data"),
-        joining.join_again,
+        unjoined_members.describe("This member has no data"),
+        unjoined_members.join_again,
     ),
     Rule(
         "database-locked",
@@ -151,8 +151,8 @@ RULES_OF_PROCESSES = (
     Rule(
         "data-apart",
         frozenset({"cluster-mismatch", "member-went-back", "member-differs", "already-member", "nobody-to-join"}),
-        joining.describe("The data of this member does not match the data of the other members"),
-        joining.join_again,
+        unjoined_members.describe("The data of this member does not match the data of the other members"),
+        unjoined_members.join_again,
         explains=frozenset({"etcd-not-running", "etcd-not-listening", "no-quorum", "member-behind"}),
     ),
     Rule(
@@ -182,8 +182,8 @@ RULES_OF_PROCESSES = (
     Rule(
         "quorum-lost",
         frozenset({"member-not-started"}),
-        joining.describe_unstarted,
-        joining.start_unstarted,
+        unjoined_members.describe_unstarted,
+        unjoined_members.start_unstarted,
         all_of=frozenset({"no-quorum"}),
         explains=frozenset({"no-leader", "etcd-not-listening", "member-unreachable", "api-server-not-ready"}),
     ),

@@ -8,9 +8,9 @@ from __future__ import annotations
 import posixpath
 from collections.abc import Iterable
 
-from backstay.cluster.host import Host, Listener, Process
-from backstay.etcd.connection import ConnectionOptions, Endpoint
-from backstay.etcd.discovery import Installation
+from backstay.etcd.connection_options import ConnectionOptions, Endpoint
+from backstay.host import Host, Listener, Process
+from backstay.host.discovery import Installation
 
 
 def strangers(host: Host, installation: Installation | None, processes: Iterable[Process]) -> frozenset[int]:

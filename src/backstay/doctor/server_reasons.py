@@ -13,13 +13,13 @@ from pathlib import Path
 from typing import NamedTuple
 from urllib.parse import urlsplit
 
-from backstay.cluster.service_commands import control, restart_changed, show_log
 from backstay.doctor import host_commands, supervisor
 from backstay.doctor.facts import Facts
 from backstay.doctor.log_lines import LONGEST, fatal_text, moment_of
-from backstay.doctor.replacing import url_of_joined
-from backstay.etcd.discovery import KubernetesServer
-from backstay.suggest import Command, on_host, suggest
+from backstay.doctor.member_replacement import url_of_joined
+from backstay.errors.suggest import Command, on_host, suggest
+from backstay.host.discovery import KubernetesServer
+from backstay.host.service_commands import control, restart_changed, show_log
 
 _RUNS = re.compile(r"\b(?:k3s|rke2) is up and running")
 _SETTLED = timedelta(minutes=2)

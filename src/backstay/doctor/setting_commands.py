@@ -9,7 +9,7 @@ import re
 from collections.abc import Callable, Iterable
 from pathlib import Path
 
-from backstay.doctor import mistakes, supervisor
+from backstay.doctor import supervisor, wrong_settings
 from backstay.doctor.corrections import (
     contains,
     correct_stray_word,
@@ -21,9 +21,9 @@ from backstay.doctor.corrections import (
 )
 from backstay.doctor.etcd_flags import missing_in, successor_of
 from backstay.doctor.facts import Facts
-from backstay.doctor.mistakes import Mistake
-from backstay.etcd.discovery import Installation, InstallationKind
-from backstay.suggest import Command, arguments, quoted, suggest
+from backstay.doctor.wrong_settings import Mistake
+from backstay.errors.suggest import Command, arguments, quoted, suggest
+from backstay.host.discovery import Installation, InstallationKind
 
 FIRST_FLAG = "{flag}"
 """A placeholder in commands for the flag that the finding is about, as a pattern that also matches the flag's ETCD_ variable."""
@@ -54,8 +54,8 @@ def correct_setting(facts: Facts) -> str:
         return suggest("{}{}", renamed, and_start)
     if correction := correct_stray_word(installation):
         return suggest("{}{}", correction, and_start)
-    membership = mistakes.in_membership(installation, facts.start.addresses) if facts.has_no_data else None
-    found = [*mistakes.in_flags(installation, facts.start.addresses), *([membership] if membership else [])]
+    membership = wrong_settings.in_membership(installation, facts.start.addresses) if facts.has_no_data else None
+    found = [*wrong_settings.in_flags(installation, facts.start.addresses), *([membership] if membership else [])]
     written = [_write(facts, installation, mistake) if mistake.right else Command("") for mistake in found]
     if corrected := _joined(installation, written):
         return suggest("{}{}", corrected, and_start)
@@ -71,7 +71,7 @@ def correct_setting(facts: Facts) -> str:
 def correct_name(facts: Facts) -> Command:
     """Give etcd the name that --initial-cluster has for this host; empty if the name is right, or the right one is unknown."""
     installation = facts.installation
-    found = mistakes.in_membership(installation, facts.start.addresses) if installation is not None else None
+    found = wrong_settings.in_membership(installation, facts.start.addresses) if installation is not None else None
     if installation is None or found is None or found.name != "name" or not found.right:
         return Command("")
     return _write(facts, installation, found)

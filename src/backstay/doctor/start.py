@@ -12,16 +12,16 @@ from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime
 from pathlib import Path
 
-from backstay.cluster.control_plane import KUBELET
-from backstay.cluster.etcd_program import find_etcd
-from backstay.cluster.host import Host
-from backstay.cluster.host.accounts import groups_of, ids_of
-from backstay.doctor import cgroup_drivers, disk_errors, history, last_words, mounts, protections
+from backstay.cluster.etcd_binary import find_etcd
+from backstay.doctor import cgroup_drivers, data_history, disk_errors, log_tail, mounts, protections
 from backstay.doctor.start_facts import ClosedPath, StartFacts
 from backstay.errors import BackstayError
-from backstay.etcd.discovery import Installation
-from backstay.jobs.recover.founding.old_cluster import FIRST_REVISION, stored
-from backstay.jobs.recover.founding.survivors import NO_LOG, end_of_log
+from backstay.host import Host
+from backstay.host.accounts import groups_of, ids_of
+from backstay.host.control_plane import KUBELET
+from backstay.host.discovery import Installation
+from backstay.recover.bootstrap.old_cluster import FIRST_REVISION, stored
+from backstay.recover.bootstrap.survivors import NO_LOG, end_of_log
 
 KUBELET_LINES = 300
 _READ = (
@@ -57,7 +57,7 @@ def look(
     release = release_of(installation)
     log_dir = installation.wal_dir or data_dir / "member" / "wal"
     if serves:
-        found = history.whole(data_dir, log_dir) if upgrade_to else history.of_running(data_dir)
+        found = data_history.whole(data_dir, log_dir) if upgrade_to else data_history.of_running(data_dir)
         wrong = cgroup_drivers.wrong_settings(host) if installation.manifest is not None else None
         return StartFacts(
             release=release,
@@ -65,7 +65,7 @@ def look(
             history=found,
             upgrade_to=upgrade_to,
             container_settings=wrong,
-            last_words=last_words.read(host, installation) if wrong is not None or is_split else None,
+            last_words=log_tail.read(host, installation) if wrong is not None or is_split else None,
             unmounted=mounts.unmounted(host, data_dir),
         )
     own = end_of_log(log_dir)
@@ -74,20 +74,20 @@ def look(
         machine=os.uname().machine,
         user=installation.user,
         owner=_owner_for_chown(host, installation),
-        last_words=last_words.read(host, installation),
+        last_words=log_tail.read(host, installation),
         closed=tuple(_closed(host, installation, data_dir)),
         addresses=host.addresses(),
         lock=host.lock_holder(data_dir / "member" / "snap" / "db"),
-        history=history.whole(data_dir, log_dir),
+        history=data_history.whole(data_dir, log_dir),
         own=own.owner,
         is_log_empty=bool(own.owner.node_id)
         and own.last == NO_LOG.last
         and stored(data_dir).revision <= FIRST_REVISION,
         is_log_mounted=installation.wal_dir is not None and not own.owner.node_id and os.path.ismount(log_dir),
-        other_log=history.other_log(data_dir, log_dir, own),
+        other_log=data_history.other_log(data_dir, log_dir, own),
         upgrade_to=upgrade_to,
         program_problem=_why_not_started(host, installation),
-        has_no_container=last_words.lacks_container(host, installation),
+        has_no_container=log_tail.lacks_container(host, installation),
         kubelet_lines=host.journal(KUBELET)[-KUBELET_LINES:] if installation.manifest is not None else (),
         container_settings=cgroup_drivers.wrong_settings(host) if installation.manifest is not None else None,
         is_other_disk=holds_system(data_dir),

@@ -10,9 +10,9 @@ from datetime import datetime
 from pathlib import Path
 from typing import NamedTuple
 
-from backstay.cluster.host import LockHolder
 from backstay.formats.wal import Metadata
-from backstay.jobs.recover.founding.survivors import NO_LOG
+from backstay.host import LockHolder
+from backstay.recover.bootstrap.survivors import NO_LOG
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,11 +11,10 @@ from dataclasses import replace
 from pathlib import Path
 
 from backstay import errors
-from backstay.cluster.control_plane import is_locked
 from backstay.doctor.facts import StoredFacts
 from backstay.errors import BackstayError, FormatError
-from backstay.findings import Finding
-from backstay.formats.directory import (
+from backstay.errors.findings import Finding
+from backstay.formats.data_directory import (
     DIRECTORY_MODE_WRONG,
     DIRECTORY_NO_MEMBER,
     DirectoryContents,
@@ -24,12 +23,13 @@ from backstay.formats.directory import (
     check_directory,
 )
 from backstay.formats.raft_snapshot import check_files
-from backstay.formats.starting import check_start
-from backstay.snapshot.coherence import NOT_ETCD
+from backstay.formats.startup_check import check_start
+from backstay.host.control_plane import is_locked
+from backstay.snapshot.consistency import NOT_ETCD
 from backstay.snapshot.inspect import Inspection, inspect
 from backstay.snapshot.opened import OpenedStore, Unpacking, open_file, open_store, source_error
 from backstay.snapshot.verify import Level, judge
-from backstay.store.durable.replay import copied, read_segments
+from backstay.store.durable.wal_replay import copied, read_segments
 
 RAFT_SNAPSHOT_LIMIT = 64 << 20
 """The greatest size of a raft snapshot in bytes. etcd 3 stores only the membership in these files, so they are small."""

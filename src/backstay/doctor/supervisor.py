@@ -7,13 +7,13 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from backstay.cluster.control_plane import KUBELET
-from backstay.cluster.host import UnitState
-from backstay.cluster.service_commands import ServiceManager, control, restart_changed, show_log
 from backstay.doctor.facts import Facts
 from backstay.doctor.log_lines import last_error
-from backstay.etcd.discovery import InstallationKind, KubernetesServer
-from backstay.suggest import Command, suggest
+from backstay.errors.suggest import Command, suggest
+from backstay.host import UnitState
+from backstay.host.control_plane import KUBELET
+from backstay.host.discovery import InstallationKind, KubernetesServer
+from backstay.host.service_commands import ServiceManager, control, restart_changed, show_log
 
 STATIC_PODS = (InstallationKind.STATIC_POD, InstallationKind.OPENSHIFT, InstallationKind.KUBEADM_FILES)
 _LOG_OF_RKE2 = "agent/logs/kubelet.log"

@@ -4,28 +4,37 @@ A file or directory appears under its final name complete or not at all, even if
 the same target at once, the first one to finish succeeds, and the others get an error. An existing file is overwritten only if
 `replaces` is set. `Disk` is the interface for all durable steps.
 
-    disk            performs the single steps
-    writing         writes whole files and directories with these steps
-    replacement     keeps links, owner and mode of a replaced file
-    temporary       names for incomplete files
-    released        removes leftovers of older releases
-    refusals        turns errors of the operating system into declared errors
-    shortcomings    warns if a file system does not support a step
-    room            checks for free space before writing
-    place           the directory for large temporary files
-    flushing        syncs a large file while it is written
+    disk                    performs the single steps
+    atomic_write            writes whole files and directories with these steps
+    replacement             keeps links, owner and mode of a replaced file
+    temporary               names for incomplete files
+    legacy_cleanup          removes leftovers of older releases
+    os_errors               turns errors of the operating system into declared errors
+    unsupported_operations  warns if a file system does not support a step
+    free_space              checks for free space before writing
+    scratch                 the directory for large temporary files
+    writeback               syncs a large file while it is written
 """
 
 from typing import TYPE_CHECKING
 
-from backstay.lazy_names import lazy_names
+from backstay.runtime.lazy_imports import lazy_names
 
 if TYPE_CHECKING:
+    from backstay.durable.atomic_write import (
+        DurableFile,
+        durable_directory,
+        durable_file,
+        make_directories,
+        make_parents,
+        rewrite,
+        write_durable,
+    )
     from backstay.durable.disk import Buffers, Disk, LocalDisk
-    from backstay.durable.place import scratch_place
-    from backstay.durable.refusals import missing_directory, refuse_occupied, target_error, translated
+    from backstay.durable.free_space import free_bytes, require_room
+    from backstay.durable.os_errors import missing_directory, refuse_occupied, target_error, translated
     from backstay.durable.replacement import copy_access, replaced_file
-    from backstay.durable.room import free_bytes, require_room
+    from backstay.durable.scratch import scratch_place
     from backstay.durable.temporary import (
         Held,
         hold_directory,
@@ -34,15 +43,6 @@ if TYPE_CHECKING:
         leftover_bytes,
         remove_leftovers,
         scratch_directory,
-    )
-    from backstay.durable.writing import (
-        DurableFile,
-        durable_directory,
-        durable_file,
-        make_directories,
-        make_parents,
-        rewrite,
-        write_durable,
     )
 
 __all__ = [
@@ -81,15 +81,15 @@ __getattr__ = lazy_names(
         "Buffers": "disk",
         "Disk": "disk",
         "LocalDisk": "disk",
-        "scratch_place": "place",
-        "missing_directory": "refusals",
-        "refuse_occupied": "refusals",
-        "target_error": "refusals",
-        "translated": "refusals",
+        "scratch_place": "scratch",
+        "missing_directory": "os_errors",
+        "refuse_occupied": "os_errors",
+        "target_error": "os_errors",
+        "translated": "os_errors",
         "copy_access": "replacement",
         "replaced_file": "replacement",
-        "free_bytes": "room",
-        "require_room": "room",
+        "free_bytes": "free_space",
+        "require_room": "free_space",
         "Held": "temporary",
         "hold_directory": "temporary",
         "hold_file": "temporary",
@@ -97,12 +97,12 @@ __getattr__ = lazy_names(
         "leftover_bytes": "temporary",
         "remove_leftovers": "temporary",
         "scratch_directory": "temporary",
-        "DurableFile": "writing",
-        "durable_directory": "writing",
-        "durable_file": "writing",
-        "make_directories": "writing",
-        "make_parents": "writing",
-        "rewrite": "writing",
-        "write_durable": "writing",
+        "DurableFile": "atomic_write",
+        "durable_directory": "atomic_write",
+        "durable_file": "atomic_write",
+        "make_directories": "atomic_write",
+        "make_parents": "atomic_write",
+        "rewrite": "atomic_write",
+        "write_durable": "atomic_write",
     },
 )

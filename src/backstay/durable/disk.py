@@ -12,7 +12,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Protocol
 
-from backstay.durable.shortcomings import UNSUPPORTED, lacks
+from backstay.durable.unsupported_operations import UNSUPPORTED, lacks
 
 Buffers = Sequence[bytes | bytearray | memoryview]
 

@@ -21,10 +21,10 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
-from backstay.children import environment_for, removal_command
-from backstay.clock import boot_id
 from backstay.durable.disk import Disk, LocalDisk
-from backstay.durable.refusals import translated
+from backstay.durable.os_errors import translated
+from backstay.runtime.child_processes import environment_for, removal_command
+from backstay.runtime.clock import boot_id
 
 if TYPE_CHECKING:
     import subprocess

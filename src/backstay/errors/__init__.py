@@ -16,8 +16,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from backstay.errors.agent import *
 from backstay.errors.archive import *
-from backstay.errors.automation import *
 from backstay.errors.backups import *
 from backstay.errors.cluster import *
 from backstay.errors.command_line import *

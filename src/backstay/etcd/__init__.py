@@ -1,17 +1,16 @@
-"""A typed client for a running etcd (3.4 to 3.7), and the search for the etcd on this host.
+"""A typed client for a running etcd (3.4 to 3.7).
 
-    client.py     the synchronous client, with one object per service of etcd (`services/`)
-    asynchronous/     the client for an event loop
-    transport/        how a call reaches etcd: certificates, connections, failover, tokens
-    http2/        gRPC over HTTP/2, without sockets
-    failures.py       what a failed call means
-    messages/     etcd's calls, and the conversion between our values and its messages
-    pb/           the messages, generated from `proto/`; `loading.py` makes their classes
-    recipes/          what programs build on a client: locks, elections, mirrors, load
-    discovery/    which etcd runs on this host, and where its data is
+    client.py       the synchronous client, with one object per service of etcd (`services/`)
+    asynchronous/   the client for an event loop
+    transport/      how a call reaches etcd: certificates, connections, failover, tokens
+    http2/          gRPC over HTTP/2, without sockets
+    grpc_errors.py  what a failed call means
+    messages/       etcd's calls, and the conversion between our values and its messages
+    pb/             the messages, generated from `proto/`; `protobuf_loader.py` makes their classes
+    recipes/        what programs build on a client: locks, elections, mirrors, load
 
 Users' own programs may use this package too. It does not decode Kubernetes objects, and stores no data. Names are imported
-on first use, so discovery and the value types load only what they need.
+on first use, so the value types load only what they need.
 
     with Client(ConnectionOptions.of(["https://127.0.0.1:2379"], Credentials(cacert=..., cert=..., key=...))) as client:
         print(client.maintenance.status().version)
@@ -21,21 +20,18 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from backstay.lazy_names import lazy_names
+from backstay.runtime.lazy_imports import lazy_names
 
 if TYPE_CHECKING:
     from backstay.etcd.asynchronous import AsyncClient as AsyncClient
     from backstay.etcd.client import Client as Client
-    from backstay.etcd.connection import ConnectionOptions as ConnectionOptions
-    from backstay.etcd.connection import Credentials as Credentials
-    from backstay.etcd.connection import Endpoint as Endpoint
+    from backstay.etcd.connection_options import ConnectionOptions as ConnectionOptions
+    from backstay.etcd.connection_options import Credentials as Credentials
+    from backstay.etcd.connection_options import Endpoint as Endpoint
     from backstay.etcd.health import EndpointHealth as EndpointHealth
     from backstay.etcd.health import SnapshotChoice as SnapshotChoice
     from backstay.etcd.health import check_health as check_health
     from backstay.etcd.health import choose_snapshot_member as choose_snapshot_member
-    from backstay.etcd.messages.operations import Compare as Compare
-    from backstay.etcd.messages.operations import Operation as Operation
-    from backstay.etcd.messages.operations import prefix_end as prefix_end
     from backstay.etcd.messages.results import Alarm as Alarm
     from backstay.etcd.messages.results import AlarmType as AlarmType
     from backstay.etcd.messages.results import HashKV as HashKV
@@ -44,25 +40,28 @@ if TYPE_CHECKING:
     from backstay.etcd.messages.results import Member as Member
     from backstay.etcd.messages.results import MemberStatus as MemberStatus
     from backstay.etcd.messages.results import RangeResult as RangeResult
-    from backstay.etcd.messages.watching import Event as Event
-    from backstay.etcd.messages.watching import EventType as EventType
-    from backstay.etcd.messages.watching import WatchBatch as WatchBatch
+    from backstay.etcd.messages.transactions import Compare as Compare
+    from backstay.etcd.messages.transactions import Operation as Operation
+    from backstay.etcd.messages.transactions import prefix_end as prefix_end
+    from backstay.etcd.messages.watch import Event as Event
+    from backstay.etcd.messages.watch import EventType as EventType
+    from backstay.etcd.messages.watch import WatchBatch as WatchBatch
     from backstay.etcd.services.snapshot_stream import SnapshotChunk as SnapshotChunk
     from backstay.etcd.services.snapshot_stream import SnapshotStream as SnapshotStream
 
 _HOMES = {
     "AsyncClient": "asynchronous",
     "Client": "client",
-    "ConnectionOptions": "connection",
-    "Credentials": "connection",
-    "Endpoint": "connection",
+    "ConnectionOptions": "connection_options",
+    "Credentials": "connection_options",
+    "Endpoint": "connection_options",
     "EndpointHealth": "health",
     "SnapshotChoice": "health",
     "check_health": "health",
     "choose_snapshot_member": "health",
-    "Compare": "messages.operations",
-    "Operation": "messages.operations",
-    "prefix_end": "messages.operations",
+    "Compare": "messages.transactions",
+    "Operation": "messages.transactions",
+    "prefix_end": "messages.transactions",
     "Alarm": "messages.results",
     "AlarmType": "messages.results",
     "HashKV": "messages.results",
@@ -73,9 +72,9 @@ _HOMES = {
     "RangeResult": "messages.results",
     "SnapshotChunk": "services.snapshot_stream",
     "SnapshotStream": "services.snapshot_stream",
-    "Event": "messages.watching",
-    "EventType": "messages.watching",
-    "WatchBatch": "messages.watching",
+    "Event": "messages.watch",
+    "EventType": "messages.watch",
+    "WatchBatch": "messages.watch",
 }
 __all__ = sorted(_HOMES)  # pyright: ignore[reportUnsupportedDunderAll]
 

@@ -5,11 +5,9 @@ It is thread-safe, but only one thread may use a given watch or snapshot stream;
 
 from __future__ import annotations
 
-from backstay.clock import Clock
-from backstay.closing import Closing
-from backstay.etcd.connection import ConnectionOptions, Endpoint
+from backstay.etcd.connection_options import ConnectionOptions, Endpoint
 from backstay.etcd.messages.methods import Method, Request, Response
-from backstay.etcd.messages.watching import WatchRequest
+from backstay.etcd.messages.watch import WatchRequest
 from backstay.etcd.services.auth import Auth
 from backstay.etcd.services.cluster import Cluster
 from backstay.etcd.services.kv import KV
@@ -17,7 +15,9 @@ from backstay.etcd.services.lease import Lease
 from backstay.etcd.services.maintenance import Maintenance
 from backstay.etcd.services.watch import Watcher
 from backstay.etcd.transport.calls import Caller
-from backstay.values import Revision
+from backstay.runtime.clock import Clock
+from backstay.runtime.closeable import Closing
+from backstay.text.values import Revision
 
 
 class Client(Closing):

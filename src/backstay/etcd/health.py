@@ -11,12 +11,12 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 
 from backstay import errors
-from backstay.clock import Clock
 from backstay.etcd.client import Client
-from backstay.etcd.connection import ConnectionOptions, Endpoint
+from backstay.etcd.connection_options import ConnectionOptions, Endpoint
 from backstay.etcd.messages.results import Alarm, AlarmType, MemberStatus
+from backstay.runtime.clock import Clock
 from backstay.text.plural import counted
-from backstay.values import hex_id
+from backstay.text.values import hex_id
 
 LAG_LIMIT = 1000
 """If a member's applied index is lower than the highest applied index by more than this number, the member is not up to date."""

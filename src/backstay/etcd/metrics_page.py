@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from http import HTTPStatus
 
-from backstay.clock import SystemClock
-from backstay.etcd.connection import ConnectionOptions, Endpoint
-from backstay.etcd.transport.certificates import context_of, server_name
-from backstay.etcd.transport.connecting import connect
+from backstay.etcd.connection_options import ConnectionOptions, Endpoint
+from backstay.etcd.transport.client_tls import context_of, server_name
+from backstay.etcd.transport.handshake import connect
 from backstay.https.connection import HTTP_FAILURES, http_connection, send_once
+from backstay.runtime.clock import SystemClock
 
 _SECONDS = 10.0
 _LARGEST_PAGE = 16 << 20

@@ -12,9 +12,9 @@ import json
 
 from backstay.errors import FormatError
 from backstay.formats import cbor, protowire
+from backstay.formats.encryption_metadata import KEY_PREFIX, MARK, name_of
 from backstay.formats.kubernetes_storage import CBOR_MAGIC, KUBERNETES_PREFIXES, PROTOBUF_MAGIC
 from backstay.formats.mvcc import KeyValue
-from backstay.formats.sealing_note import KEY_PREFIX, MARK, name_of
 
 _FIELD = "deletionTimestamp"
 _PROTOBUF_PATH = (2, 1, 9)

@@ -27,8 +27,8 @@ from backstay.errors import FormatError
 from backstay.formats import mvcc
 from backstay.formats.bbolt import Buffer
 from backstay.formats.crc32c import crc32c, extend
-from backstay.quick_dataclass import dataclass
-from backstay.values import NO_COMPACTION, Revision
+from backstay.runtime.quick_dataclass import dataclass
+from backstay.text.values import NO_COMPACTION, Revision
 
 Span = tuple[int, int, int, int]
 """(flags, key start, value start, value end) of one element."""

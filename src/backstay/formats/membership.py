@@ -21,8 +21,8 @@ from collections.abc import Iterable, Sequence
 from typing import NoReturn
 
 from backstay.errors import FormatError
-from backstay.quick_dataclass import dataclass
-from backstay.values import ClusterId, MemberId, hex_id
+from backstay.runtime.quick_dataclass import dataclass
+from backstay.text.values import ClusterId, MemberId, hex_id
 
 _MAX_ID = (1 << 64) - 1
 _MEMBER_KEY = re.compile(rb"(?:0|[1-9a-f][0-9a-f]{0,15})", re.ASCII)

@@ -26,8 +26,8 @@ from backstay.errors import FormatError
 from backstay.formats import membership, protowire
 from backstay.formats.membership import ConfState, Member
 from backstay.formats.protowire import BYTES, VARINT
-from backstay.quick_dataclass import dataclass
-from backstay.values import MemberId
+from backstay.runtime.quick_dataclass import dataclass
+from backstay.text.values import MemberId
 
 
 class EntryType(IntEnum):

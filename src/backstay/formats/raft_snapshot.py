@@ -25,16 +25,15 @@ import re
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
-from backstay import findings
-from backstay.errors import FormatError
-from backstay.findings import Finding, Severity
+from backstay.errors import FormatError, findings
+from backstay.errors.findings import Finding, Severity
 from backstay.formats import membership, protowire, raft
 from backstay.formats.crc32c import crc32c
 from backstay.formats.membership import ConfState, JsonObject, Member
 from backstay.formats.protowire import BYTES, VARINT
 from backstay.formats.wal.layout import SnapshotRecord
-from backstay.quick_dataclass import dataclass
-from backstay.values import MemberId, hex_id
+from backstay.runtime.quick_dataclass import dataclass
+from backstay.text.values import MemberId, hex_id
 
 RAFT_SNAPSHOT_DAMAGED = findings.declare(
     "raft-snapshot-damaged",

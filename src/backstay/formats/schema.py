@@ -31,8 +31,8 @@ from enum import IntEnum
 
 from backstay.errors import FormatError
 from backstay.formats import protowire
-from backstay.quick_dataclass import dataclass
-from backstay.values import LeaseId, MemberId
+from backstay.runtime.quick_dataclass import dataclass
+from backstay.text.values import LeaseId, MemberId
 
 ALARM = b"alarm"
 AUTH = b"auth"
@@ -61,7 +61,7 @@ DOWNGRADE = b"downgrade"
 REMOVED = b"removed"
 
 SEALING = b"backstay_sealing"
-"""backstay's own key in `meta`. Its value identifies the encryption keys of an encrypted store (`formats.sealing_note`)."""
+"""backstay's own key in `meta`. Its value identifies the encryption keys of an encrypted store (`formats.encryption_metadata`)."""
 SALVAGED = b"backstaySalvaged"
 """backstay's own key in `meta`: the revision at which the file was rebuilt from a damaged one. Every release of etcd keeps it."""
 

@@ -1,7 +1,7 @@
 """Parses a time as people and programs write it, and keeps its precision: a whole day, minute or second.
 
     2026-10-01                            the whole day
-    2026/10/01, 1 Oct 2026                the same, and all forms that `dates.py` lists
+    2026/10/01, 1 Oct 2026                the same, and all forms that `date_formats.py` lists
     2026-10-01T17                         the whole hour
     2026-10-01T17:00, 2026-10-01 17:00    the whole minute
     2026-10-01T19:00:00+02:00             `date -Is`; also +0200 and +02, as PostgreSQL writes them
@@ -26,8 +26,8 @@ import re
 from datetime import UTC, datetime, timedelta, timezone, tzinfo
 from typing import NamedTuple
 
-from backstay.formats.dates import with_24_hours, with_iso_date
-from backstay.formats.lengths import read_length
+from backstay.formats.date_formats import with_24_hours, with_iso_date
+from backstay.formats.durations import read_length
 
 _DAYS = {"today": 0, "yesterday": 1}
 _WEEKDAYS = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")

@@ -23,13 +23,13 @@ from threading import Lock
 from typing import Any
 from urllib.parse import quote, urlencode, urlsplit
 
-from backstay.clock import Clock
-from backstay.https.address import is_loopback
+from backstay.https.backoff import with_retries
 from backstay.https.connection import HttpResponse
-from backstay.https.exchange import NoAnswer, exchange
-from backstay.https.patience import with_retries
+from backstay.https.credential_variables import tidied
+from backstay.https.loopback import is_loopback
+from backstay.https.request import NoAnswer, exchange
 from backstay.https.signature_v4 import Credentials
-from backstay.https.variables import tidied
+from backstay.runtime.clock import Clock
 from backstay.text.encoding import decode_leniently
 
 TASK_ADDRESS = "http://169.254.170.2"

@@ -1,4 +1,4 @@
-"""Connections of `http.client`, straight to a server. `exchange.py` adds proxies and the choice of CAs."""
+"""Connections of `http.client`, straight to a server. `request.py` adds proxies and the choice of CAs."""
 
 from __future__ import annotations
 

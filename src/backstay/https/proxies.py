@@ -14,7 +14,7 @@ from collections.abc import Mapping
 from typing import NamedTuple
 from urllib.parse import SplitResult, unquote, urlsplit
 
-from backstay.https.address import is_loopback
+from backstay.https.loopback import is_loopback
 
 _LONGEST_ANSWER = 16 << 10
 _DEFAULT_PORTS = {"http": 80, "https": 443}

@@ -8,8 +8,8 @@ from __future__ import annotations
 from enum import Enum
 from typing import Any, NamedTuple
 
-from backstay.quick_dataclass import dataclass
-from backstay.values import LeaseId, Revision
+from backstay.runtime.quick_dataclass import dataclass
+from backstay.text.values import LeaseId, Revision
 
 JsonObject = dict[str, Any]
 """A JSON object as `json.loads` returns it: exact integers; times and quantities are strings, bytes are base64."""

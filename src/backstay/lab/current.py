@@ -6,12 +6,12 @@ from dataclasses import dataclass
 
 from backstay import errors
 from backstay.errors import BackstayError
+from backstay.errors.suggest import suggest
 from backstay.lab.cluster.scene import Scene
 from backstay.lab.cluster.settings import LabSettings, read_settings
-from backstay.lab.lab import Lab
-from backstay.lab.notes.attempt import Attempt, write_attempt
-from backstay.lab.notes.place import LabDirectory
-from backstay.suggest import suggest
+from backstay.lab.definition import Lab
+from backstay.lab.state.attempt import Attempt, write_attempt
+from backstay.lab.state.directories import LabDirectory
 
 
 @dataclass(slots=True)

@@ -12,11 +12,11 @@ import shutil
 from collections.abc import Mapping
 from pathlib import Path
 
-from backstay.cluster.etcd_program import EtcdProgram, find_etcd
+from backstay.cluster.etcd_binary import EtcdProgram, find_etcd
 from backstay.lab.cluster.settings import LabSettings
-from backstay.lab.isolation import marks
-from backstay.lab.lab import Lab
-from backstay.lab.notes.place import LabDirectory, write_whole
+from backstay.lab.definition import Lab
+from backstay.lab.isolation import process_marks
+from backstay.lab.state.directories import LabDirectory, write_whole
 
 FOREIGN = ("KUBE", "ETCD", "BACKSTAY_", "AWS_", "AZURE_", "GOOGLE_", "GCLOUD_", "CLOUDSDK_", "VAULT_", "HELM_", "TALOS")
 GATED = ("etcd", "etcdctl", "etcdutl", "backstay")
@@ -72,7 +72,7 @@ def shell_environment(
     kept = {name: text for name, text in environment.items() if not name.startswith(FOREIGN)}
     host = lab_dir.host / settings.hosts[0]
     own = {
-        marks.INSIDE: str(lab_dir.behind),
+        process_marks.INSIDE: str(lab_dir.behind),
         "BACKSTAY_HOST_ROOT": str(host),
         "BACKSTAY_CONFIG": str(lab_dir.behind / "backstay.toml"),
         "KUBECONFIG": str(lab_dir.behind / "kubeconfig"),
@@ -101,7 +101,7 @@ def real_etcd(named: Path | None, environment: Mapping[str, str]) -> EtcdProgram
 
 def _outer_path(environment: Mapping[str, str]) -> str:
     """The PATH without the stand-ins of the surrounding lab."""
-    stand_ins = f"{environment.get(marks.INSIDE, '')}/bin"
+    stand_ins = f"{environment.get(process_marks.INSIDE, '')}/bin"
     folders = environment.get("PATH", os.defpath).split(os.pathsep)
     return os.pathsep.join(folder for folder in folders if folder != stand_ins)
 

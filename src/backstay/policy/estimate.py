@@ -24,7 +24,7 @@ ALL_KEPT = timedelta(days=7)
 THINNED_TO = timedelta(days=1)
 BASE_MAX_AGE = timedelta(hours=24)
 BASE_MAX_RATIO = 8.0
-"""A new base is made at this age or size, as in `repository.points.continuing.BaseRule`."""
+"""A new base is made at this age or size, as in `repository.points.incremental.BaseRule`."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,6 +1,6 @@
 """Decides which plain backups may be removed. A pure function of the files, the time and the options.
 
-`jobs.rotate` calls it for each target. A file is removed only if all of these are true:
+`rotate` calls it for each target. A file is removed only if all of these are true:
 
 * It is a backup of the cluster that is cleaned up. Several clusters may share a directory, and one of them may be lost.
 * backstay made it, or `remove_unrecorded` includes files of other programs.
@@ -21,7 +21,7 @@ from collections.abc import Iterable, Sequence
 from datetime import datetime, timedelta
 from enum import Enum
 
-from backstay.quick_dataclass import dataclass
+from backstay.runtime.quick_dataclass import dataclass
 
 DEFAULT_KEEP_LAST = 3
 

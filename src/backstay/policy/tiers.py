@@ -13,7 +13,7 @@ from types import MappingProxyType
 
 from backstay.policy.retention.periods import Period
 from backstay.policy.retention.policy import Policy, Rule
-from backstay.quick_dataclass import dataclass
+from backstay.runtime.quick_dataclass import dataclass
 
 EVERY_POINT_WITHIN = timedelta(days=7)
 """Every point that is younger than this is kept."""

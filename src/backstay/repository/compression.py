@@ -8,8 +8,8 @@ from collections.abc import Iterable, Iterator
 from typing import BinaryIO, cast
 
 from backstay import errors
-from backstay.crypto.sealing import damaged
-from backstay.values import size_text
+from backstay.crypto.object_encryption import damaged
+from backstay.text.values import size_text
 
 if sys.version_info >= (3, 14):
     from compression import zstd

@@ -7,9 +7,9 @@ from datetime import datetime
 from enum import Enum
 
 from backstay import errors
-from backstay.crypto.signing import SigningKey, read_document, sign_document
-from backstay.repository import names
-from backstay.repository.fields import head_of, open_document, time_text
+from backstay.crypto.signatures import SigningKey, read_document, sign_document
+from backstay.repository import object_names
+from backstay.repository.document_fields import head_of, open_document, time_text
 
 
 class Encryption(Enum):
@@ -50,7 +50,7 @@ def decode_description(data: bytes) -> Description:
 
     The document itself names the key that signed it. To check that it is the right repository, compare `root` with a known key.
     """
-    where = names.DESCRIPTION
+    where = object_names.DESCRIPTION
     document = read_document(data, where)
     fields = open_document(document.fields, "repository", where)
     features = fields.texts("features")
@@ -61,11 +61,11 @@ def decode_description(data: bytes) -> Description:
             why=f"the repository uses the feature {features[0][:60]!r}",
         )
     description = Description(
-        fields.text("repository", names.REPOSITORY),
+        fields.text("repository", object_names.REPOSITORY),
         fields.time("created"),
         Encryption(fields.text("encryption", "sealed|plaintext")),
         fields.flag("single_writer"),
-        fields.texts("root", names.SHA256),
+        fields.texts("root", object_names.SHA256),
     )
     fields.finish()
     if document.key not in description.root:

@@ -1,7 +1,7 @@
 """An open repository: its description, the trusted keys, and the epoch keys that the given identities open.
 
 `create` makes a repository, `open_repository` opens one. Both check signatures, and the root key if the caller gives one.
-`catalogue` and `reading` read the backups.
+`catalogue` and `points.reader` read the backups.
 """
 
 from __future__ import annotations
@@ -13,15 +13,15 @@ from datetime import datetime
 from functools import partial
 
 from backstay import errors
-from backstay.blobs.contract import BlobStore, read_all
-from backstay.blobs.wrappers.ahead import ahead
+from backstay.blobs.interface import BlobStore, read_all
+from backstay.blobs.wrappers.prefetch import ahead
 from backstay.crypto.key_services import KeyServices
-from backstay.crypto.sealing import PLAIN_EPOCH, EpochId, EpochKey
-from backstay.crypto.signing import LARGEST_DOCUMENT, SigningKey
-from backstay.crypto.slots import LARGEST_SLOT, SlotIdentity, open_epoch, wrap_epoch
-from backstay.repository import names
+from backstay.crypto.key_slots import LARGEST_SLOT, SlotIdentity, open_epoch, wrap_epoch
+from backstay.crypto.object_encryption import PLAIN_EPOCH, EpochId, EpochKey
+from backstay.crypto.signatures import LARGEST_DOCUMENT, SigningKey
+from backstay.repository import object_names
 from backstay.repository.description import Description, Encryption, decode_description, encode_description
-from backstay.repository.lineage.checked import CheckedManifests
+from backstay.repository.lineage.signature_cache import CheckedManifests
 from backstay.repository.run.reader import missing
 from backstay.repository.trust.documents import Trust, TrustedRecipient, TrustedWriter, decode_trust, encode_trust
 from backstay.text.plural import counted
@@ -118,7 +118,7 @@ class Repository:
         self.look_for_trust(number)
         if number > self.trust.number:
             raise errors.REPOSITORY_ROLLED_BACK.error(
-                f"`{names.trust(number)}` is missing",
+                f"`{object_names.trust(number)}` is missing",
                 where=self.store.location,
                 why=f"`{where}` refers to this file; without the file, backstay would trust revoked keys again",
                 next_step="copy the missing file from another copy of the repository, or use the other copy",
@@ -147,8 +147,8 @@ class Repository:
 
     def _slots(self, epoch: EpochId) -> list[tuple[str, bytes]]:
         found = []
-        for blob in self.store.list(f"{names.KEYS}{epoch}/"):
-            kind = names.slot_kind(blob.name)
+        for blob in self.store.list(f"{object_names.KEYS}{epoch}/"):
+            kind = object_names.slot_kind(blob.name)
             if kind is not None and blob.size <= LARGEST_SLOT:
                 found.append((kind, self.fetch(blob.name)))
         return found
@@ -176,8 +176,8 @@ def create(
     trust = Trust(1, now, founding.writers, founding.recipients)
     keep(Repository(store, description, trust, (), KeyServices({})))
     try:
-        store.put(names.trust(1), encode_trust(trust, description.repository, "", founding.root))
-        store.put(names.DESCRIPTION, encode_description(description, founding.root))
+        store.put(object_names.trust(1), encode_trust(trust, description.repository, "", founding.root))
+        store.put(object_names.DESCRIPTION, encode_description(description, founding.root))
     except errors.BlobExists as problem:
         raise errors.REPOSITORY_EXISTS.error(
             "another program is creating a repository here", where=store.location
@@ -209,7 +209,7 @@ def open_repository(
     `CHAIN_BROKEN`, `OBJECT_DAMAGED`, and the store's own errors.
     """
     try:
-        data = read_all(store, names.DESCRIPTION, limit_bytes=LARGEST_DOCUMENT)
+        data = read_all(store, object_names.DESCRIPTION, limit_bytes=LARGEST_DOCUMENT)
     except errors.BlobNotFound as problem:
         raise errors.REPOSITORY_MISSING.error(
             "there is no repository at this location", where=store.location
@@ -225,17 +225,17 @@ def open_repository(
 
 
 def _newest_trust(store: BlobStore, description: Description) -> Trust:
-    numbers = sorted(filter(None, (names.trust_number(blob.name) for blob in store.list(names.TRUST))))
+    numbers = sorted(filter(None, (object_names.trust_number(blob.name) for blob in store.list(object_names.TRUST))))
     if not numbers or numbers != list(range(1, len(numbers) + 1)):
         raise errors.CHAIN_BROKEN.error(
-            f"the list of trusted hosts is incomplete: a file under `{names.TRUST}` is missing",
+            f"the list of trusted hosts is incomplete: a file under `{object_names.TRUST}` is missing",
             where=store.location,
             why=f"found only the files with these numbers: {', '.join(map(str, numbers[:20])) or 'none'}",
             next_step="copy the missing file from another copy of the repository, or use the other copy",
         )
     trust = None
     for number in numbers:
-        data = read_all(store, names.trust(number), limit_bytes=LARGEST_DOCUMENT)
+        data = read_all(store, object_names.trust(number), limit_bytes=LARGEST_DOCUMENT)
         previous = trust.sha256 if trust is not None else ""
         trust = decode_trust(data, number, description.repository, description.root, previous)
     assert trust is not None
@@ -244,7 +244,7 @@ def _newest_trust(store: BlobStore, description: Description) -> Trust:
 
 def refuse_occupied(store: BlobStore) -> None:
     """Raise `REPOSITORY_EXISTS` if `store` has files of a repository."""
-    for prefix in (names.DESCRIPTION, *names.PREFIXES):
+    for prefix in (object_names.DESCRIPTION, *object_names.PREFIXES):
         if store.list(prefix):
             raise errors.REPOSITORY_EXISTS.error(
                 "the location is not empty",

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from backstay.values import ClusterId, MemberId
+from backstay.text.values import ClusterId, MemberId
 
 
 class MemberIdentity(NamedTuple):

@@ -12,15 +12,15 @@ import socket
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from backstay import native
+from backstay.runtime import native
 from backstay.server.calls.contract import Handler, Journal
 from backstay.server.calls.inbox import Inbox
 from backstay.server.calls.options import CallOptions
 from backstay.server.http.service import HttpOptions, HttpService
 from backstay.server.http.statistics import Statistics
 from backstay.server.identity import MemberIdentity
-from backstay.server.listening.frontend import ChosenTransport, Frontend, Unservable
-from backstay.server.listening.listeners import Listener
+from backstay.server.listeners.frontend import ChosenTransport, Frontend, Unservable
+from backstay.server.listeners.listener import Listener
 from backstay.telemetry.log import fields
 
 _log = logging.getLogger(__name__)

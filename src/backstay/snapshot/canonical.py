@@ -18,12 +18,13 @@ from itertools import groupby
 from operator import itemgetter
 from pathlib import Path
 
-from backstay import errors, native
+from backstay import errors
 from backstay.durable import DurableFile
 from backstay.errors import FormatError
 from backstay.formats import schema
 from backstay.formats.bbolt import build
-from backstay.quick_dataclass import dataclass
+from backstay.runtime import native
+from backstay.runtime.quick_dataclass import dataclass
 
 Element = tuple[bytes, bytes]
 BucketElement = tuple[bytes, bytes, bytes]

@@ -12,15 +12,14 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from backstay import findings
-from backstay.errors import FormatError
-from backstay.findings import Finding, FindingKind, Severity
+from backstay.errors import FormatError, findings
+from backstay.errors.findings import Finding, FindingKind, Severity
 from backstay.formats import membership, mvcc, schema
+from backstay.formats.encryption_metadata import decode_sealing_note
 from backstay.formats.membership import ConfState, Member
+from backstay.formats.record_scan import compact_revision_from
 from backstay.formats.schema import Alarm, Lease
-from backstay.formats.sealing_note import decode_sealing_note
-from backstay.formats.survey import compact_revision_from
-from backstay.values import MemberId, Revision
+from backstay.text.values import MemberId, Revision
 
 if TYPE_CHECKING:
     from backstay.formats.bbolt import Database

@@ -10,12 +10,12 @@ import hashlib
 import threading
 from types import TracebackType
 
-from backstay import native
 from backstay.formats import hashkv
 from backstay.formats.bbolt import Buffer
 from backstay.formats.hashkv import CURRENT_RULE, EMPTY_HASH, HashKV, HashRule
+from backstay.runtime import native
 from backstay.snapshot.opened import OpenedStore
-from backstay.values import Revision
+from backstay.text.values import Revision
 
 _CHUNK_BYTES = 32 << 20
 """Chunks are large, because after each chunk the thread must wait for the GIL. The main thread holds the GIL for milliseconds."""

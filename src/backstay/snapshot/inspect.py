@@ -13,9 +13,9 @@ import contextlib
 from dataclasses import replace
 from pathlib import Path
 
-from backstay import native
 from backstay.formats.bbolt import Database
 from backstay.formats.hashkv import HashRule
+from backstay.runtime import native
 from backstay.snapshot.hash import BackgroundDigest
 from backstay.snapshot.inspection import Inspection, Trailer
 from backstay.snapshot.opened import OpenedStore

@@ -7,13 +7,13 @@ from enum import Enum
 from typing import TYPE_CHECKING
 
 from backstay.formats import hashkv
-from backstay.quick_dataclass import dataclass
-from backstay.values import Revision
+from backstay.runtime.quick_dataclass import dataclass
+from backstay.text.values import Revision
 
 if TYPE_CHECKING:
-    from backstay.findings import Finding
+    from backstay.errors.findings import Finding
     from backstay.formats.hashkv import HashKV
-    from backstay.formats.survey import KeyspaceTotals
+    from backstay.formats.record_scan import KeyspaceTotals
     from backstay.repository.points.source import Classification
     from backstay.snapshot.contents import Contents
 

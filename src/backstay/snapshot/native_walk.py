@@ -8,18 +8,18 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from backstay import native
-from backstay.findings import Severity
+from backstay.errors.findings import Severity
 from backstay.formats import mvcc, schema
 from backstay.formats.bbolt import Buffer, Database, StructureCheck
 from backstay.formats.hashkv import CURRENT_RULE, HashKV, HashRule
-from backstay.formats.survey import KeyspaceTotals
+from backstay.formats.record_scan import KeyspaceTotals
+from backstay.runtime import native
 from backstay.snapshot.contents import Contents, contents_with_log, readable_compact_revision
 from backstay.snapshot.inspection import Inspection, Trailer
 from backstay.snapshot.opened import OpenedStore
 from backstay.snapshot.walk import release
 from backstay.telemetry import Progress, SilentProgress
-from backstay.values import Revision
+from backstay.text.values import Revision
 
 if TYPE_CHECKING:  # only backups load it
     from backstay.repository.points.source import Classification

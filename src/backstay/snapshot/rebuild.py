@@ -15,7 +15,7 @@ from backstay.formats.bbolt.pages import Elements, decode_inline_page, load_pack
 from backstay.formats.bbolt.pages import Leaf as LeafPage
 from backstay.formats.crc32c import extend
 from backstay.formats.hashkv import HashFeed, HashKV
-from backstay.quick_dataclass import dataclass
+from backstay.runtime.quick_dataclass import dataclass
 from backstay.telemetry import Progress, SilentProgress
 
 

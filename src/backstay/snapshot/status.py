@@ -8,10 +8,10 @@ from __future__ import annotations
 
 import re
 
-from backstay.findings import Finding, Severity
-from backstay.quick_dataclass import dataclass
+from backstay.errors.findings import Finding, Severity
+from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot.inspection import Inspection, Trailer
-from backstay.values import size_text
+from backstay.text.values import size_text
 
 # The versions that etcd's parser accepts: three numbers without leading signs, then pre-release and build.
 _SEMANTIC_VERSION = re.compile(r"\d+\.\d+\.\d+(?:-[0-9A-Za-z.-]+)?(?:\+[0-9A-Za-z.-]+)?", re.ASCII)
@@ -83,7 +83,7 @@ def status_of(inspection: Inspection, dialect: Dialect = NEWEST) -> Status:
 
 def damage_of(inspection: Inspection) -> list[Finding]:
     """The findings that make the numbers unreliable: errors of structure and records, and a wrong SHA-256."""
-    from backstay.snapshot.coherence import check_schema
+    from backstay.snapshot.consistency import check_schema
 
     damage = [finding for finding in inspection.findings if finding.severity is Severity.ERROR]
     damage += [finding for finding in check_schema(inspection) if finding.severity is Severity.ERROR]

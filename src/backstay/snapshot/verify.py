@@ -16,19 +16,18 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from enum import IntEnum
 
-from backstay import findings
-from backstay.errors import FormatError
-from backstay.findings import Finding, Severity
+from backstay.errors import FormatError, findings
+from backstay.errors.findings import Finding, Severity
 from backstay.formats import schema
 from backstay.formats.hashkv import CURRENT_RULE, HashFeed
-from backstay.formats.survey import KeyspaceSurvey
-from backstay.quick_dataclass import dataclass
-from backstay.snapshot import coherence
+from backstay.formats.record_scan import KeyspaceSurvey
+from backstay.runtime.quick_dataclass import dataclass
+from backstay.snapshot import consistency
 from backstay.snapshot.inspect import Inspection, Trailer, inspect
 from backstay.snapshot.opened import OpenedStore
 from backstay.snapshot.rebuild import rebuild
 from backstay.telemetry import Progress, SilentProgress
-from backstay.values import compaction_text, size_text
+from backstay.text.values import compaction_text, size_text
 
 TRAILER_MISSING = findings.declare(
     "snapshot-trailer-missing",
@@ -181,30 +180,30 @@ def _coherent(inspection: Inspection, etcd_version: str) -> Iterator[Check]:
     dense = f"revisions {first} to {records.last_revision}" if records.last_revision >= first else "none to check"
     entries = inspection.element_count - inspection.buckets.get(schema.KEY, 0)
 
-    def check(name: str, looked_at: str, made: coherence.StoreCheck) -> Check:
+    def check(name: str, looked_at: str, made: consistency.StoreCheck) -> Check:
         return Check(Level.COHERENT, name, looked_at, tuple(made(inspection)))
 
-    yield check("schema", f"buckets: {len(inspection.buckets)}", coherence.check_schema)
+    yield check("schema", f"buckets: {len(inspection.buckets)}", consistency.check_schema)
     yield Check(
         Level.COHERENT, "records", f"records: {records.record_count}, existing keys: {records.live_key_count}", others
     )
     yield Check(Level.COHERENT, "density", dense, gaps)
     yield Check(Level.COHERENT, "entries", f"entries in other buckets: {entries}", tuple(contents.findings))
-    yield check("compaction", compaction_text(inspection.compact_revision), coherence.check_compaction)
+    yield check("compaction", compaction_text(inspection.compact_revision), consistency.check_compaction)
     yield check(
         "leases",
         f"leases: {len(contents.leases)}, with keys: {len(inspection.attached_leases)}",
-        coherence.check_leases,
+        consistency.check_leases,
     )
     voters = len(contents.conf_state.voters) if contents.conf_state else "none"
-    yield check("membership", f"members: {len(contents.members)}, voters: {voters}", coherence.check_membership)
-    yield check("alarms", f"alarms: {len(contents.alarms)}", coherence.check_alarms)
-    yield check("applied index", f"index {contents.consistent_index}", coherence.check_applied_index)
+    yield check("membership", f"members: {len(contents.members)}, voters: {voters}", consistency.check_membership)
+    yield check("alarms", f"alarms: {len(contents.alarms)}", consistency.check_alarms)
+    yield check("applied index", f"index {contents.consistent_index}", consistency.check_applied_index)
     share = f"{inspection.reachable_pages} of {inspection.page_count} pages in use"
-    yield check("torn copy", share, coherence.check_reachability)
-    yield check("carried along", "authentication, downgrade", coherence.check_carried)
+    yield check("torn copy", share, consistency.check_reachability)
+    yield check("carried along", "authentication, downgrade", consistency.check_carried)
     release = etcd_version or "traces of the writer"
-    yield check("release", release, lambda inspected: coherence.check_release(inspected, etcd_version))
+    yield check("release", release, lambda inspected: consistency.check_release(inspected, etcd_version))
 
 
 def _rebuilt(store: OpenedStore, inspection: Inspection, progress: Progress) -> Check:

@@ -8,17 +8,17 @@ from __future__ import annotations
 import mmap
 from collections.abc import Iterator
 
-from backstay.findings import Severity
+from backstay.errors.findings import Severity
 from backstay.formats import hashkv, schema
 from backstay.formats.bbolt import Database, Elements, StructureCheck, layout
 from backstay.formats.crc32c import extend
 from backstay.formats.hashkv import HashKV, HashRule, RecordPage
-from backstay.formats.survey import KeyspaceSurvey
+from backstay.formats.record_scan import KeyspaceSurvey
 from backstay.snapshot.contents import Contents, contents_with_log, readable_compact_revision
 from backstay.snapshot.inspection import Inspection, Trailer
 from backstay.snapshot.opened import OpenedStore
 from backstay.telemetry import Progress
-from backstay.values import Revision
+from backstay.text.values import Revision
 
 _ADVANCE_BYTES = 1 << 20
 _RELEASE_BYTES = 64 << 20

@@ -12,20 +12,20 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from backstay.lazy_names import lazy_names
 from backstay.moved import names_of
+from backstay.runtime.lazy_imports import lazy_names
 from backstay.sources.key_text import key_bytes, key_text
 
 if TYPE_CHECKING:
-    from backstay.sources.opening import LIVE, open_direct
+    from backstay.sources.open import LIVE, open_direct
     from backstay.sources.selection import Selection
     from backstay.sources.source import Counts, Entry, Source
 
 __all__ = ["LIVE", "Counts", "Entry", "Selection", "Source", "key_bytes", "key_text", "open_direct"]
 
 _HOMES = {
-    "LIVE": "opening",
-    "open_direct": "opening",
+    "LIVE": "open",
+    "open_direct": "open",
     "Selection": "selection",
     "Counts": "source",
     "Entry": "source",

@@ -1,6 +1,6 @@
 """A running etcd as a source. A range is read in several pages, all at the same revision.
 
-`opening.py` creates it with a connected client; closing the source closes the client. A user with restricted permissions can read
+`open.py` creates it with a connected client; closing the source closes the client. A user with restricted permissions can read
 some of the keys: `live_access.py` finds out which.
 """
 
@@ -10,18 +10,18 @@ import heapq
 from collections.abc import Iterator, Sequence
 
 from backstay import errors
-from backstay.closing import Closing
+from backstay.errors.findings import Finding
 from backstay.etcd.client import Client
-from backstay.etcd.messages.operations import prefix_end
 from backstay.etcd.messages.results import LeaseTimeToLive, RangeResult
+from backstay.etcd.messages.transactions import prefix_end
 from backstay.etcd.metrics_page import read_metric
-from backstay.findings import Finding
 from backstay.formats.mvcc import KeyValue, Record
+from backstay.runtime.closeable import Closing
 from backstay.sources import live_access, live_history
 from backstay.sources.selection import Selection
 from backstay.sources.source import FIRST, NEWEST, Counts, Entry
-from backstay.store.ranges import KeyRange, key_range
-from backstay.values import NO_COMPACTION, LeaseId, Revision
+from backstay.store.key_ranges import KeyRange, key_range
+from backstay.text.values import NO_COMPACTION, LeaseId, Revision
 
 _ANY_KEY = b"\x00"
 _EVERYTHING = (KeyRange(_ANY_KEY, None),)

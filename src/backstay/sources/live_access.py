@@ -8,14 +8,14 @@ from __future__ import annotations
 
 import json
 
+from backstay.errors.findings import Finding, Severity, declare
 from backstay.etcd.client import Client
-from backstay.etcd.messages.operations import FROM_KEY
 from backstay.etcd.messages.results import PermissionType
+from backstay.etcd.messages.transactions import FROM_KEY
 from backstay.etcd.metrics_page import read_page
-from backstay.findings import Finding, Severity, declare
 from backstay.sources.key_text import key_text
-from backstay.store.ranges import KeyRange, RangeSet, key_range
-from backstay.values import after_prefix
+from backstay.store.key_ranges import KeyRange, RangeSet, key_range
+from backstay.text.values import after_prefix
 
 _MOST_NAMED = 5
 

@@ -16,11 +16,11 @@ from contextlib import contextmanager
 
 from backstay.etcd.client import Client
 from backstay.etcd.messages import results
-from backstay.etcd.messages.watching import Event, EventType
+from backstay.etcd.messages.watch import Event, EventType
 from backstay.etcd.services.watch import Watcher
 from backstay.formats.mvcc import KeyValue, Record, RevisionKey
 from backstay.sources.source import FIRST
-from backstay.values import NO_COMPACTION, Revision
+from backstay.text.values import NO_COMPACTION, Revision
 
 _ASK_SECONDS = 0.15
 """The pause between two requests for progress. Every 0.1 s, etcd sends events to watches that lag behind; the pause is longer."""

@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from backstay import errors
 from backstay.etcd.client import Client
-from backstay.etcd.connection import ConnectionOptions, Endpoint
+from backstay.etcd.connection_options import ConnectionOptions, Endpoint
 from backstay.etcd.health import EndpointHealth, check_health
 from backstay.etcd.messages.results import Member
 

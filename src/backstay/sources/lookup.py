@@ -13,11 +13,11 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from backstay import native
 from backstay.formats import hashkv, mvcc, protowire
 from backstay.formats.bbolt import Bucket, Buffer
 from backstay.formats.mvcc import Record, RevisionKey
-from backstay.values import Revision
+from backstay.runtime import native
+from backstay.text.values import Revision
 
 CHUNK_BYTES = 128 << 10
 """Small enough to stay in the processor's cache between copying and searching."""

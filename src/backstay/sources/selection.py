@@ -15,7 +15,7 @@ import re
 from collections.abc import Callable
 from dataclasses import field
 
-from backstay.quick_dataclass import dataclass
+from backstay.runtime.quick_dataclass import dataclass
 from backstay.sources.key_text import key_bytes
 
 

@@ -10,10 +10,10 @@ from collections.abc import Iterator, Sequence
 from types import TracebackType
 from typing import NamedTuple, Protocol, Self, TypeAlias
 
-from backstay.findings import Finding
+from backstay.errors.findings import Finding
 from backstay.formats.mvcc import KeyValue, Record
 from backstay.sources.selection import Selection
-from backstay.values import LeaseId, Revision
+from backstay.text.values import LeaseId, Revision
 
 NEWEST = Revision(0)
 """As a revision argument, this means the newest revision."""

@@ -1,6 +1,6 @@
 """A store on disk as a source: a snapshot file, a bare `db`, or a data directory with its log.
 
-`opening.py` creates it. Values are decoded only when they are returned; everything else uses positions (`places`).
+`open.py` creates it. Values are decoded only when they are returned; everything else uses positions (`record_offsets`).
 """
 
 from __future__ import annotations
@@ -10,17 +10,17 @@ from array import array
 from bisect import bisect_left
 from collections.abc import Iterator, Sequence
 
-from backstay.closing import Closing
-from backstay.findings import Finding
+from backstay.errors.findings import Finding
 from backstay.formats import hashkv, mvcc, schema
 from backstay.formats.mvcc import KeyValue, Record
+from backstay.runtime.closeable import Closing
 from backstay.snapshot.opened import OpenedStore
-from backstay.sources import lookup, places
-from backstay.sources.newest import RecordLocations, chosen
+from backstay.sources import lookup, record_offsets
+from backstay.sources.offset_tables import RecordLocations, chosen
+from backstay.sources.prefilter import Sieve
 from backstay.sources.selection import Selection
-from backstay.sources.sieve import Sieve
 from backstay.sources.source import FIRST, NEWEST, Counts, Entry, EntryFields
-from backstay.values import Revision
+from backstay.text.values import Revision
 
 _ALL = Selection()
 
@@ -53,16 +53,16 @@ class StoredSource(Closing):
 
     def keys(self, selection: Selection, revision: Revision = NEWEST, *, sizes: bool = True) -> Iterator[Entry]:
         alive = self._alive(selection, revision)
-        found = places.entries(self._store, alive)
+        found = record_offsets.entries(self._store, alive)
         return found if sizes else (entry._replace(size=None) for entry in found)
 
     def key_fields(self, revision: Revision) -> Iterator[EntryFields]:
         """All `keys` as plain tuples, for an index."""
-        return places.entry_fields(self._store, self._alive(_ALL, revision))
+        return record_offsets.entry_fields(self._store, self._alive(_ALL, revision))
 
     def count(self, selection: Selection, revision: Revision = NEWEST, *, sizes: bool = True) -> Counts:
         alive = self._alive(selection, revision)
-        value_bytes = sum(entry.size or 0 for entry in places.entries(self._store, alive)) if sizes else None
+        value_bytes = sum(entry.size or 0 for entry in record_offsets.entries(self._store, alive)) if sizes else None
         return Counts(len(alive), value_bytes)
 
     def get(self, key: bytes, revision: Revision = NEWEST) -> KeyValue | None:
@@ -70,7 +70,7 @@ class StoredSource(Closing):
         if not key:
             return None
         if self._whole is not None and self._whole[0] == at:
-            return places.item(self._store, self._whole[1].get(key))
+            return record_offsets.item(self._store, self._whole[1].get(key))
         try:
             record = self._newest_record(key, at)
         except lookup.TooManyHits:
@@ -79,18 +79,18 @@ class StoredSource(Closing):
 
     def items(self, selection: Selection, revision: Revision = NEWEST) -> Iterator[KeyValue]:
         alive = self._alive(selection, revision)
-        yield from places.items(self._store, alive)
+        yield from record_offsets.items(self._store, alive)
 
     def sifted_items(self, selection: Selection, revision: Revision, sieve: Sieve) -> Iterator[KeyValue]:
         """The `items` that `sieve` accepts."""
-        return places.sifted_items(self._store, self._alive(selection, revision), sieve)
+        return record_offsets.sifted_items(self._store, self._alive(selection, revision), sieve)
 
     def differing_items(
         self, selection: Selection, revision: Revision, other: StoredSource, other_revision: Revision
     ) -> Iterator[tuple[bytes, KeyValue | None, KeyValue | None]]:
         """The selected keys that differ between this source at `revision` and `other`, with both records, in order."""
         there = other._alive(selection, other_revision)
-        return places.differing(self._store, self._alive(selection, revision), other._store, there)
+        return record_offsets.differing(self._store, self._alive(selection, revision), other._store, there)
 
     def items_of(self, keys: Sequence[bytes], revision: Revision = NEWEST) -> Iterator[KeyValue]:
         return (item for key in keys if (item := self.get(key, revision)) is not None)
@@ -124,8 +124,8 @@ class StoredSource(Closing):
     def live_sizes(self, revision: Revision = NEWEST) -> Iterator[tuple[Entry, int]]:
         """Every key with the size of its record in bytes."""
         alive = self._alive(_ALL, revision)
-        sizes = (places.stored_bytes(location) for _, location in alive.in_order())
-        return zip(places.entries(self._store, alive), sizes, strict=True)
+        sizes = (record_offsets.stored_bytes(location) for _, location in alive.in_order())
+        return zip(record_offsets.entries(self._store, alive), sizes, strict=True)
 
     def superseded_sizes(self, revision: Revision = NEWEST) -> Iterator[tuple[bytes, int]]:
         """The key and size of every record that is superseded or deleted at a revision, tombstones included. No value is read."""
@@ -178,7 +178,7 @@ class StoredSource(Closing):
         if self._whole is not None and self._whole[0] == at:
             everything = self._whole[1]
             return everything if selection == _ALL else chosen(everything, selection)
-        alive = places.live_locations(self._store, selection, at)
+        alive = record_offsets.live_locations(self._store, selection, at)
         if selection == _ALL:
             self._whole = at, alive
         return alive

@@ -10,13 +10,13 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple, NoReturn, TypeAlias
 
-from backstay import native
 from backstay.errors import FormatError
 from backstay.formats import mvcc, protowire, schema
 from backstay.formats.bbolt import Bucket, Buffer, Database, PagePlace, layout
 from backstay.formats.bbolt.pages import Page
 from backstay.formats.hashkv import RecordPage, user_key
 from backstay.formats.mvcc import KeyValue, RevisionKey
+from backstay.runtime import native
 from backstay.store.key_index import MAIN_SHIFT, MOST_SUB, SUB_SHIFT, pack, unpack
 from backstay.store.record_lookup import RecordLookup
 

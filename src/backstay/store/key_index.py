@@ -18,11 +18,11 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator
 
-from backstay import native
 from backstay.errors import FormatError
 from backstay.formats.mvcc import KeyValue, RevisionKey
+from backstay.runtime import native
 from backstay.store.sorted_keys import SortedKeys
-from backstay.values import Revision
+from backstay.text.values import Revision
 
 MAIN_SHIFT = 61
 """With this shift, consecutive revisions are neighbours in a dictionary's table, which is fast.

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from backstay.formats.schema import Lease
-from backstay.values import LeaseId
+from backstay.text.values import LeaseId
 
 
 class LeaseTable:

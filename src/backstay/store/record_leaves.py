@@ -12,10 +12,10 @@ import time
 from collections.abc import Sequence
 from typing import TypeAlias
 
-from backstay import native
 from backstay.formats import mvcc
 from backstay.formats.bbolt import PagePlace, PageWriter
 from backstay.formats.mvcc import KeyValue, Record
+from backstay.runtime import native
 from backstay.store.key_index import unpack
 
 Row: TypeAlias = tuple[int, KeyValue]

@@ -12,18 +12,11 @@ from array import array
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Sequence
 
-from backstay import native
 from backstay.errors import FormatError
 from backstay.formats.bbolt import Database, PagePlace, layout
 from backstay.formats.bbolt.reader import Bucket
-from backstay.formats.mvcc import (
-    KEY_SIZE,
-    REVISION_STRUCT,
-    SEPARATOR,
-    TOMBSTONE_KEY_SIZE,
-    KeyValue,
-    decode_key_value,
-)
+from backstay.formats.mvcc import KEY_SIZE, REVISION_STRUCT, SEPARATOR, TOMBSTONE_KEY_SIZE, KeyValue, decode_key_value
+from backstay.runtime import native
 from backstay.store.key_index import MAIN_SHIFT, MOST_SUB, SUB_SHIFT, unpack
 
 _HEADER = layout.PAGE_HEADER.unpack_from

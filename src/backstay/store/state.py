@@ -1,6 +1,6 @@
 """The state of a store: the records that are newer than its base, the index of all keys, leases, users, alarms and members.
 
-`loading` makes a state from a bbolt file, and `store.apply` changes it entry by entry. Records in the base are read from the file
+`loader` makes a state from a bbolt file, and `store.apply` changes it entry by entry. Records in the base are read from the file
 and not kept in memory. This module also encodes the state as buckets of a database.
 """
 
@@ -14,18 +14,18 @@ from functools import partial
 from itertools import takewhile
 
 from backstay.formats import membership, mvcc, schema
+from backstay.formats.encryption_metadata import SealingNote, encode_sealing_note
 from backstay.formats.hashkv import RecordPage
 from backstay.formats.membership import ConfState, Member
 from backstay.formats.mvcc import KeyValue, Record, RevisionKey
 from backstay.formats.schema import Alarm, Role, User
-from backstay.formats.sealing_note import SealingNote, encode_sealing_note
 from backstay.store.base import Base
+from backstay.store.encryption import Sealing
 from backstay.store.key_index import MAIN_SHIFT, MOST_SUB, SUB_SHIFT, KeyIndex, pack, unpack
+from backstay.store.key_ranges import KeyRange
 from backstay.store.leases import LeaseTable
-from backstay.store.ranges import KeyRange
 from backstay.store.record_leaves import Row
-from backstay.store.sealing import Sealing
-from backstay.values import NO_COMPACTION, MemberId, Revision
+from backstay.text.values import NO_COMPACTION, MemberId, Revision
 
 DEFAULT_MINIMUM_LEASE_TTL = 2
 """Seconds: one and a half election timeouts of the default 1 s, rounded up. A lease with a shorter TTL gets this TTL."""

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from backstay.lazy_names import lazy_names
+from backstay.runtime.lazy_imports import lazy_names
 
 if TYPE_CHECKING:
     from backstay.testing.blob_store import ContractBroken as ContractBroken

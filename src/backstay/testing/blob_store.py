@@ -1,4 +1,4 @@
-"""Checks that a blob store keeps the promises of `backstay.blobs.contract`. Works for every driver, also your own.
+"""Checks that a blob store keeps the promises of `backstay.blobs.interface`. Works for every driver, also your own.
 
     check_blob_store(lambda: MyStore(...))
 
@@ -17,7 +17,7 @@ from datetime import UTC, datetime, timedelta
 from functools import partial
 
 from backstay import errors
-from backstay.blobs.contract import LONGEST_NAME, LONGEST_PART, Answer, BlobStore, read_all
+from backstay.blobs.interface import LONGEST_NAME, LONGEST_PART, Answer, BlobStore, read_all
 
 Promise = Callable[[BlobStore], None]
 LARGE_BYTES = (3 << 20) + 17

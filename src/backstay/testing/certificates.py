@@ -6,7 +6,7 @@ import os
 from dataclasses import dataclass
 from pathlib import Path
 
-from backstay.clock import SystemClock
+from backstay.runtime.clock import SystemClock
 
 
 @dataclass(frozen=True, slots=True)

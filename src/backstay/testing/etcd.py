@@ -23,7 +23,7 @@ from types import TracebackType
 from typing import TYPE_CHECKING
 
 from backstay.testing.certificates import Certificates
-from backstay.testing.serving import ChildServing, Serving, ThreadServing
+from backstay.testing.servers import ChildServing, Serving, ThreadServing
 
 if TYPE_CHECKING:
     from backstay.etcd import Client, Credentials

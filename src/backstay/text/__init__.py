@@ -1,1 +1,1 @@
-"""Text that people write and read: `encoding` decodes their files, and `plural` fits a word to its number. Pure."""
+"""Text that all layers share: encodings of files, plurals, and etcd's notation for identifiers, sizes and durations."""

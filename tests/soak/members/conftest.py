@@ -20,7 +20,7 @@ from typing import Any
 import pytest
 
 from backstay.etcd.client import Client
-from backstay.etcd.messages.operations import Operation
+from backstay.etcd.messages.transactions import Operation
 from tests.support import peers
 from tests.support.member_soak import TOGETHER, VALUE_BYTES, VALUES, Report
 from tests.support.peers import Peer

@@ -12,10 +12,10 @@ from itertools import pairwise
 import pytest
 
 from backstay import errors
-from backstay.clock import SystemClock
+from backstay.defragment import online
 from backstay.errors import BackstayError
-from backstay.etcd.connection import Endpoint
-from backstay.jobs.defragment import members
+from backstay.etcd.connection_options import Endpoint
+from backstay.runtime.clock import SystemClock
 from tests.support.acknowledged import writing
 from tests.support.kubelet import ControlPlane
 from tests.support.member_soak import Report
@@ -50,19 +50,19 @@ def test_a_member_that_takes_longer_than_the_client_waits_stops_the_round(
     hosts: Hosts, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Under load the size of a database always changes, so a new size does not prove that the defragmentation has ended."""
-    monkeypatch.setattr(members, "PATIENCE_SECONDS", PATIENCE_SECONDS)
+    monkeypatch.setattr(online, "PATIENCE_SECONDS", PATIENCE_SECONDS)
     before = {plane.name: len(list(defragmented(plane))) for plane in hosts}
     with hosts["cp1"].client() as client:
         options = replace(client.options, endpoints=tuple(Endpoint.parse(plane.endpoint) for plane in hosts))
     clock = SystemClock()
-    planned = members.plan_round(options, clock)
+    planned = online.plan_round(options, clock)
     slow = hosts[planned.turns[0].name]
     process = slow.kubelet.process("etcd")
     assert process is not None
     process.send_signal(signal.SIGSTOP)
     try:
         with pytest.raises(BackstayError) as stopped:
-            members.run_round(options, planned, clock, compacts=False, report=lambda member: None)
+            online.run_round(options, planned, clock, compacts=False, report=lambda member: None)
     finally:
         process.send_signal(signal.SIGCONT)
     assert stopped.value.kind is errors.DEFRAGMENT_UNFINISHED

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from backstay.jobs.recover import parse_survivor
+from backstay.recover import parse_survivor
 from tests.support.member_soak import Report
 from tests.support.peers import Peer
 from tests.support.three_hosts import Hosts, accepts, recover, refused

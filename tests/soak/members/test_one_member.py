@@ -10,7 +10,7 @@ from contextlib import contextmanager
 
 import pytest
 
-from backstay.jobs.recover import parse_survivor
+from backstay.recover import parse_survivor
 from tests.support.kubelet import ControlPlane, Ports
 from tests.support.member_soak import Report
 from tests.support.three_hosts import Hosts, accepts, command, lasting_ports, quickly, recover, refused, removals

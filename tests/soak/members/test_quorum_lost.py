@@ -10,7 +10,7 @@ from contextlib import ExitStack
 import pytest
 
 from backstay.errors import BackstayError
-from backstay.jobs.recover import Survivor, parse_survivor
+from backstay.recover import Survivor, parse_survivor
 from tests.support.acknowledged import writing
 from tests.support.kubelet import ControlPlane
 from tests.support.member_soak import Report

@@ -7,7 +7,7 @@ from functools import partial
 
 import pytest
 
-from backstay.blobs.wrappers.ahead import ahead
+from backstay.blobs.wrappers.prefetch import ahead
 
 
 class ConcurrencyCounter:

@@ -9,10 +9,10 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
-from backstay.blobs.wrappers.cached import CachingStore
-from backstay.clock import SystemClock
+from backstay.blobs.wrappers.cache import CachingStore
 from backstay.errors import BackstayError
 from backstay.repository.repository import open_repository
+from backstay.runtime.clock import SystemClock
 from backstay.sources import Selection
 from backstay.sources.repository import open_point
 from backstay.testing import check_blob_store

@@ -11,11 +11,11 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from backstay import errors
-from backstay.blobs.s3.locks import ObjectLocks
-from backstay.blobs.s3.requests import BucketRequests
-from backstay.clock import SystemClock
+from backstay.blobs.s3.object_lock import ObjectLocks
+from backstay.blobs.s3.signed_requests import BucketRequests
 from backstay.errors import BackstayError
 from backstay.https.aws_credentials import AwsCredentials
+from backstay.runtime.clock import SystemClock
 from tests.support.etcd_process import free_ports
 
 ENABLED = b"<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled></ObjectLockConfiguration>"

@@ -18,11 +18,11 @@ from cryptography.x509.oid import NameOID
 
 from backstay import errors
 from backstay.blobs import Answer, open_store, read_all
-from backstay.blobs.probe import STORE_OVERWRITES, probe
-from backstay.blobs.s3.requests import bucket_address
-from backstay.clock import SystemClock
+from backstay.blobs.capability_probe import STORE_OVERWRITES, probe
+from backstay.blobs.s3.signed_requests import bucket_address
 from backstay.errors import BackstayError, ErrorKind
 from backstay.https.aws_credentials import AwsCredentials, NoCredentials
+from backstay.runtime.clock import SystemClock
 from backstay.testing import SteppingClock
 from tests.support.etcd_process import free_ports
 from tests.support.s3_stand_in import Refusal, S3StandIn

@@ -11,11 +11,11 @@ import pytest
 
 from backstay import errors
 from backstay.blobs import Answer, Blob, Features, read_all
-from backstay.blobs.contract import Chunks, Content, observed
-from backstay.blobs.probe import probe
-from backstay.blobs.wrappers.limited import LimitedStore, Rate
+from backstay.blobs.capability_probe import probe
+from backstay.blobs.interface import Chunks, Content, observed
+from backstay.blobs.wrappers.rate_limit import LimitedStore, Rate
 from backstay.blobs.wrappers.read_only import ReadOnlyStore
-from backstay.clock import SystemClock
+from backstay.runtime.clock import SystemClock
 from backstay.testing import SteppingClock
 from tests.support.memory_store import MemoryStore
 from tests.support.metered_store import MeteredStore

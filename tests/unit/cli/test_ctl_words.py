@@ -6,10 +6,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from backstay.cli.ctl.transactions import arguments_of, comparison, operation
-from backstay.cli.ctl.watching import Watched, watched
-from backstay.cli.failure import EtcdctlFailure
-from backstay.etcd.messages.operations import Compare, Operation
+from backstay.cli.commands.ctl.txn import arguments_of, comparison, operation
+from backstay.cli.commands.ctl.watch import Watched, watched
+from backstay.cli.error_handler import EtcdctlFailure
+from backstay.etcd.messages.transactions import Compare, Operation
 from backstay.etcd.pb import rpc_pb2 as rpc
 
 ANY_LINE = st.text(st.sampled_from("ab\"'\\(`)=<>! 019\tverput-é\x00"), max_size=24)

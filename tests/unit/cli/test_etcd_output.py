@@ -8,10 +8,10 @@ from __future__ import annotations
 
 import pytest
 
-from backstay.cli.render import etcd_tables
-from backstay.cli.render.etcd_tables import TableStyle
-from backstay.cli.render.plain import etcd_json
-from backstay.values import size_text
+from backstay.cli.output import etcd_tables
+from backstay.cli.output.etcd_tables import TableStyle
+from backstay.cli.output.json_yaml import etcd_json
+from backstay.text.values import size_text
 
 HEADER = ("HASH", "REVISION", "TOTAL KEYS", "TOTAL SIZE")
 # release, hash, revision, keys, size, version (None: the release has no such column), and three printed texts

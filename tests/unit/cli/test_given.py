@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from backstay.cli.commands import TABLE, CommandRow
-from backstay.cli.groups import LazyGroup, load
-from backstay.cli.options.given import Family, attach, families_of, made
+from backstay.cli.command_groups import LazyGroup, load
+from backstay.cli.command_table import TABLE, CommandRow
+from backstay.cli.options.option_groups import Family, attach, families_of, made
 
 
 def rows() -> list[CommandRow]:

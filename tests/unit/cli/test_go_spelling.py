@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from backstay.cli.render.etcdctl import go
-from backstay.cli.render.etcdctl.keys import transaction_answer
+from backstay.cli.output.etcdctl import golang
+from backstay.cli.output.etcdctl.kv import transaction_answer
 from backstay.etcd.pb import rpc_pb2 as rpc
 
 
@@ -25,14 +25,14 @@ from backstay.etcd.pb import rpc_pb2 as rpc
     ],
 )
 def test_quoted_text_is_gos(data: bytes, text: str) -> None:
-    assert go.quoted(data) == text
-    assert go.unquoted(text) == data
+    assert golang.quoted(data) == text
+    assert golang.unquoted(text) == data
 
 
 @given(st.binary())
 def test_quoted_text_round_trips(data: bytes) -> None:
-    assert go.unquoted(go.quoted(data)) == data
-    assert go.bytes_of(go.text_of(data)) == data
+    assert golang.unquoted(golang.quoted(data)) == data
+    assert golang.bytes_of(golang.text_of(data)) == data
 
 
 @pytest.mark.parametrize(
@@ -40,11 +40,11 @@ def test_quoted_text_round_trips(data: bytes) -> None:
 )
 def test_broken_quotes_are_refused(text: str) -> None:
     with pytest.raises(ValueError, match="invalid syntax"):
-        go.unquoted(text)
+        golang.unquoted(text)
 
 
 def test_backquotes_keep_their_content_literally() -> None:
-    assert go.unquoted(r"`a\n`") == rb"a\n"
+    assert golang.unquoted(r"`a\n`") == rb"a\n"
 
 
 @pytest.mark.parametrize(
@@ -55,7 +55,7 @@ def test_backquotes_keep_their_content_literally() -> None:
     ],
 )  # fmt: skip
 def test_durations_are_gos(seconds: float, text: str) -> None:
-    assert go.duration(seconds) == text
+    assert golang.duration(seconds) == text
 
 
 @pytest.mark.parametrize(
@@ -72,7 +72,7 @@ def test_durations_are_gos(seconds: float, text: str) -> None:
     ],
 )
 def test_numbers_are_read_as_go_reads_them(text: str, base: int, number: int) -> None:
-    assert go.integer(text, base) == number
+    assert golang.integer(text, base) == number
 
 
 @pytest.mark.parametrize(
@@ -89,20 +89,20 @@ def test_numbers_are_read_as_go_reads_them(text: str, base: int, number: int) ->
 )
 def test_numbers_are_refused_in_gos_words(text: str, base: int, why: str) -> None:
     with pytest.raises(ValueError) as refused:
-        go.integer(text, base)
+        golang.integer(text, base)
     assert str(refused.value) == why
 
 
 def test_unsigned_numbers_take_no_sign() -> None:
-    assert go.unsigned("ffffffffffffffff", 16) == (1 << 64) - 1
+    assert golang.unsigned("ffffffffffffffff", 16) == (1 << 64) - 1
     with pytest.raises(ValueError, match="ParseUint"):
-        go.unsigned("-1", 16)
+        golang.unsigned("-1", 16)
 
 
 def test_json_leaves_out_what_is_zero_and_keeps_empty_messages() -> None:
     response = rpc.StatusResponse(version="3.7.3")
     response.downgradeInfo.SetInParent()
-    assert go.json_of(response) == {"version": "3.7.3", "downgradeInfo": {}}
+    assert golang.json_of(response) == {"version": "3.7.3", "downgradeInfo": {}}
 
 
 def test_a_transaction_in_a_transaction_is_shown_in_json() -> None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from backstay import errors
-from backstay.cli.failure import describe, exit_status
+from backstay.cli.error_handler import describe, exit_status
 
 
 def test_ctrl_c_while_a_class_is_created_is_an_interruption() -> None:

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
-from backstay.assembly.clusters import host_root, reach
-from backstay.assembly.connection_settings import ConnectionSettings, resolve
+from backstay.resolve.clusters import host_root, reach
+from backstay.resolve.connection_options import ConnectionSettings, resolve
 from tests.support.discovery_host import HEALTHCHECK, PKI, Host
 
 
@@ -97,7 +97,7 @@ def test_a_k3s_without_etcd_is_named(host: Host, configured: str, why: str, step
 def test_a_key_that_cannot_be_read_ends_it_unless_another_is_given(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
     host.kubeadm()
     denied = PermissionError(13, "Permission denied")
-    monkeypatch.setattr("backstay.etcd.discovery.HostFiles.why_unreadable", lambda files, path: denied)
+    monkeypatch.setattr("backstay.host.discovery.HostFiles.why_unreadable", lambda files, path: denied)
     with pytest.raises(errors.BackstayError) as caught:
         reach(settings(), root=host.root, listens=nobody)
     assert caught.value.kind is errors.CREDENTIALS_UNREADABLE

@@ -11,13 +11,13 @@ from pathlib import Path
 import pytest
 from rich.console import Console
 
-from backstay.cli.render.findings import exit_status, findings_plain, findings_table
-from backstay.cli.render.plain import json_text, yaml_text
-from backstay.cli.render.progress_bar import BarProgress
-from backstay.cli.render.tables import columns, pairs, printable
-from backstay.cli.render.wrapping import fitted
-from backstay.cli.reporting import JsonProgress, ProgressMode, Reporting
-from backstay.findings import Finding, Severity
+from backstay.cli.output.findings import exit_status, findings_plain, findings_table
+from backstay.cli.output.json_yaml import json_text, yaml_text
+from backstay.cli.output.line_wrap import fitted
+from backstay.cli.output.progress_bar import BarProgress
+from backstay.cli.output.reporter import JsonProgress, ProgressMode, Reporting
+from backstay.cli.output.tables import columns, pairs, printable
+from backstay.errors.findings import Finding, Severity
 from backstay.telemetry.progress import SilentProgress
 
 NOTE = Finding("some-note", Severity.NOTE, "the file", "it is old", "")

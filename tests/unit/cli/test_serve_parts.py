@@ -13,10 +13,10 @@ from pathlib import Path
 import click
 import pytest
 
-from backstay.cli.groups import command_of
-from backstay.cli.serve.flags import ServeCommand, given_flags, with_two_dashes
-from backstay.cli.serve.log import EtcdFormatter, logging_to
-from backstay.cli.serve.plan import program_of, systemd_unit
+from backstay.cli.command_groups import command_of
+from backstay.cli.commands.serve.dry_run import program_of, systemd_unit
+from backstay.cli.commands.serve.flags import ServeCommand, given_flags, with_two_dashes
+from backstay.cli.commands.serve.log import EtcdFormatter, logging_to
 from backstay.server import sd_notify
 from backstay.server.settings import FLAGS, RENAMED, LogFormat, LogLevel, LogSettings
 from backstay.telemetry.log import fields

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from backstay.assembly.connection_settings import ConnectionSettings, duration_seconds, resolve
 from backstay.errors import BackstayError
+from backstay.resolve.connection_options import ConnectionSettings, duration_seconds, resolve
 
 
 def test_nothing_said_is_nothing_known() -> None:

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from backstay.cli.render.plain import json_text, yaml_text
+from backstay.cli.output.json_yaml import json_text, yaml_text
 from tests.support.backing_up import Cluster
 
 HOSTILE = "a\x1b[31mb\x9b2Jc\x7fd\u202ee\u2066f\rg\u2028h\x85i"

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from backstay.cli.render import typed
-from backstay.cli.render.typed import as_typed
+from backstay.cli.output import sudo
+from backstay.cli.output.sudo import as_typed
 
 COMMAND = "sudo backstay recover --from /b/backstay.db   # backstay says more"
 
@@ -15,7 +15,7 @@ COMMAND = "sudo backstay recover --from /b/backstay.db   # backstay says more"
 @pytest.fixture
 def programs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """Where sudo looks; empty."""
-    monkeypatch.setattr(typed, "SUDO_PATH", str(tmp_path))
+    monkeypatch.setattr(sudo, "SUDO_PATH", str(tmp_path))
     return tmp_path
 
 

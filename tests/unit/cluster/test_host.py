@@ -14,11 +14,11 @@ from pathlib import Path
 
 import pytest
 
-from backstay.cluster.control_plane import Component, Supervisor, processes_of
-from backstay.cluster.host import LocalHost, Process, systemd
-from backstay.cluster.host.containers import Crictl
-from backstay.cluster.host.proc import processes, sockets
-from backstay.cluster.patience import seconds_to_start
+from backstay.cluster.start_timeouts import seconds_to_start
+from backstay.host import LocalHost, Process, systemd
+from backstay.host.containers import Crictl
+from backstay.host.control_plane import Component, Supervisor, processes_of
+from backstay.host.procfs import processes, sockets
 
 LISTENS_UNTIL_TOLD = (
     "import socket,sys; s=socket.create_server(('127.0.0.1',0)); print(s.getsockname()[1],flush=True); input()"

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from backstay import errors
-from backstay.cluster.patience import ELECTION_SECONDS, after_election
+from backstay.cluster.start_timeouts import ELECTION_SECONDS, after_election
 from backstay.errors import BackstayError
 from tests.support.saving import SteppingClock
 

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from backstay.cluster.sealing_units import DROP_IN, guard_unit
 from backstay.durable import LocalDisk
-from backstay.etcd.discovery import HostFiles, discover, flags, units
+from backstay.host.bootstrap_guard_unit import DROP_IN, guard_unit
+from backstay.host.discovery import HostFiles, discover, etcd_flags, systemd_unit
 
 UNIT = "etcd.service"
 PLACE = f"etc/systemd/system/{UNIT}"
@@ -60,9 +60,9 @@ def test_a_seal_counts_and_is_made_twice_as_once(service: str, expected: str, tm
         assert not any(name.startswith("discovery") for name in found.flags), (
             "etcd ends where it has two ways to its cluster"
         )
-        merged = units.read_service(files, f"/{PLACE}")
-        given = flags.of_words(merged.arguments_of("etcd") or ())
-        assert given.keys().isdisjoint(flags.of_variables(merged.variables)), "etcd ends where it has both"
+        merged = systemd_unit.read_service(files, f"/{PLACE}")
+        given = etcd_flags.of_words(merged.arguments_of("etcd") or ())
+        assert given.keys().isdisjoint(etcd_flags.of_variables(merged.variables)), "etcd ends where it has both"
     drop_in = tmp_path / f"{PLACE}.d" / DROP_IN
     assert drop_in.exists() == expected.endswith("=")
     if drop_in.exists():

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from backstay.cluster.service_commands import ServiceManager, control, manager_of, restart_changed, show_log
+from backstay.host.service_commands import ServiceManager, control, manager_of, restart_changed, show_log
 
 
 @pytest.mark.parametrize(

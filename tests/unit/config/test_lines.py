@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from backstay.config.lines import line_of, lines_of_keys
+from backstay.config.toml_lines import line_of, lines_of_keys
 
 TRICKY = '''\
 # [not.a.header]

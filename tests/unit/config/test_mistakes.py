@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from backstay.config.reading import LARGEST_FILE, LONGEST_LINE, Reading, check_file, read, read_file
+from backstay.config.parser import LARGEST_FILE, LONGEST_LINE, Reading, check_file, read, read_file
 from backstay.errors import BackstayError
 
 FILE = "deploy/backstay.toml"

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from backstay.config.reading import read
+from backstay.config.parser import read
 
 REPOSITORY = '[repositories.near]\nlocation = "/srv/backups"\n'
 CLUSTER = '[clusters.eu]\nendpoints = ["https://10.0.0.11:2379"]\ntier = "production"\nrepositories = ["near"]\n'

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from backstay.config.configuration import Cluster, Form, RepositoryEntry
-from backstay.config.promise import promise_of
+from backstay.config.model import Cluster, Form, RepositoryEntry
+from backstay.config.objectives import promise_of
 from backstay.policy.tiers import BUILT_IN
 
 OTHER_SYSTEM = "a copy on another storage system"

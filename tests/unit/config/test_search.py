@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from backstay.config.search import SYSTEM, candidates, find
+from backstay.config.search_path import SYSTEM, candidates, find
 from backstay.errors import BackstayError
 
 

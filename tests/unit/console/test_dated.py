@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from backstay.cli.main import run
+from backstay.cli.app import run
 from tests.support.console_server import served, site_of
 from tests.support.past_cluster import past_cluster
 

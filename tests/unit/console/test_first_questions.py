@@ -10,18 +10,18 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
-from backstay.assembly.repositories import Access
+from backstay.agent.destination import CopyState, Verified
+from backstay.agent.status import CopyStatus, judge
 from backstay.blobs.local import LocalStore
-from backstay.console.answers import Options
+from backstay.console.backup_summary import verdict
 from backstay.console.pages import changes, clusters
 from backstay.console.pages.backups import contents
+from backstay.console.responses import Options
 from backstay.console.site import books_of
-from backstay.console.texts import ago, exact
-from backstay.console.verdict import verdict
-from backstay.jobs.automation.copy import CopyState, Verified
-from backstay.jobs.automation.status import CopyStatus, judge
-from backstay.kube.objects.moments import Moments
-from backstay.policy.copies import CopyStorage
+from backstay.console.text_format import ago, exact
+from backstay.kube.objects.revision_times import Moments
+from backstay.policy.three_two_one import CopyStorage
+from backstay.resolve.repositories import Access
 from tests.support.backing_up import Cluster, SampleRepository
 from tests.support.console_pages import text_of
 from tests.support.console_server import ConsoleClient, served, site_of

@@ -10,16 +10,16 @@ from pathlib import Path
 
 import pytest
 
+from backstay.agent.destination import CopyState, Verified
+from backstay.agent.status import CopyStatus, judge
 from backstay.blobs.local import LocalStore
 from backstay.console import server
 from backstay.console.backup_list import Backup
-from backstay.console.drawing import Scale, holes
+from backstay.console.backup_summary import verdict
+from backstay.console.charts import Scale, holes
 from backstay.console.pages.backups import contents
 from backstay.console.site import Book
-from backstay.console.verdict import verdict
-from backstay.jobs.automation.copy import CopyState, Verified
-from backstay.jobs.automation.status import CopyStatus, judge
-from backstay.policy.copies import CopyStorage
+from backstay.policy.three_two_one import CopyStorage
 from tests.support.backing_up import Cluster, SampleRepository
 from tests.support.console_server import served, site_of
 from tests.support.console_sites import NOW, backups

@@ -15,7 +15,7 @@ from urllib.parse import urlsplit
 import pytest
 
 from backstay.blobs.local import LocalStore
-from backstay.cli.main import build_root
+from backstay.cli.app import build_root
 from tests.support.backing_up import Cluster, SampleRepository
 from tests.support.command_parser import backstay_lines, parse
 from tests.support.console_pages import text_of, values_of_secrets

@@ -10,18 +10,18 @@ from pathlib import Path
 
 import pytest
 
-from backstay.assembly.connection_settings import resolve
-from backstay.assembly.repositories import Access
-from backstay.assembly.sources import NO_CACHE, Sources
+from backstay.agent.journal import CopyMemory, RunJournal, RunMemory
 from backstay.blobs.local import LocalStore
-from backstay.cli.reporting import Reporting
-from backstay.cli.sites import made_site
+from backstay.cli.commands.console.site import made_site
+from backstay.cli.output.reporter import Reporting
 from backstay.console.pages.backups import contents
 from backstay.console.site import Site
 from backstay.durable import LocalDisk
-from backstay.jobs.automation.journal import CopyMemory, RunJournal, RunMemory
 from backstay.kube.objects import Settings
 from backstay.policy.schedule import Run
+from backstay.resolve.connection_options import resolve
+from backstay.resolve.repositories import Access
+from backstay.resolve.sources import NO_CACHE, Sources
 from tests.support.backing_up import Cluster, SampleRepository
 from tests.support.console_pages import follow
 from tests.support.console_server import served

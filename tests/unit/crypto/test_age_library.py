@@ -6,7 +6,7 @@ import signal
 
 import pytest
 
-from backstay.crypto.age_library import signals_wait
+from backstay.crypto.pyrage_import import signals_wait
 
 
 def test_a_signal_waits_until_the_import_is_done() -> None:

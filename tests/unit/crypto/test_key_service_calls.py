@@ -7,11 +7,11 @@ import traceback
 import pytest
 
 from backstay import errors
-from backstay.clock import SystemClock
 from backstay.crypto.key_services.vault import VaultTransit
-from backstay.crypto.sealing import EpochId
-from backstay.crypto.slots import SlotContext
+from backstay.crypto.key_slots import SlotContext
+from backstay.crypto.object_encryption import EpochId
 from backstay.errors import BackstayError
+from backstay.runtime.clock import SystemClock
 
 CONTEXT = SlotContext("0" * 32, EpochId(0, bytes(8)))
 TOKEN = "planted-canary"

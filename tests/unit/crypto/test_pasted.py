@@ -9,9 +9,9 @@ import pytest
 
 from backstay import errors
 from backstay.crypto.identity_files import read_age_identities
-from backstay.crypto.pasted import ssh_key_in
-from backstay.crypto.signing import SigningKey, read_signing_key
-from backstay.crypto.slots import identity_of, read_identities
+from backstay.crypto.key_slots import identity_of, read_identities
+from backstay.crypto.pasted_keys import ssh_key_in
+from backstay.crypto.signatures import SigningKey, read_signing_key
 from backstay.errors import BackstayError
 
 IDENTITY, ROOT = identity_of(bytes(range(32))), SigningKey(bytes(range(32)))

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from backstay import errors
-from backstay.crypto.sealing import (
+from backstay.crypto.object_encryption import (
     HEADER_SIZE,
     LARGEST_FRAME,
     LENGTH_SIZE,

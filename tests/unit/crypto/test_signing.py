@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from backstay import errors
-from backstay.crypto.signing import SigningKey, read_document, read_signing_key, sign_document
+from backstay.crypto.signatures import SigningKey, read_document, read_signing_key, sign_document
 from backstay.errors import BackstayError
 from tests.support.crypto_vectors import DOCUMENT
 

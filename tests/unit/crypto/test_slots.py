@@ -8,8 +8,7 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
-from backstay.crypto.sealing import EpochId, EpochKey
-from backstay.crypto.slots import (
+from backstay.crypto.key_slots import (
     AgeIdentity,
     AgeRecipient,
     PassphraseRule,
@@ -20,6 +19,7 @@ from backstay.crypto.slots import (
     recipient_id,
     wrap_epoch,
 )
+from backstay.crypto.object_encryption import EpochId, EpochKey
 from backstay.errors import BackstayError
 from tests.support import peers
 from tests.support.crypto_vectors import PUBLIC, SECRET

@@ -6,7 +6,7 @@ import re
 from pathlib import PurePosixPath
 from typing import Any
 
-from backstay.cli.commands import TABLE
+from backstay.cli.command_table import TABLE
 from backstay.deploy.kubernetes import command_of, cronjob_objects
 from backstay.deploy.pod import PodOptions
 from tests.unit.deploy.sample_deployment import PKI, deployment

@@ -6,7 +6,7 @@ from datetime import timedelta
 from pathlib import PurePosixPath
 
 from backstay.deploy.deployment import Deployment
-from backstay.deploy.variables import environment_file, lacking, needed_variables
+from backstay.deploy.environment import environment_file, lacking, needed_variables
 
 SHELL = {"BACKSTAY_SMTP_PASSWORD": "a", "BACKSTAY_ALERT": "b", "AWS_ACCESS_KEY_ID": "c", "HOME": "/root"}
 

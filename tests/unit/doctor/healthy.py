@@ -8,14 +8,14 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
-from backstay.cluster.certificates.files import CertificateFile
-from backstay.cluster.host import ClockState, Connection, DiskSpace, Listener, Process
+from backstay.cluster.certificates.inspect import CertificateFile
 from backstay.doctor.facts import ApiServerFacts, BackupFacts, BackupFile, Facts, LiveFacts, PathFact
-from backstay.etcd.connection import Credentials, Endpoint
-from backstay.etcd.discovery import Discovery, Installation, InstallationKind
+from backstay.etcd.connection_options import Credentials, Endpoint
 from backstay.etcd.health import EndpointHealth
 from backstay.etcd.messages.results import HashKV, Header, Member, MemberStatus
-from backstay.values import ClusterId, MemberId, Revision
+from backstay.host import ClockState, Connection, DiskSpace, Listener, Process
+from backstay.host.discovery import Discovery, Installation, InstallationKind
+from backstay.text.values import ClusterId, MemberId, Revision
 
 NOW = datetime(2026, 11, 20, 18, 30, tzinfo=UTC)
 DATA_DIR = Path("/var/lib/etcd")

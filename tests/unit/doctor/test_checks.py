@@ -9,35 +9,18 @@ from pathlib import Path
 
 import pytest
 
-from backstay import findings
-from backstay.cluster.host import Listener
 from backstay.doctor import checks
 from backstay.doctor.check import run_checks
 from backstay.doctor.checks import releases, upgrade
 from backstay.doctor.commands import newest_whole_backup
-from backstay.doctor.facts import (
-    BackupFacts,
-    Facts,
-)
+from backstay.doctor.facts import BackupFacts, Facts
 from backstay.doctor.start_facts import History, StartFacts
-from backstay.findings import FindingKind
-from tests.support.doctor_triggers import (
-    HOUR,
-    OTHER_URL,
-    TRIGGERS,
-    backups,
-    codes,
-)
+from backstay.errors import findings
+from backstay.errors.findings import FindingKind
+from backstay.host import Listener
+from tests.support.doctor_triggers import HOUR, OTHER_URL, TRIGGERS, backups, codes
 from tests.unit.doctor import healthy
-from tests.unit.doctor.healthy import (
-    DISK,
-    NOW,
-    URL,
-    facts,
-    hashed,
-    health,
-    live,
-)
+from tests.unit.doctor.healthy import DISK, NOW, URL, facts, hashed, health, live
 
 OF_FILES = {
     "alarm-inside",

@@ -12,16 +12,16 @@ import pytest
 from backstay import errors
 from backstay.doctor import checks
 from backstay.doctor.check import run_checks
-from backstay.doctor.checks.refusals import reason_in
+from backstay.doctor.checks.etcd_signatures import reason_in
 from backstay.doctor.diagnosis import Diagnosis, diagnose
 from backstay.doctor.facts import Facts, OtherMember, StoredFacts
-from backstay.doctor.last_words import of_lines
+from backstay.doctor.log_tail import of_lines
 from backstay.doctor.start_facts import StartFacts
-from backstay.etcd.connection import Endpoint
-from backstay.etcd.discovery import InstallationKind
+from backstay.etcd.connection_options import Endpoint
 from backstay.etcd.health import EndpointHealth
 from backstay.formats.wal import Metadata
-from backstay.values import ClusterId, MemberId
+from backstay.host.discovery import InstallationKind
+from backstay.text.values import ClusterId, MemberId
 from tests.support.doctor_k3s import server
 from tests.support.doctor_triggers import DAMAGE, of_members
 from tests.unit.doctor.healthy import INSTALLATION, NOW, facts, health, live, member

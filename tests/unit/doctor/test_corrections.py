@@ -10,13 +10,13 @@ from unittest.mock import Mock
 
 import pytest
 
-from backstay.cluster.host import Listener, LocalHost, Process
 from backstay.doctor import start
 from backstay.doctor.facts import OtherMember
+from backstay.doctor.host_search import with_process
 from backstay.doctor.second_etcd import strangers
 from backstay.doctor.start_facts import ClosedPath, LastWords, StartFacts
-from backstay.doctor.surroundings import with_process
-from backstay.etcd.discovery import discover
+from backstay.host import Listener, LocalHost, Process
+from backstay.host.discovery import discover
 from tests.support.doctor_units import UNIT, host, said
 
 

@@ -10,14 +10,14 @@ from pathlib import Path
 
 import pytest
 
-from backstay.cluster.control_plane import KUBELET
-from backstay.cluster.host import UnitState
 from backstay.doctor import checks
 from backstay.doctor.check import run_checks
 from backstay.doctor.diagnosis import diagnose
 from backstay.doctor.facts import BackupFacts, Facts, OtherMember
-from backstay.etcd.discovery import InstallationKind
-from backstay.jobs.recover.founding.survivors import parse
+from backstay.host import UnitState
+from backstay.host.control_plane import KUBELET
+from backstay.host.discovery import InstallationKind
+from backstay.recover.bootstrap.survivors import parse
 from tests.support.doctor_failures import DAMAGED, DEAD
 from tests.support.doctor_triggers import TRIGGERS, no_answer
 from tests.unit.doctor.healthy import BACKUP, DISK, ETCD, FACTS, INSTALLATION, NOW, facts, live

@@ -13,14 +13,14 @@ import pytest
 import trustme
 
 from backstay import errors
-from backstay.cluster.host import LocalHost
 from backstay.doctor import backup_files
-from backstay.doctor.emptied import AUTHORITY_FLAG, earlier_history
+from backstay.doctor.emptied_disk import AUTHORITY_FLAG, earlier_history
 from backstay.doctor.facts import ApiServerFacts, EarlierHistory, LiveFacts
 from backstay.etcd.messages.results import Header
-from backstay.jobs.rotate.names import record_name
-from backstay.repository.points.memory import RememberedPoint
-from backstay.values import ClusterId, MemberId, Revision
+from backstay.host import LocalHost
+from backstay.repository.points.writer_state import RememberedPoint
+from backstay.rotate.file_names import record_name
+from backstay.text.values import ClusterId, MemberId, Revision
 from tests.support.emptied_disk import authority_of, kubernetes_backup
 from tests.unit.doctor.healthy import health, live
 

@@ -10,13 +10,13 @@ from unittest.mock import Mock
 
 import pytest
 
-from backstay.cluster.host import LocalHost
-from backstay.doctor import last_words, mounts, start, surroundings
+from backstay.doctor import host_search, log_tail, mounts, start
 from backstay.doctor.disk_commands import repair_disk
 from backstay.doctor.facts import Facts
 from backstay.doctor.kubelet_log import command_for, missing_image, reason_in
 from backstay.doctor.start_facts import ClosedPath, LastWords, StartFacts
-from backstay.etcd.discovery import InstallationKind
+from backstay.host import LocalHost
+from backstay.host.discovery import InstallationKind
 from tests.support.doctor_k3s import server
 from tests.support.doctor_units import UNIT, host, said
 from tests.unit.doctor.healthy import DISK, FACTS, INSTALLATION, facts
@@ -104,7 +104,7 @@ def test_messages_of_kubernetes_in_the_log_of_k3s_are_not_of_etcd(tmp_path: Path
         "E1224 18:30:07.123456    9 kubelet.go:1] unlinkat /var/lib/kubelet/pods/1/volumes/2: device or resource busy"
     )
     k3s = replace(INSTALLATION, kind=InstallationKind.K3S, manifest=None, unit="k3s.service")
-    assert last_words.read(Mock(path=LocalHost(tmp_path).path, journal=lambda unit: (line,)), k3s) is None
+    assert log_tail.read(Mock(path=LocalHost(tmp_path).path, journal=lambda unit: (line,)), k3s) is None
 
 
 @pytest.mark.parametrize(
@@ -240,10 +240,10 @@ def test_a_masked_unit_is_found_if_it_still_exists(tmp_path: Path) -> None:
     mask = tmp_path / UNIT
     mask.parent.mkdir(parents=True)
     mask.symlink_to("/dev/null")
-    assert surroundings.masked_unit(LocalHost(tmp_path)) == ""
+    assert host_search.masked_unit(LocalHost(tmp_path)) == ""
     (tmp_path / "usr/lib/systemd/system").mkdir(parents=True)
     (tmp_path / "usr/lib/systemd/system/etcd.service").write_text(PLAIN)
-    assert surroundings.masked_unit(LocalHost(tmp_path)) == "etcd.service"
+    assert host_search.masked_unit(LocalHost(tmp_path)) == "etcd.service"
 
 
 @pytest.mark.parametrize(("file_system", "program"), [("ext4", "fsck"), ("xfs", "xfs_repair")])

@@ -10,9 +10,8 @@ from pathlib import Path
 import pytest
 
 from backstay.cluster.certificates import PkiOptions, make_plan, write_certificates
-from backstay.cluster.certificates.files import CertificateFile, CertificatePaths, read
+from backstay.cluster.certificates.inspect import CertificateFile, CertificatePaths, read
 from backstay.cluster.certificates.layout import SERVER
-from backstay.cluster.host import Process
 from backstay.doctor.certificate_renewal import AUTHORITY, sign_again, sign_authority_again
 from backstay.doctor.facts import Facts, OtherMember
 from backstay.doctor.firewall import open_ports
@@ -20,9 +19,10 @@ from backstay.doctor.network_commands import go_without_proxy
 from backstay.doctor.start_facts import LastWords, StartFacts
 from backstay.durable import LocalDisk
 from backstay.errors import DEADLINE_EXCEEDED
-from backstay.etcd.discovery import Discovery
 from backstay.formats.wal import Metadata
-from backstay.values import ClusterId, MemberId
+from backstay.host import Process
+from backstay.host.discovery import Discovery
+from backstay.text.values import ClusterId, MemberId
 from tests.support.doctor_k3s import SERVER as K3S
 from tests.support.doctor_triggers import codes, of_members
 from tests.support.doctor_units import UNIT, host, said

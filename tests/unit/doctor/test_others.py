@@ -7,12 +7,12 @@ from types import SimpleNamespace
 
 import pytest
 
-from backstay.clock import SystemClock
-from backstay.cluster.host import LocalHost
-from backstay.doctor import others
-from backstay.etcd.discovery import discover
+from backstay.doctor import other_members
 from backstay.formats.membership import Member
-from backstay.values import MemberId
+from backstay.host import LocalHost
+from backstay.host.discovery import discover
+from backstay.runtime.clock import SystemClock
+from backstay.text.values import MemberId
 
 
 @pytest.mark.parametrize(
@@ -31,7 +31,7 @@ def test_a_single_member_in_the_store_is_another_one_if_the_settings_list_it(
     unit.write_text(f"[Service]\nExecStart=/usr/bin/etcd --data-dir=/data {flags}\n")
     installation = discover(tmp_path).chosen
     assert installation is not None
-    monkeypatch.setattr(others, "present_store", lambda *given: SimpleNamespace(members=(left,)))
-    monkeypatch.setattr(others, "who_runs", lambda *given: ())
-    found = others.look_at_others(installation, tmp_path / "data", (), LocalHost(tmp_path), SystemClock())
+    monkeypatch.setattr(other_members, "present_store", lambda *given: SimpleNamespace(members=(left,)))
+    monkeypatch.setattr(other_members, "who_runs", lambda *given: ())
+    found = other_members.look_at_others(installation, tmp_path / "data", (), LocalHost(tmp_path), SystemClock())
     assert [each.name for each in found] == expected

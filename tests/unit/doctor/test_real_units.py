@@ -11,16 +11,16 @@ from unittest.mock import Mock
 import pytest
 import trustme
 
-from backstay.cluster.certificates.files import CertificatePaths, read
-from backstay.cluster.host import LocalHost
-from backstay.doctor import last_words, start
+from backstay.cluster.certificates.inspect import CertificatePaths, read
+from backstay.doctor import log_tail, start
 from backstay.doctor.api_server import look_at_api_server
 from backstay.doctor.checks.manifests import RECOVERY_OPEN
 from backstay.doctor.checks.settings import FLAG_INVALID
 from backstay.doctor.diagnosis import diagnose
 from backstay.doctor.facts import Facts, OtherMember, RestoreSource, StoredFacts
 from backstay.doctor.start_facts import LastWords, StartFacts
-from backstay.etcd.discovery import InstallationKind, discover
+from backstay.host import LocalHost
+from backstay.host.discovery import InstallationKind, discover
 from tests.support.doctor_units import host, said
 from tests.unit.doctor.healthy import ETCD, FACTS, LIVE, SERVER_CERTIFICATE
 
@@ -38,7 +38,7 @@ def write(root: Path, name: str, text: str = "") -> Path:
 
 
 def logged(root: Path, *lines: str, flags: str = "") -> Facts:
-    words = last_words.of_lines("journalctl -u etcd", lines)
+    words = log_tail.of_lines("journalctl -u etcd", lines)
     return replace(host(root, unit=f"{UNIT} {flags}\n"), start=StartFacts(last_words=words), connections=())
 
 

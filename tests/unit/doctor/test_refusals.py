@@ -9,12 +9,12 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
-from backstay.cluster.host import Listener, LockHolder, Process
-from backstay.cluster.host.journal import without_origin
-from backstay.doctor.checks.refusals import is_solved, reason_in
+from backstay.doctor.checks.etcd_signatures import is_solved, reason_in
 from backstay.doctor.facts import StoredFacts
-from backstay.doctor.last_words import of_lines
+from backstay.doctor.log_tail import of_lines
 from backstay.doctor.start_facts import StartFacts
+from backstay.host import Listener, LockHolder, Process
+from backstay.host.journald import without_origin
 from tests.unit.doctor.healthy import FACTS, facts
 
 WRITTEN = Path(__file__).parents[2] / "data" / "etcd_refusals.tsv"

@@ -10,10 +10,10 @@ from pathlib import Path
 
 import pytest
 
-from backstay.cluster.host import LocalHost
-from backstay.doctor import backup_files, silent_mounts, surroundings
+from backstay.doctor import backup_files, host_search, silent_mounts
 from backstay.doctor.facts import Facts
 from backstay.doctor.silent_mounts import Mount
+from backstay.host import LocalHost
 from tests.support.doctor_units import said
 from tests.unit.doctor.healthy import NOW
 
@@ -55,7 +55,7 @@ def test_no_search_enters_a_mount_that_hangs(tmp_path: Path, monkeypatch: pytest
         real = getattr(Path, name)
         monkeypatch.setattr(Path, name, lambda path, real=real: touched.append(path) or real(path))  # type: ignore[func-returns-value]
     backup_files.look(LocalHost(tmp_path), (), None, silent)
-    surroundings.other_stores(LocalHost(tmp_path), None, None, silent)
+    host_search.other_stores(LocalHost(tmp_path), None, None, silent)
     assert touched
     assert not [each for each in touched if silent_mounts.is_below(each, silent)]
 

@@ -10,10 +10,10 @@ from typing import Any
 import pytest
 
 from backstay import errors
-from backstay.cli.main import run
-from backstay.doctor import store_files, ways_back
+from backstay.cli.app import run
+from backstay.doctor import restorable_files, store_files
 from backstay.doctor.facts import Rest, RestoreSource
-from backstay.findings import Severity
+from backstay.errors.findings import Severity
 from backstay.snapshot.inspect import inspect
 from backstay.telemetry import SilentProgress
 from tests.support import golden
@@ -50,7 +50,7 @@ def test_a_database_older_than_the_newest_raft_snapshot_is_reported_and_loses_no
     revision = golden.expectation("3.5.1/killed")["revision"]
     put_back_older_database(data, 60, tmp_path / "scratch")
     assert errors_of(data) == ["database-behind-snapshot"]
-    found = ways_back.of_member(data, None, SilentProgress())
+    found = restorable_files.of_member(data, None, SilentProgress())
     assert found is not None
     assert (found.source, found.revision) == (data, revision)
 
@@ -88,7 +88,7 @@ def test_a_log_elsewhere_is_read_there(tmp_path: Path) -> None:
 )
 def test_the_way_back_is_the_directory_else_its_database(name: str, source: str, rest: Rest, tmp_path: Path) -> None:
     data = golden.unpack(name, tmp_path / "data")
-    found = ways_back.of_member(data, None, SilentProgress())
+    found = restorable_files.of_member(data, None, SilentProgress())
     assert found is not None
     assert (found.source, found.rest) == (data / source, rest)
 
@@ -96,14 +96,14 @@ def test_the_way_back_is_the_directory_else_its_database(name: str, source: str,
 def test_a_log_that_begins_with_its_first_entry_makes_up_for_a_damaged_database(tmp_path: Path) -> None:
     data = golden.unpack("3.5.35/killed", tmp_path / "data")
     (data / "member/snap/db").write_bytes(b"\xff" * 65536)
-    found = ways_back.of_member(data, None, SilentProgress())
+    found = restorable_files.of_member(data, None, SilentProgress())
     assert found == RestoreSource(data, golden.expectation("3.5.35/killed")["revision"], Rest.LOG)
 
 
 def test_a_complete_log_beside_raft_snapshots_makes_up_for_a_damaged_database(tmp_path: Path) -> None:
     data = golden.unpack("3.5.1/killed", tmp_path / "data")
     (data / "member/snap/db").write_bytes(b"\xff" * 65536)
-    found = ways_back.of_member(data, None, SilentProgress())
+    found = restorable_files.of_member(data, None, SilentProgress())
     assert found == RestoreSource(data, golden.expectation("3.5.1/killed")["revision"], Rest.LOG_WITH_SNAPSHOTS)
 
 
@@ -112,7 +112,7 @@ def test_the_log_of_a_restored_directory_does_not_make_up_for_its_database(tmp_p
     snapshot.write_bytes(golden.snapshot("3.6.16"))
     assert run(["snapshot", "restore", str(snapshot), "--data-dir", str(data), "--quiet"], {}) == 0
     (data / "member/snap/db").write_bytes(b"\xff" * 65536)
-    assert ways_back.of_member(data, None, SilentProgress()) is None
+    assert restorable_files.of_member(data, None, SilentProgress()) is None
 
 
 def test_without_a_restorable_source_no_recovery_is_offered(tmp_path: Path) -> None:
@@ -120,7 +120,7 @@ def test_without_a_restorable_source_no_recovery_is_offered(tmp_path: Path) -> N
     (data / "member/snap/db").write_bytes(b"\xff" * 65536)
     (segment,) = (data / "member/wal").glob("*.wal")
     segment.write_bytes(b"\xff" * 65536)
-    assert ways_back.of_member(data, None, SilentProgress()) is None
+    assert restorable_files.of_member(data, None, SilentProgress()) is None
 
 
 @pytest.mark.parametrize("rests", [True, False], ids=["at last", "never"])

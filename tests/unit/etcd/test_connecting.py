@@ -10,10 +10,10 @@ from typing import Any
 
 import pytest
 
-from backstay.etcd.connection import Endpoint
+from backstay.etcd.connection_options import Endpoint
 from backstay.etcd.http2.frames import settings
-from backstay.etcd.transport import connecting
-from backstay.etcd.transport.connecting import NoGreeting, open_wire
+from backstay.etcd.transport import handshake
+from backstay.etcd.transport.handshake import NoGreeting, open_wire
 
 SECONDS = 5.0
 
@@ -60,7 +60,7 @@ def test_a_name_is_reached_at_the_address_that_answers(monkeypatch: pytest.Monke
             (socket.AF_INET, socket.SOCK_STREAM, 0, "", (host, endpoint.port)) for host in ("127.0.0.2", "127.0.0.1")
         ]
         answers: Any = lambda *asked: addresses  # noqa: E731
-        monkeypatch.setattr(connecting.socket, "getaddrinfo", answers)
+        monkeypatch.setattr(handshake.socket, "getaddrinfo", answers)
         wire, _ = open_wire(Endpoint("http", "member.example", endpoint.port), None, "", SECONDS)
         assert wire.socket.getpeername()[0] == "127.0.0.1"
         wire.socket.close()

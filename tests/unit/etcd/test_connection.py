@@ -6,7 +6,7 @@ import pytest
 
 from backstay import errors
 from backstay.errors import BackstayError
-from backstay.etcd.connection import ConnectionOptions, Credentials, Endpoint, meant_endpoint
+from backstay.etcd.connection_options import ConnectionOptions, Credentials, Endpoint, meant_endpoint
 
 
 @pytest.mark.parametrize(

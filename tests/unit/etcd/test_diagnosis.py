@@ -20,8 +20,8 @@ from cryptography.x509.oid import NameOID
 from backstay import errors
 from backstay.errors import BackstayError
 from backstay.etcd.client import Client
-from backstay.etcd.connection import ConnectionOptions, Credentials
-from backstay.etcd.transport.certificates import check
+from backstay.etcd.connection_options import ConnectionOptions, Credentials
+from backstay.etcd.transport.client_tls import check
 from tests.support.backing_up import SetClock
 
 

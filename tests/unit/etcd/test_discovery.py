@@ -7,10 +7,9 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
-from backstay.etcd.discovery import HostFiles, InstallationKind, discover
-from backstay.etcd.discovery import flags as etcd_flags
-from backstay.etcd.discovery.host_files import Presence
-from backstay.findings import Severity
+from backstay.errors.findings import Severity
+from backstay.host.discovery import HostFiles, InstallationKind, discover, etcd_flags
+from backstay.host.discovery.host_files import Presence
 from tests.support.discovery_host import HEALTHCHECK, KUBEADM_CERTIFICATES, MANIFEST, MANIFEST_PATH, PKI, UNIT, Host
 
 

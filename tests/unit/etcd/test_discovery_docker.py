@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
-from backstay.etcd.discovery import InstallationKind, discover
+from backstay.host.discovery import InstallationKind, discover
 
 PROJECT = "/srv/apisix"
 COMPOSED = {"com.docker.compose.project.working_dir": PROJECT, "com.docker.compose.project.config_files": "compose.yml"}

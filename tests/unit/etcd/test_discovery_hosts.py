@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from backstay.etcd.discovery import InstallationKind
+from backstay.host.discovery import InstallationKind
 from tests.support.discovery_host import MANIFEST, MANIFEST_PATH, UNIT, Host
 
 K3S = "var/lib/rancher/k3s/server"

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from backstay.etcd.discovery import Installation, InstallationKind, discover
+from backstay.host.discovery import Installation, InstallationKind, discover
 
 UNIT = "/etc/systemd/system/etcd.service"
 SYSTEMD = "/run/systemd/system/etcd.service.d/x"

@@ -6,8 +6,8 @@ import pytest
 
 from backstay import errors
 from backstay.errors import ErrorKind
-from backstay.etcd.connection import Endpoint
-from backstay.etcd.failures import StatusCode, translate_text
+from backstay.etcd.connection_options import Endpoint
+from backstay.etcd.grpc_errors import StatusCode, translate_text
 from backstay.etcd.transport.calls import together
 
 PLAIN, SECURE = Endpoint.parse("http://a:1"), Endpoint.parse("https://a:1")

@@ -7,7 +7,7 @@ from hpack import Decoder, Encoder
 from hypothesis import given
 from hypothesis import strategies as st
 
-from backstay.etcd.failures import CallFailed, StatusCode
+from backstay.etcd.grpc_errors import CallFailed, StatusCode
 from backstay.etcd.http2 import frames
 from backstay.etcd.http2.frames import ProtocolError, frame
 from backstay.etcd.http2.headers import USUAL

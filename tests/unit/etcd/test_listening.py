@@ -5,7 +5,7 @@ from __future__ import annotations
 import socket
 from pathlib import Path
 
-from backstay.etcd.discovery.listening import addresses_with_server
+from backstay.host.discovery.listen_addresses import addresses_with_server
 
 
 def test_a_server_is_found_at_its_own_address_only(tmp_path: Path) -> None:

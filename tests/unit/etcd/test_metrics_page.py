@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 import trustme
 
-from backstay.etcd.connection import ConnectionOptions, Credentials
+from backstay.etcd.connection_options import ConnectionOptions, Credentials
 from backstay.etcd.metrics_page import read_metric
 
 

@@ -6,10 +6,10 @@ import pytest
 
 from backstay import errors
 from backstay.errors import BackstayError
-from backstay.etcd.connection import Endpoint
+from backstay.etcd.connection_options import Endpoint
 from backstay.etcd.health import LAG_LIMIT, EndpointHealth, choose_snapshot_member
 from backstay.etcd.messages.results import Alarm, AlarmType, Header, MemberStatus
-from backstay.values import ClusterId, MemberId, Revision
+from backstay.text.values import ClusterId, MemberId, Revision
 
 LEADER = 1
 

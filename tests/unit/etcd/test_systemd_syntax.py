@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from backstay.etcd.discovery.systemd_syntax import settings, variables, words
+from backstay.host.discovery.systemd_syntax import settings, variables, words
 
 
 @pytest.mark.parametrize(

@@ -6,11 +6,11 @@ import pytest
 
 from backstay import errors
 from backstay.errors import BackstayError
-from backstay.etcd.connection import Endpoint
-from backstay.etcd.messages.watching import WatchCompacted, WatchPosition, WatchRequest
+from backstay.etcd.connection_options import Endpoint
+from backstay.etcd.messages.watch import WatchCompacted, WatchPosition, WatchRequest
 from backstay.etcd.pb import kv_pb2 as kv
 from backstay.etcd.pb import rpc_pb2 as rpc
-from backstay.values import Revision
+from backstay.text.values import Revision
 
 WHERE = Endpoint.parse("a")
 

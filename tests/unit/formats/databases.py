@@ -6,8 +6,8 @@ from collections.abc import Iterable
 
 from backstay.formats import hashkv, mvcc, schema
 from backstay.formats.bbolt import Database, build, layout
-from backstay.formats.survey import compact_revision_from
-from backstay.values import Revision
+from backstay.formats.record_scan import compact_revision_from
+from backstay.text.values import Revision
 
 SMALL_RECORDS = (
     mvcc.Record(mvcc.RevisionKey(2, 0), mvcc.KeyValue(b"a", 2, 2, 1, b"1")),

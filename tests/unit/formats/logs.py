@@ -9,7 +9,7 @@ from backstay.formats import membership, raft
 from backstay.formats.membership import ConfState, Member
 from backstay.formats.raft import ConfChange, ConfChangeType, EntryType, HardState, LogEntry
 from backstay.formats.wal import Log, LogEncoder, Segment, SegmentName, SnapshotRecord, read_log
-from backstay.values import ClusterId, MemberId
+from backstay.text.values import ClusterId, MemberId
 
 FIRST = str(SegmentName(0, 0))
 NODE, CLUSTER = MemberId(7), ClusterId(9)

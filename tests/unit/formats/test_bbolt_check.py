@@ -11,7 +11,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from backstay.errors import FormatError
-from backstay.findings import Finding, Severity
+from backstay.errors.findings import Finding, Severity
 from backstay.formats import schema
 from backstay.formats.bbolt import check_structure, layout, open_database
 from backstay.formats.bbolt.check import MAX_FINDINGS, StructureCheck

@@ -9,9 +9,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from backstay.findings import Severity, worst
-from backstay.formats import directory
-from backstay.formats.directory import (
+from backstay.errors.findings import Severity, worst
+from backstay.formats import data_directory
+from backstay.formats.data_directory import (
     DirectoryContents,
     Folder,
     ListedName,
@@ -169,7 +169,7 @@ def test_odd_names_are_collected_and_a_received_database_is_a_warning() -> None:
         ("directory-received-database", "member/snap/00000000000000cd.snap.db"),
     ]
     assert contents.received_databases == [(0xCD, ListedName("00000000000000cd.snap.db", 4096))]
-    assert directory.received_database_name(0xCD) == "00000000000000cd.snap.db"
+    assert data_directory.received_database_name(0xCD) == "00000000000000cd.snap.db"
     assert worst(contents.findings) is Severity.WARNING
 
 

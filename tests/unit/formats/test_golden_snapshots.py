@@ -14,8 +14,8 @@ from backstay.errors import BackstayError
 from backstay.formats import hashkv, mvcc, schema
 from backstay.formats.bbolt import Database, check_structure, open_database
 from backstay.formats.hashkv import RecordPage
-from backstay.formats.survey import KeyspaceSurvey
-from backstay.values import Revision
+from backstay.formats.record_scan import KeyspaceSurvey
+from backstay.text.values import Revision
 from tests.support import golden
 from tests.support.ranges import range_at
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from backstay.formats.lengths import read_length
+from backstay.formats.durations import read_length
 
 
 @pytest.mark.parametrize(

@@ -12,7 +12,7 @@ from backstay.errors import FormatError
 from backstay.formats import membership, schema
 from backstay.formats.bbolt import open_database
 from backstay.formats.membership import ConfState, Member
-from backstay.values import MemberId
+from backstay.text.values import MemberId
 from tests.support import golden
 from tests.support.membership_strategies import CONF_STATES, MEMBERS
 

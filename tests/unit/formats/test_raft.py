@@ -21,7 +21,7 @@ from backstay.formats.raft import (
     HardState,
     LogEntry,
 )
-from backstay.values import MemberId
+from backstay.text.values import MemberId
 from tests.support.membership_strategies import CONF_STATES, IDS, MEMBERS
 
 U64 = st.integers(0, (1 << 64) - 1)

@@ -11,12 +11,12 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from backstay.errors import FormatError
-from backstay.findings import Finding, Severity
+from backstay.errors.findings import Finding, Severity
 from backstay.formats import raft_snapshot
 from backstay.formats.membership import ConfState, Member
 from backstay.formats.raft_snapshot import RaftSnapshot, RaftSnapshotName, V2Store
 from backstay.formats.wal import SnapshotRecord, read_log
-from backstay.values import MemberId
+from backstay.text.values import MemberId
 from tests.support import golden
 from tests.support.membership_strategies import CONF_STATES, MEMBERS, TEXT
 from tests.unit.formats import logs

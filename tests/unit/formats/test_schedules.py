@@ -6,7 +6,7 @@ from datetime import timedelta
 
 import pytest
 
-from backstay.formats.schedules import interval_of, longest_pause, read_schedule
+from backstay.formats.cron import interval_of, longest_pause, read_schedule
 
 
 @pytest.mark.parametrize(

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from backstay.errors import FormatError
 from backstay.formats import schema
 from backstay.formats.bbolt import open_database
-from backstay.values import LeaseId, MemberId
+from backstay.text.values import LeaseId, MemberId
 from tests.support import golden
 from tests.unit.formats import databases
 

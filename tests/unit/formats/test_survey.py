@@ -8,12 +8,12 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from backstay.findings import Severity
+from backstay.errors.findings import Severity
 from backstay.formats import hashkv, mvcc
 from backstay.formats.bbolt import open_database
 from backstay.formats.hashkv import feed_hash, hash_kv
-from backstay.formats.survey import MAX_FINDINGS, KeyspaceSurvey, compact_revision_from
-from backstay.values import NO_COMPACTION, Revision
+from backstay.formats.record_scan import MAX_FINDINGS, KeyspaceSurvey, compact_revision_from
+from backstay.text.values import NO_COMPACTION, Revision
 from tests.support import golden
 from tests.support.mvcc_histories import histories, survive
 from tests.unit.formats import databases

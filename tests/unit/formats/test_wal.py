@@ -11,7 +11,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from backstay.findings import Severity, worst
+from backstay.errors.findings import Severity, worst
 from backstay.formats import raft
 from backstay.formats.crc32c import extend
 from backstay.formats.raft import HardState, LogEntry
@@ -27,7 +27,7 @@ from backstay.formats.wal import (
     read_log,
 )
 from backstay.formats.wal import layout as wal_layout
-from backstay.values import ClusterId, MemberId
+from backstay.text.values import ClusterId, MemberId
 from tests.support import golden
 from tests.support.membership_strategies import CONF_STATES
 from tests.unit.formats import logs

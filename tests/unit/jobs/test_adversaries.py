@@ -8,16 +8,16 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
-from backstay.blobs.contract import Content
-from backstay.crypto.sealing import EpochId
+from backstay.agent.destination import Care, CopyState, compared
+from backstay.agent.status import CopyStatus, judge
+from backstay.blobs.interface import Content
+from backstay.crypto.object_encryption import EpochId
 from backstay.errors import BackstayError, ExitStatus
-from backstay.jobs.automation.copy import Care, CopyState, compared
-from backstay.jobs.automation.status import CopyStatus, judge
-from backstay.jobs.retention.judging import disputed_points
-from backstay.policy.copies import CopyStorage
 from backstay.policy.retention.policy import Policy, Rule
+from backstay.policy.three_two_one import CopyStorage
 from backstay.repository.lineage.catalogue import facts_of, read_catalogue
 from backstay.repository.repository import open_repository
+from backstay.retention.policy_check import disputed_points
 from tests.support.backing_up import CANARY, SampleRepository, small_history
 from tests.support.forging import Forger
 from tests.support.memory_store import MemoryStore

@@ -15,11 +15,11 @@ from typing import Any
 import pytest
 
 from backstay import errors
+from backstay.agent.alert_delivery import Message, chat_body, send
+from backstay.agent.alert_receivers import Receiver, meant_receiver, read_receiver
+from backstay.agent.alerts import REMIND_AFTER, Alarm, LastAlert, Trouble, due_message
 from backstay.durable import LocalDisk
 from backstay.errors import BackstayError
-from backstay.jobs.automation.alerting import REMIND_AFTER, Alarm, LastAlert, Trouble, due_message
-from backstay.jobs.automation.calling import Message, chat_body, send
-from backstay.jobs.automation.receivers import Receiver, meant_receiver, read_receiver
 
 NOW = datetime(2026, 12, 24, 18, 30, tzinfo=UTC)
 FAILS = Trouble(("far storage-unreachable",), ("far: it is down",))

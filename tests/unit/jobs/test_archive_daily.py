@@ -9,10 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from backstay.clock import SystemClock
-from backstay.etcd.connection import ConnectionOptions
-from backstay.jobs.archive import working
-from backstay.jobs.archive.following import Pace
+from backstay.backup.archive import service
+from backstay.backup.archive.follower import Pace
+from backstay.etcd.connection_options import ConnectionOptions
+from backstay.runtime.clock import SystemClock
 from tests.support.archiving import CLUSTER, state_of
 from tests.support.backing_up import SampleRepository
 
@@ -43,14 +43,14 @@ def test_the_archive_is_not_opened_again_while_its_daily_backup_is_made(
         begun.set()
         ended.wait(SECONDS)
 
-    monkeypatch.setattr(working, "_RENEWED_AFTER", 0.0)
-    monkeypatch.setattr(working, "opened_follower", opened_follower)
-    monkeypatch.setattr(working._Backups, "make_beside", make_backup)
-    job = working.ArchiveJob(
+    monkeypatch.setattr(service, "_RENEWED_AFTER", 0.0)
+    monkeypatch.setattr(service, "opened_follower", opened_follower)
+    monkeypatch.setattr(service._Backups, "make_beside", make_backup)
+    job = service.ArchiveJob(
         CLUSTER, lambda: nullcontext(repository), lambda _: state, ConnectionOptions.of(["localhost:2379"]), tmp_path,
         Pace(ask=0.01),
     )  # fmt: skip
-    working.keep_archive(
+    service.keep_archive(
         job, ended.is_set, clock=SystemClock(), entropy=repo.entropy, report=lambda _: None, backed_up=lambda _: None
     )
     assert followed == [True]

@@ -5,13 +5,13 @@ from __future__ import annotations
 from datetime import timedelta
 from pathlib import Path
 
-from backstay.crypto.sealing import ObjectClass
-from backstay.jobs.copy.plan import make_plan
-from backstay.jobs.points.archive import ARCHIVE_DAMAGED, archive_findings
-from backstay.jobs.points.verify import verify
-from backstay.jobs.retention.sweep import plan_sweep, sweep
+from backstay.copy.plan import make_plan
+from backstay.crypto.object_encryption import ObjectClass
 from backstay.repository.lineage.catalogue import read_catalogue
-from backstay.repository.points.choosing import choose
+from backstay.repository.points.selection import choose
+from backstay.restore.verify import verify
+from backstay.restore.verify_archive import ARCHIVE_DAMAGED, archive_findings
+from backstay.retention.sweep import plan_sweep, sweep
 from backstay.snapshot.verify import Level
 from backstay.telemetry import SilentProgress
 from tests.support.archiving import BatchWriter

@@ -9,13 +9,13 @@ from base64 import b64encode
 from pathlib import Path
 
 from backstay.formats import schema
-from backstay.formats.sealing_note import decode_sealing_note, name_of
-from backstay.jobs.points.private import open_private
+from backstay.formats.encryption_metadata import decode_sealing_note, name_of
 from backstay.repository.archive.moments import open_chosen
 from backstay.repository.lineage.catalogue import read_catalogue
-from backstay.repository.points.choosing import choose
+from backstay.repository.points.selection import choose
 from backstay.repository.points.store_keys import newest_store_keys
-from backstay.store.sealing.key_file import label_for, new_key_file, read_keys
+from backstay.restore.temporary_snapshot import open_private
+from backstay.store.encryption.key_file import label_for, new_key_file, read_keys
 from backstay.telemetry import SilentProgress
 from backstay.testing import Etcd
 from tests.support.archiving import followed, hash_of, local_place, state_of

@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 
 from backstay import errors
+from backstay.backup.archive.root_backup import forget_roots_before, newest_root, put_root, read_roots
 from backstay.durable import LocalDisk
-from backstay.jobs.archive.roots import forget_roots_before, newest_root, put_root, read_roots
 from tests.support.archive_host import Host
 
 

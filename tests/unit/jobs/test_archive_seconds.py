@@ -8,8 +8,8 @@ from datetime import UTC, datetime
 from hypothesis import given
 from hypothesis import strategies as st
 
-from backstay.clock import SystemClock
-from backstay.jobs.archive.seconds import Seconds, note
+from backstay.backup.archive.revision_times import Seconds, note
+from backstay.runtime.clock import SystemClock
 
 SPANS = st.floats(0, 2.5)
 

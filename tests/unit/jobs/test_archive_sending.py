@@ -11,12 +11,12 @@ from typing import Any
 import pytest
 
 from backstay import errors
-from backstay.crypto.sealing import HEADER_SIZE, decode_header
-from backstay.crypto.signing import SigningKey
-from backstay.jobs.archive.spooled import SpooledHistory
-from backstay.repository import names
-from backstay.repository.trust.changing import plan_revocation, put_trust
+from backstay.backup.archive.spool_reader import SpooledHistory
+from backstay.crypto.object_encryption import HEADER_SIZE, decode_header
+from backstay.crypto.signatures import SigningKey
+from backstay.repository import object_names
 from backstay.repository.trust.documents import TrustedRecipient, TrustedWriter
+from backstay.repository.trust.update import plan_revocation, put_trust
 from tests.support.archive_host import Host
 from tests.support.backing_up import identity_of
 
@@ -52,7 +52,7 @@ def revoke(host: Host, *successors: TrustedWriter) -> None:
 @pytest.mark.parametrize("left", [None, 0, 5], ids=["lost", "emptied", "cut short"])
 def test_each_batch_and_slot_comes_back_byte_for_byte(host: Host, left: int | None, restarts: bool) -> None:
     batches, store = cut_some(host), host.place.store
-    slots = [blob.name for blob in host.spool.store.list(names.KEYS)]
+    slots = [blob.name for blob in host.spool.store.list(object_names.KEYS)]
     assert slots
     before = stored(host)
     for name in (*batches, *slots):
@@ -95,7 +95,7 @@ def test_batches_are_sent_in_the_order_of_their_chain_whatever_the_times_of_thei
     monkeypatch.setattr(host.place.store, "put", noting)
     host.start()
     host.cut()
-    assert [name for name in sent if names.is_run(name)] == batches
+    assert [name for name in sent if object_names.is_run(name)] == batches
 
 
 @pytest.mark.parametrize("restarts", [False, True], ids=["running", "restarted"])
@@ -109,9 +109,11 @@ def test_nothing_that_is_sent_after_a_change_of_recipients_has_an_earlier_key(ho
     if restarts:
         host.start()
     cut_some(host)
-    new = [content for name, content in stored(host, names.RUNS).items() if name not in before]
+    new = [content for name, content in stored(host, object_names.RUNS).items() if name not in before]
     assert len(new) == (10 if restarts else 5)
-    assert {decode_header(content[:HEADER_SIZE], "").epoch for content in new}.isdisjoint(map(names.slot_epoch, before))
+    assert {decode_header(content[:HEADER_SIZE], "").epoch for content in new}.isdisjoint(
+        map(object_names.slot_epoch, before)
+    )
     assert not host.lost()
 
 
@@ -122,12 +124,12 @@ def test_the_slot_of_a_removed_recipient_does_not_come_back(host: Host) -> None:
     put_trust(place.repository(), place.root, now=place.now, recipients=(*kept, third))
     first = cut_some(host)[0]
     put_trust(place.repository(), place.root, now=place.now, recipients=kept)
-    (slot,) = (name for name in stored(host) if names.slot_recipient(name) == third.id)
+    (slot,) = (name for name in stored(host) if object_names.slot_recipient(name) == third.id)
     place.store.delete(slot)
     place.store.delete(first)
     cut_some(host)
     host.until(lambda: first in stored(host))
-    assert third.id not in map(names.slot_recipient, stored(host))
+    assert third.id not in map(object_names.slot_recipient, stored(host))
 
 
 def test_unsent_batches_are_signed_again_with_a_new_key_of_this_host(host: Host) -> None:

@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
+from backstay.backup.archive.continuity import HistoryEndsError
+from backstay.backup.archive.root_backup import Root, newest_root, put_root
+from backstay.backup.archive.store_keys import KeyCheck, lacks_keys
 from backstay.durable import LocalDisk
-from backstay.jobs.archive.continuity import HistoryEndsError
-from backstay.jobs.archive.roots import Root, newest_root, put_root
-from backstay.jobs.archive.store_keys import KeyCheck, lacks_keys
 from backstay.repository.records import StoredRecord, record_of
 from tests.support.backing_up import Cluster, small_history
 

@@ -10,19 +10,19 @@ from unittest.mock import patch
 import pytest
 
 from backstay import errors
-from backstay.clock import SystemClock
+from backstay.backup.archive import member_reader
+from backstay.backup.archive.continuity import OtherHistoryError
+from backstay.backup.archive.intervals import Pace
+from backstay.backup.archive.root_backup import end_of
+from backstay.backup.archive.watch import Numbering, Watch
 from backstay.errors import BackstayError
 from backstay.etcd.client import Client
-from backstay.etcd.connection import ConnectionOptions
+from backstay.etcd.connection_options import ConnectionOptions
 from backstay.etcd.messages.results import Header, KeyValue
-from backstay.etcd.messages.watching import Event, EventType, WatchBatch
-from backstay.jobs.archive import members
-from backstay.jobs.archive.continuity import OtherHistoryError
-from backstay.jobs.archive.pace import Pace
-from backstay.jobs.archive.roots import end_of
-from backstay.jobs.archive.watch import Numbering, Watch
+from backstay.etcd.messages.watch import Event, EventType, WatchBatch
 from backstay.repository.records import StoredRecord
-from backstay.values import ClusterId, LeaseId, MemberId, Revision
+from backstay.runtime.clock import SystemClock
+from backstay.text.values import ClusterId, LeaseId, MemberId, Revision
 
 HEADER = Header(ClusterId(1), MemberId(1), Revision(9), 1)
 
@@ -62,8 +62,8 @@ def seen(events: Sequence[Event], newest: int = 8, size: int = 100) -> list[Stor
     """Read these events, after revision 5."""
     end, found = end_of(5, Numbering().records(HISTORY[:1])), list[StoredRecord]()
     with (
-        patch.object(members, "Client", lambda _: Relay(events, size, newest)),
-        members.Members(ConnectionOptions.of(["127.0.0.1:1"]), SystemClock(), Pace()) as cluster,
+        patch.object(member_reader, "Client", lambda _: Relay(events, size, newest)),
+        member_reader.Members(ConnectionOptions.of(["127.0.0.1:1"]), SystemClock(), Pace()) as cluster,
     ):
         while end.revision < newest or not found:
             if (changes := cluster.read(end, 0.01)) and changes.records:

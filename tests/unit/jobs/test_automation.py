@@ -15,19 +15,19 @@ from typing import Any
 import pytest
 
 from backstay import errors
+from backstay.agent.destination import Care, CopyState, MaintenanceResult, Stored
+from backstay.agent.journal import CopyMemory, RunJournal, RunMemory, decode, encode
+from backstay.agent.maintainer import maintain
+from backstay.agent.objectives import promised
+from backstay.agent.scheduler import Agent, AgentReport, CopyOutcome, plans_of
+from backstay.backup.live_snapshot import read_cluster
 from backstay.durable import LocalDisk
 from backstay.errors import ExitStatus
-from backstay.etcd.connection import ConnectionOptions
-from backstay.jobs.automation.agent import Agent, AgentReport, CopyOutcome, plans_of
-from backstay.jobs.automation.copy import Care, CopyState, MaintenanceResult, Stored
-from backstay.jobs.automation.journal import CopyMemory, RunJournal, RunMemory, decode, encode
-from backstay.jobs.automation.maintainer import maintain
-from backstay.jobs.automation.promised import promised
-from backstay.jobs.automation.workers import ThreadedWorkers, of_all_clusters
-from backstay.jobs.backup.reading import read_cluster
-from backstay.policy.copies import CopyStorage
+from backstay.etcd.connection_options import ConnectionOptions
 from backstay.policy.schedule import Run
+from backstay.policy.three_two_one import CopyStorage
 from backstay.policy.tiers import BUILT_IN
+from backstay.runtime.workers import ThreadedWorkers, of_all_clusters
 from backstay.snapshot.opened import open_file
 from backstay.telemetry import SilentProgress
 from backstay.testing.clock import SteppingClock

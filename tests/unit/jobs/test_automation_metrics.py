@@ -11,13 +11,13 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
+from backstay.agent.journal import CopyMemory, RunMemory
+from backstay.agent.metrics import COPY_UP, LAST_SUCCESS, Sample, exposition, samples
+from backstay.agent.metrics_export import push, write_textfile
+from backstay.agent.objectives import promised
 from backstay.durable import LocalDisk
-from backstay.jobs.automation.journal import CopyMemory, RunMemory
-from backstay.jobs.automation.metrics import COPY_UP, LAST_SUCCESS, Sample, exposition, samples
-from backstay.jobs.automation.promised import promised
-from backstay.jobs.automation.publishing import push, write_textfile
-from backstay.policy.copies import CopyStorage
 from backstay.policy.schedule import Run
+from backstay.policy.three_two_one import CopyStorage
 from backstay.policy.tiers import BUILT_IN
 
 NOW = datetime(2026, 11, 27, 18, 30, tzinfo=UTC)

@@ -8,11 +8,11 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from backstay import errors
+from backstay.agent.destination import CopyState, Verified
+from backstay.agent.objectives import promised
+from backstay.agent.status import ClusterStatus, CopyStatus, judge
 from backstay.errors import ExitStatus
-from backstay.jobs.automation.copy import CopyState, Verified
-from backstay.jobs.automation.promised import promised
-from backstay.jobs.automation.status import ClusterStatus, CopyStatus, judge
-from backstay.policy.copies import CopyStorage
+from backstay.policy.three_two_one import CopyStorage
 from backstay.policy.tiers import BUILT_IN
 
 NOW = datetime(2026, 11, 27, 18, 30, tzinfo=UTC)

@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
+from backstay.backup.create import require_room_for_base
 from backstay.errors import BackstayError
-from backstay.jobs.backup.run import require_room_for_base
 
 MIB = 1 << 20
 
@@ -25,7 +25,7 @@ def refused(source: bytes, scratch: Path, location: str) -> BackstayError:
 def free(monkeypatch: pytest.MonkeyPatch) -> dict[Path, int]:
     """What is left where."""
     left: dict[Path, int] = {}
-    monkeypatch.setattr("backstay.durable.room.free_bytes", lambda directory: left[directory])
+    monkeypatch.setattr("backstay.durable.free_space.free_bytes", lambda directory: left[directory])
     return left
 
 

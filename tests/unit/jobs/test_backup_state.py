@@ -9,11 +9,11 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
-from backstay.crypto.signing import SigningKey
+from backstay.backup.create import BACKUP_NOT_REMEMBERED, BackupOptions, run
+from backstay.backup.host_state import WriterState
+from backstay.crypto.signatures import SigningKey
 from backstay.durable import LocalDisk
 from backstay.errors import BackstayError
-from backstay.jobs.backup.run import BACKUP_NOT_REMEMBERED, BackupOptions, run
-from backstay.jobs.backup.state import WriterState
 from backstay.repository.lineage.catalogue import facts_of, read_catalogue
 from backstay.repository.repository import open_repository
 from backstay.snapshot.opened import open_file

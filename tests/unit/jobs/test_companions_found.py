@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from backstay.jobs.companions.collecting import collect
-from backstay.jobs.companions.layouts import ENCRYPTION
+from backstay.backup.companions.collect import collect
+from backstay.backup.companions.paths import ENCRYPTION
 
 PLACE = "/etc/kubernetes/enc/config.yaml"
 

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from backstay import native
+from backstay.backup.changed_records import Computing, compute
 from backstay.formats.hashkv import CURRENT_RULE
-from backstay.jobs.backup.computing import Computing, compute
+from backstay.runtime import native
 from backstay.snapshot.inspect import inspect
 from backstay.snapshot.opened import open_file
 from tests.support.backing_up import Cluster, small_history

@@ -8,15 +8,15 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
-from backstay.blobs.contract import Chunks, Content
+from backstay.blobs.interface import Chunks, Content
+from backstay.copy.plan import make_plan
+from backstay.copy.transfer import copy_repository
 from backstay.errors import BackstayError
-from backstay.jobs.copy.plan import make_plan
-from backstay.jobs.copy.run import copy_repository
 from backstay.repository.lineage.catalogue import read_catalogue
-from backstay.repository.notes.facts import Fact, PointFact, put_fact
 from backstay.repository.notes.tags import put_tag, read_tags
-from backstay.repository.points.continuing import BaseRule
-from backstay.repository.points.reading import PointReader
+from backstay.repository.notes.verification_results import Fact, PointFact, put_fact
+from backstay.repository.points.incremental import BaseRule
+from backstay.repository.points.reader import PointReader
 from backstay.repository.repository import open_repository
 from backstay.repository.retention.holds import put_hold, read_holds
 from backstay.repository.retention.pins import explaining_sweeps

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from backstay.jobs.answers import OTHER, resource_of
+from backstay.restore.server_check import OTHER, resource_of
 
 
 @pytest.mark.parametrize(

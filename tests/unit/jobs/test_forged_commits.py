@@ -8,26 +8,26 @@ from datetime import timedelta
 import pytest
 
 from backstay import errors
-from backstay.crypto.sealing import ObjectClass
-from backstay.crypto.signing import SigningKey
+from backstay.copy.transfer import copy_repository
+from backstay.crypto.object_encryption import ObjectClass
+from backstay.crypto.signatures import SigningKey
 from backstay.errors import BackstayError
-from backstay.jobs.copy.run import copy_repository
-from backstay.jobs.retention.judging import notice
-from backstay.jobs.retention.sweep import Swept, sweep
 from backstay.policy.retention.decide import decide
 from backstay.policy.retention.points import Point
 from backstay.policy.retention.policy import Policy, Rule
 from backstay.repository.lineage.catalogue import read_catalogue
-from backstay.repository.lineage.changes import Merge, Row
 from backstay.repository.lineage.commit import put_slots
-from backstay.repository.points.continuing import BaseRule
-from backstay.repository.points.reading import PointReader
+from backstay.repository.lineage.maintenance_changes import Merge, Row
+from backstay.repository.points.incremental import BaseRule
+from backstay.repository.points.reader import PointReader
 from backstay.repository.repository import new_epoch
 from backstay.repository.retention.holds import put_hold
 from backstay.repository.retention.pins import pinned
-from backstay.repository.retention.rows import RowWriter, merge_row
-from backstay.repository.trust.changing import plan_revocation, put_trust
+from backstay.repository.retention.run_merge import RowWriter, merge_row
 from backstay.repository.trust.documents import TrustedWriter
+from backstay.repository.trust.update import plan_revocation, put_trust
+from backstay.retention.policy_check import notice
+from backstay.retention.sweep import Swept, sweep
 from backstay.telemetry import SilentProgress
 from tests.support.backing_up import BEGIN, Cluster
 from tests.support.forging import FORGERIES, Forger

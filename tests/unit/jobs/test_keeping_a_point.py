@@ -5,11 +5,11 @@ from __future__ import annotations
 from pathlib import Path
 
 from backstay.blobs.wrappers.read_only import ReadOnlyStore
-from backstay.jobs.points.keeping import kept_from_deletion
-from backstay.jobs.points.verify import RepositoryVerification, verify
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.repository import open_repository
 from backstay.repository.retention.pins import RENEWED_AFTER, pinned_points
+from backstay.restore.pin import kept_from_deletion
+from backstay.restore.verify import RepositoryVerification, verify
 from backstay.snapshot.verify import Level
 from backstay.telemetry import SilentProgress
 from backstay.testing.clock import SteppingClock

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
+from backstay.backup import create
 from backstay.errors import BackstayError
-from backstay.jobs.backup import run
 from backstay.repository import compression
 from backstay.snapshot.opened import open_file
 from backstay.telemetry import SilentProgress
@@ -24,10 +24,10 @@ def test_a_value_that_no_repository_takes_is_refused_before_the_store_is_read(
     cluster.put(b"/large", bytes(90_000))
     monkeypatch.setattr(compression, "LARGEST_CONTENT", 100_000)
     with open_file(cluster.file(tmp_path / "a.db")) as store:
-        inspection, _ = run.examine(store, SilentProgress())
+        inspection, _ = create.examine(store, SilentProgress())
         assert inspection.records.record_count == 201
     cluster.put(b"/huge", bytes(110_000))
-    monkeypatch.setattr(run, "inspect", lambda *_, **__: pytest.fail("the whole store was read"))
+    monkeypatch.setattr(create, "inspect", lambda *_, **__: pytest.fail("the whole store was read"))
     with open_file(cluster.file(tmp_path / "b.db")) as store, pytest.raises(BackstayError, match="/huge") as raised:
-        run.examine(store, SilentProgress())
+        create.examine(store, SilentProgress())
     assert raised.value.kind is errors.RECORD_TOO_LARGE

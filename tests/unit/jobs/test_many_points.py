@@ -9,14 +9,14 @@ from pathlib import Path
 
 import pytest
 
-from backstay.jobs.points.verify import verify
-from backstay.jobs.retention.plan import make_plan
-from backstay.jobs.retention.sweep import plan_sweep
 from backstay.policy.retention.policy import Policy, Rule
 from backstay.repository.lineage.catalogue import read_catalogue, readable_facts
-from backstay.repository.notes.facts import read_facts
+from backstay.repository.notes.verification_results import read_facts
 from backstay.repository.repository import Repository
 from backstay.repository.retention.holds import read_holds
+from backstay.restore.verify import verify
+from backstay.retention.plan import make_plan
+from backstay.retention.sweep import plan_sweep
 from backstay.snapshot.verify import Level
 from backstay.telemetry import SilentProgress
 from tests.support.many_points import LargeRepository, growth

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from backstay.jobs.automation.metrics import LAST_RUN, MAINTAINED, SOURCE_UP, Sample, exposition
-from backstay.jobs.automation.publishing import series_beside
+from backstay.agent.metrics import LAST_RUN, MAINTAINED, SOURCE_UP, Sample, exposition
+from backstay.agent.metrics_export import series_beside
 
 
 def test_the_maintainer_writes_no_series_that_the_agent_has_written(tmp_path: Path) -> None:

@@ -10,11 +10,11 @@ import pytest
 from backstay import errors
 from backstay.errors import BackstayError
 from backstay.formats.membership import Member
-from backstay.jobs.recover import parse_survivor, refuse_unasked, wants_name
-from backstay.jobs.recover.founder import NEVER, RELEASED, VALID_SECONDS, Vote, Voter
-from backstay.jobs.recover.founding.old_cluster import RunningMember
-from backstay.jobs.recover.founding.survivors import Survivor
-from backstay.values import MemberId, Revision
+from backstay.recover import parse_survivor, refuse_unasked, wants_name
+from backstay.recover.bootstrap.old_cluster import RunningMember
+from backstay.recover.bootstrap.survivors import Survivor
+from backstay.recover.first_member import NEVER, RELEASED, VALID_SECONDS, Vote, Voter
+from backstay.text.values import MemberId, Revision
 from tests.unit.doctor.healthy import INSTALLATION
 
 NOW = 1_800_000_000

@@ -9,14 +9,14 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
-from backstay.clock import SystemClock
-from backstay.cluster.host import LocalHost
 from backstay.durable import LocalDisk
 from backstay.errors import BackstayError
-from backstay.jobs.recover import RecoverOptions, RecoverPlan, StandByPlan, gather_host, journal, plan_stand_by
-from backstay.jobs.recover.founding.plan import OtherHost, plan_from_json, plan_to_json
-from backstay.jobs.recover.host.plan import ID_FORMAT, HostPlan
-from backstay.jobs.recover.journal import RecoveryJournal
+from backstay.host import LocalHost
+from backstay.recover import RecoverOptions, RecoverPlan, StandByPlan, gather_host, journal, plan_stand_by
+from backstay.recover.bootstrap.plan import OtherHost, plan_from_json, plan_to_json
+from backstay.recover.host.plan import ID_FORMAT, HostPlan
+from backstay.recover.journal import RecoveryJournal
+from backstay.runtime.clock import SystemClock
 from tests.support import golden
 from tests.support.kubelet import ControlPlane
 from tests.support.peers import Peer

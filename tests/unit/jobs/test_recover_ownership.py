@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from backstay.jobs.recover.host.ownership import give_tree, label_of
+from backstay.recover.host.ownership import give_tree, label_of
 
 NOBODY = 65534
 

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from backstay.jobs.recover.host import control
+from backstay.recover.host import control_plane
 from backstay.telemetry import SilentProgress
 from tests.support.running_clock import RunningClock
 
@@ -22,21 +22,21 @@ def start(monkeypatch: pytest.MonkeyPatch, answers: Iterable[int | None]) -> tup
         last[:] = [next(following, last[0] if last else None)]
         return last[0]
 
-    monkeypatch.setattr(control, "readiness", readiness)
-    monkeypatch.setattr(control, "start", lambda work, component: None)
+    monkeypatch.setattr(control_plane, "readiness", readiness)
+    monkeypatch.setattr(control_plane, "start", lambda work, component: None)
     plan = SimpleNamespace(api_server_port=6443, api_server_address="127.0.0.1", component=lambda name: name)
     deadlines = SimpleNamespace(api_server=60.0)
     work: Any = SimpleNamespace(plan=plan, clock=clock, progress=SilentProgress(), deadlines=deadlines)
-    return control.start_api_server(work), clock.seconds
+    return control_plane.start_api_server(work), clock.seconds
 
 
 def test_a_refusal_while_it_starts_is_not_ready(monkeypatch: pytest.MonkeyPatch) -> None:
     result, seconds = start(monkeypatch, [None, 403, 403, 500, 403, 200])
     assert result["notes"] == []
-    assert seconds < control.CLOSED_SECONDS
+    assert seconds < control_plane.CLOSED_SECONDS
 
 
 def test_a_refusal_that_lasts_is_all_that_can_be_seen(monkeypatch: pytest.MonkeyPatch) -> None:
     result, seconds = start(monkeypatch, [None, 401])
     assert "answered 401" in result["notes"][0]
-    assert seconds >= control.CLOSED_SECONDS
+    assert seconds >= control_plane.CLOSED_SECONDS

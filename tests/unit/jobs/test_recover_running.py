@@ -12,16 +12,16 @@ from typing import BinaryIO
 import pytest
 
 from backstay import errors
-from backstay.cluster.host import LocalHost
-from backstay.cluster.patience import LASTING_SECONDS
+from backstay.cluster.start_timeouts import LASTING_SECONDS
 from backstay.errors import BackstayError
 from backstay.etcd.health import EndpointHealth
 from backstay.formats.membership import Member
-from backstay.jobs.recover import RecoverOptions, gather_facts, refuse_healthy, refuse_unasked
-from backstay.jobs.recover.founding import facts as own_member
-from backstay.jobs.recover.founding.old_cluster import RunningMember, present_store, who_runs
+from backstay.host import LocalHost
+from backstay.recover import RecoverOptions, gather_facts, refuse_healthy, refuse_unasked
+from backstay.recover.bootstrap import facts as own_member
+from backstay.recover.bootstrap.old_cluster import RunningMember, present_store, who_runs
 from backstay.telemetry import SilentProgress
-from backstay.values import MemberId
+from backstay.text.values import MemberId
 from tests.support import golden
 from tests.support.kubelet import ControlPlane
 from tests.support.peers import Peer

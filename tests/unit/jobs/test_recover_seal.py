@@ -8,11 +8,11 @@ from typing import Any
 
 import pytest
 
-from backstay.cluster.control_plane import ETCD, Component, Supervisor
-from backstay.cluster.sealing import guarded_manifest
-from backstay.cluster.sealing_units import DROP_IN
 from backstay.durable import LocalDisk
-from backstay.jobs.recover.host.seal import install_guard, remove_guard, update_guard
+from backstay.host.bootstrap_guard_manifest import guarded_manifest
+from backstay.host.bootstrap_guard_unit import DROP_IN
+from backstay.host.control_plane import ETCD, Component, Supervisor
+from backstay.recover.host.bootstrap_guard import install_guard, remove_guard, update_guard
 
 KUBEADM = """\
 apiVersion: v1

@@ -11,7 +11,7 @@ import pytest
 from backstay import errors
 from backstay.durable import LocalDisk
 from backstay.errors import BackstayError
-from backstay.jobs.recover.founding import steps
+from backstay.recover.bootstrap import steps
 from backstay.snapshot import restore as restoring
 from backstay.snapshot.restore import Target
 from backstay.telemetry import SilentProgress

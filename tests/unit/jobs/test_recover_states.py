@@ -14,15 +14,15 @@ from typing import Any
 import pytest
 
 from backstay import errors
-from backstay.clock import SystemClock
-from backstay.cluster import patience
-from backstay.cluster.host import Listener, LocalHost, Process, UnitState
+from backstay.cluster import start_timeouts
 from backstay.errors import BackstayError
-from backstay.jobs.recover import RecoverOptions, gather_host, plan_stand_by, tasks
-from backstay.jobs.recover.founding import steps, verify
-from backstay.jobs.recover.founding.verify import RecoveryProof
-from backstay.jobs.recover.host import control
-from backstay.jobs.recover.work import Act, Result, Work
+from backstay.host import Listener, LocalHost, Process, UnitState
+from backstay.recover import RecoverOptions, gather_host, plan_stand_by, tasks
+from backstay.recover.bootstrap import steps, verify
+from backstay.recover.bootstrap.verify import RecoveryProof
+from backstay.recover.host import control_plane
+from backstay.recover.step_context import Act, Result, Work
+from backstay.runtime.clock import SystemClock
 from tests.support import golden
 from tests.support.kubelet import DATA, PKI, ControlPlane
 from tests.support.peers import Peer
@@ -75,7 +75,7 @@ def answering(monkeypatch: pytest.MonkeyPatch) -> None:
     """As if etcd and the API server answered when they are asked."""
     monkeypatch.setattr(verify, "wait_until_serving", lambda plan, clock, seconds: None)
     monkeypatch.setattr(verify, "compare", lambda options, prediction, clock: RecoveryProof((), ()))
-    monkeypatch.setattr(control, "readiness", lambda port, address, seconds=0.0: 200)
+    monkeypatch.setattr(control_plane, "readiness", lambda port, address, seconds=0.0: 200)
 
 
 def files(root: Path) -> dict[str, bytes]:
@@ -237,7 +237,7 @@ def test_a_control_plane_that_could_not_restart_is_not_stopped(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """A control plane that is stopped must be able to start again, or the recovery makes the outage worse."""
-    monkeypatch.setattr(patience, "LASTING_SECONDS", 0.1)
+    monkeypatch.setattr(start_timeouts, "LASTING_SECONDS", 0.1)
     host = prepare(node)
     before = files(node.root)
     with pytest.raises(BackstayError) as refused:

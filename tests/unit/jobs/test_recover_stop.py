@@ -8,10 +8,10 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
-from backstay.cluster.host import Container, LocalHost, Process
 from backstay.durable import LocalDisk
 from backstay.errors import BackstayError
-from backstay.jobs.recover import RecoverOptions, Recovery, RecoveryTools, journal
+from backstay.host import Container, LocalHost, Process
+from backstay.recover import RecoverOptions, Recovery, RecoveryTools, journal
 from backstay.telemetry import SilentProgress
 from tests.support import golden
 from tests.support.kubelet import ControlPlane
@@ -84,7 +84,7 @@ def test_a_container_that_the_kubelet_leaves_is_stopped_through_the_runtime(node
     plan = plan_on(host, RecoverOptions(tmp_path / "etcd.db"))
     with pytest.MonkeyPatch.context() as patch:
         # No kubelet is here to start etcd again, and a clock of ours is none for gRPC.
-        patch.setattr("backstay.jobs.recover.founding.verify.wait_until_serving", _stop_here)
+        patch.setattr("backstay.recover.bootstrap.verify.wait_until_serving", _stop_here)
         with pytest.raises(StopHere):
             recovery(host, clock).begin(plan)
     assert containers.stopped == ["kube-scheduler"]
@@ -107,7 +107,7 @@ def test_an_etcd_that_crashes_again_and_again_is_gone_only_when_it_stays_away(
     host = CrashLoopHost(node.root, clock)
     plan = plan_on(host, RecoverOptions(tmp_path / "etcd.db"))
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("backstay.jobs.recover.founding.verify.wait_until_serving", _stop_here)
+        patch.setattr("backstay.recover.bootstrap.verify.wait_until_serving", _stop_here)
         with pytest.raises(StopHere):
             recovery(host, clock).begin(plan)
     found = journal.newest(node.path(journal.DIRECTORY), LocalDisk(), clock)
@@ -121,7 +121,7 @@ def test_an_unresponsive_api_server_is_not_waited_for(node: ControlPlane, tmp_pa
     host = LocalHost(node.root, containers=containers)
     plan = plan_on(host, RecoverOptions(tmp_path / "etcd.db"))
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("backstay.jobs.recover.founding.verify.wait_until_serving", _stop_here)
+        patch.setattr("backstay.recover.bootstrap.verify.wait_until_serving", _stop_here)
         with pytest.raises(StopHere):
             recovery(host, clock).begin(plan)
     assert containers.stopped == ["kube-apiserver"]
@@ -142,6 +142,6 @@ def test_a_process_that_still_holds_the_data_for_a_moment_is_waited_for(node: Co
                     fcntl.flock(held, fcntl.LOCK_UN)
 
         fcntl.flock(held, fcntl.LOCK_EX)
-        patch.setattr("backstay.jobs.recover.founding.verify.wait_until_serving", _stop_here)
+        patch.setattr("backstay.recover.bootstrap.verify.wait_until_serving", _stop_here)
         with pytest.raises(StopHere):
             recovery(LocalHost(node.root), LettingGo()).begin(plan)

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from backstay.formats.raft import HardState
 from backstay.formats.wal import LogEncoder, SegmentName, SnapshotRecord
-from backstay.jobs.recover.founding.survivors import end_of_log
+from backstay.recover.bootstrap.survivors import end_of_log
 from tests.unit.formats.logs import NODE, START, normal, segment
 
 COPIED = [START, SnapshotRecord(329, 2), HardState(2, NODE, 329)]

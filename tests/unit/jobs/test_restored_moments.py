@@ -7,12 +7,12 @@ from pathlib import Path
 
 import pytest
 
-from backstay import native
-from backstay.clock import SystemClock
 from backstay.durable import LocalDisk
-from backstay.jobs.points.restore import plan_restore, restore
 from backstay.repository.archive.moments import open_chosen
-from backstay.repository.points.choosing import choose
+from backstay.repository.points.selection import choose
+from backstay.restore.restore import plan_restore, restore
+from backstay.runtime import native
+from backstay.runtime.clock import SystemClock
 from backstay.snapshot.opened import open_file
 from backstay.telemetry import SilentProgress
 from tests.support.archiving import BatchWriter

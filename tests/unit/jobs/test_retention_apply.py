@@ -14,14 +14,14 @@ from hypothesis import strategies as st
 
 from backstay import errors
 from backstay.errors import BackstayError
-from backstay.jobs.retention.apply import apply, undelete
-from backstay.jobs.retention.plan import Plan, make_plan
-from backstay.jobs.retention.sweep import sweep
 from backstay.policy.retention.guards import Guard
 from backstay.policy.retention.periods import Period
 from backstay.policy.retention.policy import Policy, Rule
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.retention.holds import put_hold, read_holds
+from backstay.retention.mark import apply, undelete
+from backstay.retention.plan import Plan, make_plan
+from backstay.retention.sweep import sweep
 from tests.support.backing_up import Cluster
 from tests.support.retaining import MaintainedRepository
 

@@ -8,12 +8,12 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
-from backstay.blobs.contract import BlobStore
+from backstay.blobs.interface import BlobStore
 from backstay.blobs.local import LocalStore
 from backstay.errors import BackstayError
-from backstay.jobs.retention.locking import extend_locks, lock_point
 from backstay.policy.retention.policy import Policy, Rule
-from backstay.repository.points.continuing import BaseRule
+from backstay.repository.points.incremental import BaseRule
+from backstay.retention.object_lock import extend_locks, lock_point
 from tests.support.backing_up import small_history
 from tests.support.memory_store import MemoryStore
 from tests.support.retaining import MaintainedRepository

@@ -11,17 +11,17 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
-from backstay.crypto.sealing import ObjectClass
+from backstay.crypto.object_encryption import ObjectClass
 from backstay.errors import BackstayError
-from backstay.jobs.points.verify import verify
-from backstay.jobs.retention.plan import Plan, make_plan
 from backstay.policy.retention.guards import Guard
 from backstay.policy.retention.policy import Policy, Rule
 from backstay.repository.lineage.catalogue import facts_of, read_catalogue
 from backstay.repository.lineage.point_states import without_history
-from backstay.repository.notes.facts import Fact, PointFact
+from backstay.repository.notes.verification_results import Fact, PointFact
 from backstay.repository.repository import open_repository
 from backstay.repository.retention.holds import put_hold, read_holds
+from backstay.restore.verify import verify
+from backstay.retention.plan import Plan, make_plan
 from backstay.snapshot.verify import Level
 from backstay.telemetry import SilentProgress
 from tests.support.backing_up import BEGIN, Cluster, SampleRepository, small_history

@@ -10,17 +10,17 @@ from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
+from backstay.agent.plain_destination import PlainCopy
 from backstay.blobs import BlobStore
-from backstay.blobs.contract import Blob
+from backstay.blobs.interface import Blob
 from backstay.blobs.local import LocalStore
 from backstay.durable import LocalDisk
-from backstay.jobs.automation.plain_copy import PlainCopy
-from backstay.jobs.rotate.cleanup import clean
-from backstay.jobs.rotate.names import make_name, record_name
-from backstay.jobs.rotate.places import Destination, examine
-from backstay.jobs.rotate.seal import Sealing
-from backstay.policy.copies import CopyStorage
 from backstay.policy.plain_retention import Retention
+from backstay.policy.three_two_one import CopyStorage
+from backstay.rotate.cleanup import clean
+from backstay.rotate.compress_encrypt import Sealing
+from backstay.rotate.destination import Destination, examine
+from backstay.rotate.file_names import make_name, record_name
 from tests.support import golden
 from tests.support.memory_store import MemoryStore
 

@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta, timezone
 
 import pytest
 
-from backstay.jobs.rotate.names import AGE, GPG, free_time, make_name, parse_name, record_name
+from backstay.rotate.file_names import AGE, GPG, free_time, make_name, parse_name, record_name
 
 SAVED = datetime(2026, 11, 27, 18, 30, tzinfo=UTC)
 

@@ -12,16 +12,16 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
-from backstay.blobs.contract import Blob, Chunks, Content
+from backstay.blobs.interface import Blob, Chunks, Content
 from backstay.blobs.local import LocalStore
 from backstay.durable import LocalDisk
-from backstay.jobs.rotate.names import record_name
-from backstay.jobs.rotate.places import Destination, examine
-from backstay.jobs.rotate.run import RotateOptions, Rotation, rotate
-from backstay.jobs.rotate.seal import Sealing
 from backstay.policy.plain_retention import Retention
+from backstay.rotate.compress_encrypt import Sealing
+from backstay.rotate.destination import Destination, examine
+from backstay.rotate.file_names import record_name
+from backstay.rotate.run import RotateOptions, Rotation, rotate
 from backstay.telemetry import SilentProgress
-from backstay.values import ClusterId, MemberId
+from backstay.text.values import ClusterId, MemberId
 from tests.support.memory_store import MemoryStore
 from tests.support.saving import OTHER_ID, OWN_ID, SteppingClock, answering, content_of, source_of
 

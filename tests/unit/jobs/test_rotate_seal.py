@@ -15,11 +15,11 @@ import pytest
 from backstay import errors
 from backstay.crypto.recipients import AgeRecipients, read_recipients
 from backstay.durable import LocalDisk
-from backstay.jobs.rotate.origin import Origin
-from backstay.jobs.rotate.record import BackupRecord, decode_record, encode_record
-from backstay.jobs.rotate.seal import Sealing, digest_of, seal
+from backstay.rotate.compress_encrypt import Sealing, digest_of, seal
+from backstay.rotate.metadata_file import BackupRecord, decode_record, encode_record
+from backstay.rotate.origin import Origin
 from backstay.telemetry import SilentProgress
-from backstay.values import hex_id
+from backstay.text.values import hex_id
 from tests.support.saving import content_of, save_content
 
 if sys.version_info >= (3, 14):

@@ -8,16 +8,16 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
+from backstay.copy.transfer import copy_repository
 from backstay.errors import BackstayError
-from backstay.jobs.copy.run import copy_repository
-from backstay.jobs.retention.sweep import sweep
 from backstay.repository.lineage.commit import require_seen
-from backstay.repository.points.continuing import BaseRule
-from backstay.repository.points.reading import PointReader
+from backstay.repository.points.incremental import BaseRule
+from backstay.repository.points.reader import PointReader
 from backstay.repository.repository import new_epoch
-from backstay.repository.retention.lease import break_lease, lease_state
+from backstay.repository.retention.maintenance_lock import break_lease, lease_state
 from backstay.repository.retention.pins import Pin
-from backstay.repository.retention.room import PIECES
+from backstay.repository.retention.reserved_space import PIECES
+from backstay.retention.sweep import sweep
 from backstay.telemetry import SilentProgress
 from tests.support.backing_up import Cluster, SetClock, small_history
 from tests.support.overtaking import OvertakingStore

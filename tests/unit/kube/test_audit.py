@@ -15,7 +15,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.serialization import Encoding
 
 from backstay.errors import BackstayError
-from backstay.findings import Finding
+from backstay.errors.findings import Finding
 from backstay.formats.mvcc import KeyValue
 from backstay.kube.audit import Audit, Terms, encryption_remedy
 from backstay.kube.decode import ObjectDecoder

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from backstay.cli.main import run
+from backstay.cli.app import run
 from backstay.kube.compare.changes import changes
 from backstay.kube.conversion import Converter
 from backstay.kube.objects import Objects, Settings, open_objects

@@ -6,9 +6,9 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 from backstay.kube.objects import open_objects
-from backstay.kube.objects.moments import moments_around, revision_at
+from backstay.kube.objects.revision_times import moments_around, revision_at
 from backstay.sources import open_direct
-from backstay.values import Revision
+from backstay.text.values import Revision
 from tests.support.past_cluster import snapshot
 
 BETWEEN_LEASES = timedelta(seconds=10)

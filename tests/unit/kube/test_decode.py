@@ -11,9 +11,9 @@ import pytest
 from backstay.errors import FormatError
 from backstay.formats import cbor, protowire
 from backstay.formats.protowire import bytes_field, int_field
-from backstay.kube.decode import ValueDecoder, special
-from backstay.kube.decode.generic import fields_by_number
+from backstay.kube.decode import ValueDecoder, special_types
 from backstay.kube.decode.plan import Plans
+from backstay.kube.decode.schemaless import fields_by_number
 from backstay.kube.release import Release
 from backstay.kube.schema import message_name, shipped_table
 from backstay.kube.values import UNDECODED, Encoding
@@ -24,7 +24,7 @@ def decoder(release: str = "1.37") -> ValueDecoder:
     return ValueDecoder(Plans(shipped_table(), Release.parse(release)))
 
 
-def whole(convert: special.Convert, data: bytes) -> Any:
+def whole(convert: special_types.Convert, data: bytes) -> Any:
     return convert(data, 0, len(data))
 
 
@@ -42,13 +42,13 @@ def whole(convert: special.Convert, data: bytes) -> Any:
     ],
 )
 def test_a_time_is_utc_to_the_second(data: bytes, text: str | None) -> None:
-    assert whole(special.time, data) == text
+    assert whole(special_types.time, data) == text
 
 
 def test_a_micro_time_has_six_digits_that_are_cut_off() -> None:
-    assert whole(special.micro_time, b"") is None
-    assert whole(special.micro_time, int_field(1, 5)) == "1970-01-01T00:00:05.000000Z"
-    assert whole(special.micro_time, int_field(1, 5) + int_field(2, 123456999)) == "1970-01-01T00:00:05.123456Z"
+    assert whole(special_types.micro_time, b"") is None
+    assert whole(special_types.micro_time, int_field(1, 5)) == "1970-01-01T00:00:05.000000Z"
+    assert whole(special_types.micro_time, int_field(1, 5) + int_field(2, 123456999)) == "1970-01-01T00:00:05.123456Z"
 
 
 @pytest.mark.parametrize(
@@ -66,20 +66,20 @@ def test_a_micro_time_has_six_digits_that_are_cut_off() -> None:
     ],
 )
 def test_a_duration_is_written_as_go_does(nanoseconds: int, text: str) -> None:
-    assert whole(special.duration, int_field(1, nanoseconds)) == text
+    assert whole(special_types.duration, int_field(1, nanoseconds)) == text
 
 
 def test_numbers_or_strings_quantities_and_raw_json() -> None:
-    assert whole(special.int_or_string, int_field(1, 0) + int_field(2, -3) + bytes_field(3, b"")) == -3
-    assert whole(special.int_or_string, int_field(1, 1) + bytes_field(3, b"50%")) == "50%"
-    assert whole(special.int_or_string, b"") == 0
-    assert whole(special.quantity, bytes_field(1, b"100Mi")) == "100Mi"
-    assert whole(special.quantity, b"") == "0"
-    assert whole(special.raw, bytes_field(1, b' {"a" : 0.10}')) == {"a": 0.1}
-    assert whole(special.raw, bytes_field(1, b"\xd9\xd9\xf7\xa1\x41a\x01")) == {"a": 1}
-    assert whole(special.raw, b"") is None
+    assert whole(special_types.int_or_string, int_field(1, 0) + int_field(2, -3) + bytes_field(3, b"")) == -3
+    assert whole(special_types.int_or_string, int_field(1, 1) + bytes_field(3, b"50%")) == "50%"
+    assert whole(special_types.int_or_string, b"") == 0
+    assert whole(special_types.quantity, bytes_field(1, b"100Mi")) == "100Mi"
+    assert whole(special_types.quantity, b"") == "0"
+    assert whole(special_types.raw, bytes_field(1, b' {"a" : 0.10}')) == {"a": 0.1}
+    assert whole(special_types.raw, bytes_field(1, b"\xd9\xd9\xf7\xa1\x41a\x01")) == {"a": 1}
+    assert whole(special_types.raw, b"") is None
     with pytest.raises(FormatError):
-        whole(special.raw, bytes_field(1, b"{"))
+        whole(special_types.raw, bytes_field(1, b"{"))
 
 
 def test_absent_fields_print_with_the_defaults_of_the_release() -> None:

@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
-from backstay.assembly.decryption import decryption_of
 from backstay.errors import BackstayError
+from backstay.resolve.decryption_keys import decryption_of
 
 SECRET = base64.b64encode(bytes(range(32))).decode()
 PLAIN = f"""apiVersion: apiserver.config.k8s.io/v1

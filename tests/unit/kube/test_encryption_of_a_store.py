@@ -10,10 +10,10 @@ import grpc
 import pytest
 
 from backstay import errors
-from backstay.assembly.store_keys import keys_from
 from backstay.errors import BackstayError
 from backstay.kube.encryption import plugin_at, read_configuration
-from backstay.server.running.plugin_watch import PluginWatch
+from backstay.resolve.store_keys import keys_from
+from backstay.server.runner.kms_health import PluginWatch
 from tests.support.kms_plugin import Plugin, running_plugin
 
 SECRET, POD = b"/registry/secrets/default/a", b"/registry/pods/default/a"

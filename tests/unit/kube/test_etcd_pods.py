@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from backstay.assembly.quotas import quota_of
 from backstay.kube.objects import open_objects
+from backstay.resolve.quota import quota_of
 from backstay.sources import open_direct
 from tests.support.backing_up import Cluster
 

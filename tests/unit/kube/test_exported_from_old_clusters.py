@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
-from backstay.cli.main import run
-from backstay.kube.exporting import ExportContext, Left, left_out
-from backstay.kube.exporting.accepted import as_accepted
+from backstay.cli.app import run
+from backstay.kube.export import ExportContext, Left, left_out
+from backstay.kube.export.api_upgrades import as_accepted
 from backstay.kube.release import Release
 from backstay.kube.values import Identity
 from tests.unit.kube.kubernetes_values import write_store

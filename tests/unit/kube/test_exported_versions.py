@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from backstay.kube.exporting import ExportContext, applicable
+from backstay.kube.export import ExportContext, applicable
 from backstay.kube.release import Release
 from backstay.kube.schema.versions import is_served
 from backstay.kube.values import Identity

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from backstay.kube.exporting import ExportContext, Left, applicable, left_out, sort_key
+from backstay.kube.export import ExportContext, Left, applicable, left_out, sort_key
 from backstay.kube.values import Identity
 
 NOTHING = ExportContext()

@@ -17,7 +17,7 @@ from backstay.kube.decode import ObjectDecoder
 from backstay.kube.encryption import Decryption
 from backstay.kube.encryption.providers import KeyProvider, NamedKey
 from backstay.kube.keys import Layout
-from backstay.kube.objects.sampling import Evidence
+from backstay.kube.objects.release_detection import Evidence
 from backstay.kube.redaction import redact
 from backstay.kube.release import Release
 from backstay.kube.schema import shipped_table

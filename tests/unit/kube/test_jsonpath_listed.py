@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from backstay.errors import FormatError
-from backstay.kube.printing.jsonpath import print_listed, read_template
-from backstay.kube.printing.objects import as_list
+from backstay.kube.printers.jsonpath import print_listed, read_template
+from backstay.kube.printers.objects import as_list
 
 
 def pod(name: str, images: list[str], **more: Any) -> dict[str, Any]:

@@ -10,18 +10,18 @@ import pytest
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from backstay import errors
-from backstay.cli.kube.asking import not_found
+from backstay.cli.commands.kube.resource_arguments import not_found
 from backstay.formats import bbolt, mvcc, schema
 from backstay.formats.mvcc import RevisionKey
 from backstay.formats.protowire import bytes_field, int_field
 from backstay.kube.compare.changes import changes
 from backstay.kube.encryption import Decryption
 from backstay.kube.encryption.providers import KeyProvider, NamedKey
-from backstay.kube.exporting.export import Export
+from backstay.kube.export.export import Export
 from backstay.kube.objects import Choice, Objects, Settings, open_objects
 from backstay.kube.release import Release
 from backstay.sources import open_direct
-from backstay.values import Revision
+from backstay.text.values import Revision
 from tests.support.backing_up import Cluster
 from tests.unit.kube.kubernetes_values import envelope, metadata, pod, write_store
 

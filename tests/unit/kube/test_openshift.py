@@ -10,7 +10,7 @@ from backstay.kube.decode import ObjectDecoder
 from backstay.kube.keys import Layout
 from backstay.kube.objects import open_objects
 from backstay.kube.release import Release
-from backstay.sources.opening import open_direct
+from backstay.sources.open import open_direct
 from tests.unit.kube.kubernetes_values import envelope, metadata, pod, write_store
 
 META = bytes_field(1, bytes_field(1, b"web") + bytes_field(3, b"shop"))

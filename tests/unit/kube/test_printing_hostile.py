@@ -10,24 +10,24 @@ from typing import Any
 
 import pytest
 
-from backstay.cli.render.tables import columns
+from backstay.cli.output.tables import columns
 from backstay.errors import FormatError
-from backstay.kube.printing.ages import age, duration_text
-from backstay.kube.printing.columns import Context
-from backstay.kube.printing.custom_columns import draw_custom_columns, read_custom_columns
-from backstay.kube.printing.field_selectors import read_field_selector
-from backstay.kube.printing.json_text import json_of
-from backstay.kube.printing.jsonpath import read_template
-from backstay.kube.printing.kinds.custom import custom_columns
-from backstay.kube.printing.kinds.table import columns_of, in_order
-from backstay.kube.printing.label_selectors import read_label_selector
-from backstay.kube.printing.sorting import sorting_key
-from backstay.kube.printing.tables import Options, Section, draw
-from backstay.kube.printing.tabs import aligned, one_line
-from backstay.kube.printing.yaml_text import yaml_of
+from backstay.kube.history.revisions import authors
+from backstay.kube.printers.ages import age, duration_text
+from backstay.kube.printers.columns import Context
+from backstay.kube.printers.custom_columns import draw_custom_columns, read_custom_columns
+from backstay.kube.printers.field_selectors import read_field_selector
+from backstay.kube.printers.json_text import json_of
+from backstay.kube.printers.jsonpath import read_template
+from backstay.kube.printers.kinds.custom import custom_columns
+from backstay.kube.printers.kinds.table import columns_of, in_order
+from backstay.kube.printers.label_selectors import read_label_selector
+from backstay.kube.printers.sort_by import sorting_key
+from backstay.kube.printers.tables import Options, Section, draw
+from backstay.kube.printers.tabwriter import aligned, one_line
+from backstay.kube.printers.yaml_text import yaml_of
 from backstay.kube.resources import BUILT_IN
-from backstay.kube.searching import for_field, for_jsonpath, for_label, for_text
-from backstay.kube.tracing.biography import authors
+from backstay.kube.search import for_field, for_jsonpath, for_label, for_text
 from tests.support.kubectl_output import cluster
 
 NOW = datetime(2026, 11, 25, tzinfo=UTC)

@@ -8,13 +8,13 @@ from typing import Any
 import pytest
 import yaml
 
-from backstay.kube.printing.columns import Context
-from backstay.kube.printing.custom_columns import draw_custom_columns, read_custom_columns
-from backstay.kube.printing.field_selectors import read_field_selector
-from backstay.kube.printing.kinds.custom import custom_columns
-from backstay.kube.printing.sorting import sorting_key
-from backstay.kube.printing.tables import Options, Section, draw
-from backstay.kube.printing.yaml_text import yaml_of
+from backstay.kube.printers.columns import Context
+from backstay.kube.printers.custom_columns import draw_custom_columns, read_custom_columns
+from backstay.kube.printers.field_selectors import read_field_selector
+from backstay.kube.printers.kinds.custom import custom_columns
+from backstay.kube.printers.sort_by import sorting_key
+from backstay.kube.printers.tables import Options, Section, draw
+from backstay.kube.printers.yaml_text import yaml_of
 
 NOW = Context(datetime(2026, 1, 1, tzinfo=UTC))
 

@@ -13,7 +13,7 @@ import yaml
 from backstay.formats.mvcc import KeyValue
 from backstay.formats.protowire import bytes_field
 from backstay.kube.compare.fields import FieldChange
-from backstay.kube.compare.shown import hidden_field
+from backstay.kube.compare.redaction import hidden_field
 from backstay.kube.decode import ObjectDecoder
 from backstay.kube.keys import Layout
 from backstay.kube.redaction import REDACTED, redact, redacted

@@ -7,15 +7,15 @@ from typing import Any
 
 import pytest
 
-from backstay.kube.exporting import ExportContext
-from backstay.kube.exporting.references import needs, uses
-from backstay.kube.restoring.bodies import managers, missing_parts, replacement
-from backstay.kube.restoring.judging import judge
-from backstay.kube.restoring.order import rank
-from backstay.kube.restoring.running import carry_out
-from backstay.kube.restoring.steps import Action, Plan, Step
-from backstay.kube.restoring.volumes import Fate, Volumes, freeing
-from backstay.kube.restoring.writing import NotYet, Refused
+from backstay.kube.export import ExportContext
+from backstay.kube.export.references import needs, uses
+from backstay.kube.restore.conflicts import judge
+from backstay.kube.restore.executor import carry_out
+from backstay.kube.restore.object_writer import NotYet, Refused
+from backstay.kube.restore.order import rank
+from backstay.kube.restore.request_bodies import managers, missing_parts, replacement
+from backstay.kube.restore.steps import Action, Plan, Step
+from backstay.kube.restore.volumes import Fate, Volumes, freeing
 from backstay.kube.values import Identity
 
 Json = dict[str, Any]

@@ -7,11 +7,11 @@ from typing import Any
 
 from backstay.formats.mvcc import KeyValue
 from backstay.kube.decode import ObjectDecoder
+from backstay.kube.history.trace import Step, Story, is_ready
 from backstay.kube.keys import Layout
 from backstay.kube.release import Release
-from backstay.kube.tracing.story import Step, Story, is_ready
 from backstay.kube.values import Identity, KubernetesObject
-from backstay.values import Revision
+from backstay.text.values import Revision
 
 DECODE = ObjectDecoder(Layout(), Release(1, 37)).decode
 WEB = Identity("", "", "pods", "Pod", "shop", "web")

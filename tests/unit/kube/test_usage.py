@@ -11,7 +11,7 @@ from backstay.formats import mvcc
 from backstay.kube.objects import Settings, open_objects
 from backstay.kube.objects.usage import Share, usage_of
 from backstay.sources import Selection, open_direct
-from backstay.values import Revision
+from backstay.text.values import Revision
 from tests.support import golden
 
 

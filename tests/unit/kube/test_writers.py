@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from backstay.cli.main import run
-from backstay.kube.printing.objects import without_managed_fields
-from backstay.kube.printing.yaml_text import yaml_of
-from backstay.kube.tracing.writers import line_writers
+from backstay.cli.app import run
+from backstay.kube.history.managed_fields import line_writers
+from backstay.kube.printers.objects import without_managed_fields
+from backstay.kube.printers.yaml_text import yaml_of
 from tests.support.past_cluster import snapshot
 
 OBJECT = {

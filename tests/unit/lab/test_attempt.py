@@ -10,8 +10,8 @@ import pytest
 from backstay.errors import BackstayError
 from backstay.lab.cluster import supervisor
 from backstay.lab.cluster.settings import make_settings
-from backstay.lab.notes.attempt import Attempt, read_attempt, read_beat, write_attempt
-from backstay.lab.notes.place import LabDirectory, LabsDirectory
+from backstay.lab.state.attempt import Attempt, read_attempt, read_beat, write_attempt
+from backstay.lab.state.directories import LabDirectory, LabsDirectory
 
 
 @pytest.fixture

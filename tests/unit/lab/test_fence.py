@@ -11,14 +11,14 @@ from pathlib import Path
 
 import pytest
 
-from backstay.children import python_command
 from backstay.errors import BackstayError
 from backstay.lab.cluster.settings import make_settings
-from backstay.lab.isolation import marks
-from backstay.lab.lab import load
-from backstay.lab.notes.place import LabDirectory, LabsDirectory
-from backstay.lab.practice import refuse_machine
+from backstay.lab.definition import load
+from backstay.lab.isolation import process_marks
+from backstay.lab.lifecycle import refuse_machine
 from backstay.lab.shell import real_etcd, shell_environment, write_shell
+from backstay.lab.state.directories import LabDirectory, LabsDirectory
+from backstay.runtime.child_processes import python_command
 
 OWN = {
     "KUBECONFIG": "~/.kube/config",
@@ -125,11 +125,13 @@ def test_a_control_plane_is_refused_and_so_is_root(tmp_path: Path, monkeypatch: 
 def test_only_marked_processes_are_killed() -> None:
     idle = [sys.executable, "-I", "-S", "-c", "import signal; signal.pause()"]
     with (
-        subprocess.Popen(idle, env={marks.PROCESS: "one"}) as own,
-        subprocess.Popen(idle, env={marks.PROCESS: "another"}) as foreign,
+        subprocess.Popen(idle, env={process_marks.PROCESS: "one"}) as own,
+        subprocess.Popen(idle, env={process_marks.PROCESS: "another"}) as foreign,
     ):
-        assert own.pid in set(marks.marked("one")) or own.poll() is None
-        ended = subprocess.run(python_command(marks.__name__, "one"), stdin=subprocess.DEVNULL, timeout=30, check=True)
+        assert own.pid in set(process_marks.marked("one")) or own.poll() is None
+        ended = subprocess.run(
+            python_command(process_marks.__name__, "one"), stdin=subprocess.DEVNULL, timeout=30, check=True
+        )
         assert ended.returncode == 0
         assert own.wait(10) != 0
         assert foreign.poll() is None

@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 from backstay.policy.retention import decide as reasons
 from backstay.policy.retention.decide import Decision, Kept, decide, fading_points
 from backstay.policy.retention.guards import Guard, Reach, guards_of, refusing
-from backstay.policy.retention.locks import lock_until
+from backstay.policy.retention.lock_expiry import lock_until
 from backstay.policy.retention.periods import Period
 from backstay.policy.retention.points import Point, corrected_times, families
 from backstay.policy.retention.policy import DAY, DEFAULT, Policy, Rule

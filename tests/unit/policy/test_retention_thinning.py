@@ -7,7 +7,7 @@ import itertools
 from hypothesis import given
 from hypothesis import strategies as st
 
-from backstay.policy.retention.thinning import Chain, merges
+from backstay.policy.retention.merge_candidates import Chain, merges
 
 
 @st.composite

@@ -8,12 +8,12 @@ from datetime import timedelta
 import pytest
 
 from backstay import errors
-from backstay.crypto.signing import SigningKey
+from backstay.crypto.signatures import SigningKey
 from backstay.errors import BackstayError
-from backstay.repository import names
+from backstay.repository import object_names
 from backstay.repository.archive.moments import open_chosen
-from backstay.repository.points.choosing import choose
-from backstay.repository.points.continuing import BaseRule
+from backstay.repository.points.incremental import BaseRule
+from backstay.repository.points.selection import choose
 from backstay.repository.records import StoredRecord
 from tests.support.archiving import BatchWriter
 from tests.support.backing_up import BEGIN, Cluster, SampleRepository, small_history
@@ -191,7 +191,7 @@ def test_nothing_behind_a_missing_batch_is_restored_and_the_error_names_it(repo:
         with pytest.raises(BackstayError) as raised:
             read(repo, str(revision))
         assert raised.value.kind is errors.POINT_NOT_FOUND
-        assert names.run_sha256(writing.names[1]) in str(raised.value)
+        assert object_names.run_sha256(writing.names[1]) in str(raised.value)
         assert "backstay backup" in raised.value.next_step
 
 

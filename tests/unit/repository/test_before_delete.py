@@ -13,7 +13,7 @@ from backstay.formats import protowire
 from backstay.formats.deletion_timestamp import is_terminating
 from backstay.formats.mvcc import KeyValue
 from backstay.repository.archive.timeline import State
-from backstay.repository.points.choosing import choose, choose_point
+from backstay.repository.points.selection import choose, choose_point
 from tests.support.archiving import BatchWriter
 from tests.support.backing_up import Cluster, SampleRepository
 from tests.support.sampling import few

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
-from backstay.crypto import signing
-from backstay.repository.lineage import checked
+from backstay.crypto import signatures
+from backstay.repository.lineage import signature_cache
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.repository import Repository
 from tests.support.backing_up import SampleRepository, small_history
@@ -16,7 +16,7 @@ from tests.support.backing_up import SampleRepository, small_history
 
 @pytest.fixture
 def repo(monkeypatch: pytest.MonkeyPatch) -> SampleRepository:
-    monkeypatch.setattr(checked, "_WORTH_SAVING", 1)
+    monkeypatch.setattr(signature_cache, "_WORTH_SAVING", 1)
     repo, cluster = SampleRepository(), small_history()
     for number in range(4):
         cluster.put(b"a", b"%d" % number)
@@ -37,7 +37,7 @@ def test_each_signature_is_checked_once(
     wanted = read_catalogue(first).points
     first.checked.save(path)
     repository = opened(repo, path)
-    monkeypatch.setattr(signing, "_signature_in", lambda *_: pytest.fail("a signature was checked again"))
+    monkeypatch.setattr(signatures, "_signature_in", lambda *_: pytest.fail("a signature was checked again"))
     assert read_catalogue(repository).points == wanted
     assert [each.writer for each in read_catalogue(repository).points] == [each.writer for each in wanted]
 

@@ -10,7 +10,7 @@ import pytest
 from backstay import errors
 from backstay.errors import BackstayError
 from backstay.repository.notes.tags import put_tag
-from backstay.repository.points.choosing import choose, choose_point
+from backstay.repository.points.selection import choose, choose_point
 from tests.support.backing_up import BEGIN, Cluster, SampleRepository
 
 

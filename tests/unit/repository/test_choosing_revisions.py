@@ -10,7 +10,7 @@ import pytest
 from backstay import errors
 from backstay.errors import BackstayError
 from backstay.repository.archive.timeline import State
-from backstay.repository.points.choosing import choose
+from backstay.repository.points.selection import choose
 from tests.support.backing_up import BEGIN, Cluster, SampleRepository
 
 

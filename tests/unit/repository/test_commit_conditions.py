@@ -8,10 +8,10 @@ from dataclasses import replace
 import pytest
 
 from backstay import errors
-from backstay.blobs.contract import Blob, Chunks
-from backstay.crypto.sealing import EpochKey
+from backstay.blobs.interface import Blob, Chunks
+from backstay.crypto.object_encryption import EpochKey
 from backstay.errors import BackstayError
-from backstay.repository import names
+from backstay.repository import object_names
 from backstay.repository.lineage.commit import (
     OvertakenError,
     _require_followed,
@@ -60,7 +60,7 @@ def test_two_processes_of_a_host_that_begin_a_day_together_refer_to_the_same_slo
     """Agent and archive create the key slots of a day at the same time, and only one of them succeeds."""
     assert repo.epoch is not None
     repository = repo.repository(readable=False)
-    for slot in repository.store.list(names.KEYS):
+    for slot in repository.store.list(object_names.KEYS):
         repository.store.delete(slot.name)
     monkeypatch.setattr(repository.store, "list", lambda prefix: [])  # each has looked before the other wrote
     assert put_slots(repository, repo.epoch) == put_slots(repository, repo.epoch)
@@ -152,7 +152,7 @@ def test_without_any_key_service_there_is_no_backup(monkeypatch: pytest.MonkeyPa
     with pytest.raises(BackstayError) as raised:
         repo.back_up(cluster)
     assert raised.value.kind is errors.KEY_SERVICE_FAILED
-    assert not list(repo.store.list(names.MANIFESTS))
+    assert not list(repo.store.list(object_names.MANIFESTS))
 
 
 def test_one_key_service_that_does_not_answer_is_left_out_until_the_next_backup(
@@ -169,9 +169,9 @@ def test_one_key_service_that_does_not_answer_is_left_out_until_the_next_backup(
     cluster.put(b"a", b"1")
     with monkeypatch.context() as away:
         away.setattr(Repository, "wrap", wrap_for_one)
-        only = names.slot(repo.epoch.id, first.id, first.type)
+        only = object_names.slot(repo.epoch.id, first.id, first.type)
         assert [slot.name for slot in repo.back_up(cluster).manifest.slots] == [only]
-        assert [blob.name for blob in repo.store.list(names.KEYS)] == [only]
+        assert [blob.name for blob in repo.store.list(object_names.KEYS)] == [only]
     assert len(repo.back_up(cluster).manifest.slots) == 2
 
 

@@ -8,20 +8,20 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
-from backstay.crypto.sealing import ObjectClass
+from backstay.crypto.object_encryption import ObjectClass
 from backstay.errors import BackstayError
-from backstay.jobs.points.restore import plan_restore
-from backstay.jobs.points.verify import verify
-from backstay.jobs.retention.apply import commit_change, undelete
-from backstay.jobs.retention.sweep import sweep
 from backstay.policy.retention.policy import Policy, Rule
 from backstay.repository.lineage.catalogue import facts_of, read_catalogue
-from backstay.repository.lineage.changes import Sweep
+from backstay.repository.lineage.maintenance_changes import Sweep
 from backstay.repository.lineage.manifest import Manifest
-from backstay.repository.points.choosing import choose
-from backstay.repository.points.view import PointView
+from backstay.repository.points.key_reader import PointView
+from backstay.repository.points.selection import choose
 from backstay.repository.retention.holds import put_hold
 from backstay.repository.retention.pins import pinned
+from backstay.restore.restore import plan_restore
+from backstay.restore.verify import verify
+from backstay.retention.mark import commit_change, undelete
+from backstay.retention.sweep import sweep
 from backstay.snapshot.verify import Level
 from backstay.telemetry import SilentProgress
 from tests.support.backing_up import Cluster

@@ -11,19 +11,19 @@ from typing import Any
 import pytest
 
 from backstay import errors
-from backstay.crypto.sealing import HEADER_SIZE, EpochKey, ObjectClass, decode_header
+from backstay.crypto.object_encryption import HEADER_SIZE, EpochKey, ObjectClass, decode_header
 from backstay.errors import BackstayError
-from backstay.jobs.retention.judging import stored_runs
-from backstay.repository import names
+from backstay.repository import object_names
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.lineage.commit import ATTEMPTS
 from backstay.repository.lineage.point_states import MergedRow, as_stored, replaced_by, rows_of, without_history
-from backstay.repository.points.reading import PointReader
+from backstay.repository.points.reader import PointReader
 from backstay.repository.records import StoredRecord
 from backstay.repository.repository import Repository, new_epoch
 from backstay.repository.run.reader import WINDOW_BYTES, RunReader
 from backstay.repository.trust.documents import TrustedRecipient
-from backstay.values import Revision
+from backstay.retention.policy_check import stored_runs
+from backstay.text.values import Revision
 from tests.support.backing_up import Cluster, SampleRepository, small_history
 from tests.support.overtaking import OvertakingStore
 from tests.support.retaining import MaintainedRepository
@@ -212,7 +212,7 @@ def test_a_point_names_the_slots_that_open_each_of_its_runs(tmp_path: Path) -> N
     headers = [decode_header(b"".join(repo.store.get(run.name, length=HEADER_SIZE)), "it") for run in point.runs]
     epochs = {header.epoch for header in headers}
     assert len(epochs) == 2
-    assert {names.slot_epoch(slot.name) for slot in point.slots} == epochs
+    assert {object_names.slot_epoch(slot.name) for slot in point.slots} == epochs
 
 
 def test_a_recipient_of_a_newer_release_ends_a_backup_and_is_not_left_out(monkeypatch: pytest.MonkeyPatch) -> None:

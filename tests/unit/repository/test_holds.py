@@ -8,10 +8,10 @@ from datetime import datetime, timedelta
 import pytest
 
 from backstay import errors
-from backstay.crypto.signing import SigningKey
+from backstay.crypto.signatures import SigningKey
 from backstay.errors import BackstayError
 from backstay.repository.retention.holds import PREFIX, Hold, put_hold, read_holds, release_hold
-from backstay.repository.trust.changing import put_trust
+from backstay.repository.trust.update import put_trust
 from tests.support.backing_up import BEGIN, SampleRepository, small_history
 
 DAY = timedelta(days=1)

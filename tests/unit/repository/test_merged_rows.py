@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import pytest
 
-from backstay.crypto.sealing import ObjectClass
-from backstay.repository.lineage.changes import Row
+from backstay.crypto.object_encryption import ObjectClass
+from backstay.repository.lineage.maintenance_changes import Row
 from backstay.repository.lineage.manifest import BACKUP, Manifest, RunReference
 from backstay.repository.lineage.point_states import MergedRow, as_stored, replaced_by, resolve, rows_by_first_run
 from tests.support.backing_up import BEGIN

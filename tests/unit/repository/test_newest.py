@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from backstay.clock import SystemClock
-from backstay.repository import names
+from backstay.repository import object_names
 from backstay.repository.lineage import newest
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.lineage.newest import read_newest
 from backstay.repository.points.candidates import read_candidates
-from backstay.repository.points.choosing import choose
+from backstay.repository.points.selection import choose
 from backstay.repository.repository import open_repository
+from backstay.runtime.clock import SystemClock
 from tests.support.backing_up import Cluster, SampleRepository
 from tests.support.memory_store import MemoryStore
 from tests.support.metered_store import MeteredStore
@@ -67,6 +67,6 @@ def test_damage_of_a_manifest_that_is_read_leaves_the_decision_to_the_whole_cata
 def test_a_missing_manifest_is_noticed_although_it_is_not_read() -> None:
     repo = with_backups(2 * MOST)
     lineage = repo.catalogue().points[0].lineage
-    repo.store.delete(names.manifest(lineage, 2))
+    repo.store.delete(object_names.manifest(lineage, 2))
     assert read_newest(repo.repository(), "") is None
     assert read_candidates(repo.repository(), "latest", "").damage

@@ -8,15 +8,15 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
-from backstay.blobs.contract import Content
+from backstay.blobs.interface import Content
 from backstay.blobs.wrappers.read_only import ReadOnlyStore
 from backstay.errors import BackstayError
-from backstay.jobs.retention.sweep import sweep
-from backstay.repository.points.continuing import BaseRule
-from backstay.repository.points.reading import PointReader
+from backstay.repository.points.incremental import BaseRule
+from backstay.repository.points.reader import PointReader
 from backstay.repository.repository import new_epoch
-from backstay.repository.retention.lease import TTL, break_lease, lease_state, maintaining
+from backstay.repository.retention.maintenance_lock import TTL, break_lease, lease_state, maintaining
 from backstay.repository.retention.pins import RENEWED_AFTER, Pin, pinned, pinned_points, remove_stale_pins
+from backstay.retention.sweep import sweep
 from tests.support.backing_up import SetClock, entropy_of, small_history
 from tests.support.memory_store import MemoryStore
 from tests.support.retaining import MaintainedRepository

@@ -11,21 +11,21 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
-from backstay.crypto.signing import SigningKey
+from backstay.agent.repository_destination import RepositoryCopy, Tools
+from backstay.backup.host_state import WriterState
+from backstay.crypto.signatures import SigningKey
 from backstay.durable import LocalDisk
 from backstay.errors import BackstayError
-from backstay.jobs.automation.repository_copy import RepositoryCopy, Tools
-from backstay.jobs.backup.state import WriterState
-from backstay.jobs.retention.sweep import sweep
-from backstay.policy.copies import CopyStorage
 from backstay.policy.retention.policy import Policy, Rule
-from backstay.repository import names
+from backstay.policy.three_two_one import CopyStorage
+from backstay.repository import object_names
 from backstay.repository.lineage.catalogue import read_catalogue
-from backstay.repository.points.continuing import BaseRule
+from backstay.repository.points.incremental import BaseRule
 from backstay.repository.repository import Repository
 from backstay.repository.retention.holds import put_hold, read_holds, release_hold
-from backstay.repository.trust.changing import put_trust, with_maintainers
 from backstay.repository.trust.documents import TrustedWriter
+from backstay.repository.trust.update import put_trust, with_maintainers
+from backstay.retention.sweep import sweep
 from backstay.telemetry import SilentProgress
 from tests.support.backing_up import Cluster, small_history
 from tests.support.forging import FORGERIES, Forger
@@ -59,7 +59,7 @@ def test_a_document_with_roles_has_a_format_of_its_own_and_one_without_them_stay
     repo: MaintainedRepository,
 ) -> None:
     def document(number: int) -> dict[str, object]:
-        fields: dict[str, object] = json.loads(b"".join(repo.store.get(names.trust(number))).split(b"\n")[0])
+        fields: dict[str, object] = json.loads(b"".join(repo.store.get(object_names.trust(number))).split(b"\n")[0])
         return fields
 
     assert [document(number)["format"] for number in (1, 2)] == [1, 2]

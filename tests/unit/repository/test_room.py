@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from backstay import errors
-from backstay.blobs.contract import Content, pieces
+from backstay.blobs.interface import Content, pieces
 from backstay.errors import BackstayError
-from backstay.repository.retention.room import PIECE_BYTES, PIECES, keep_room, with_room
+from backstay.repository.retention.reserved_space import PIECE_BYTES, PIECES, keep_room, with_room
 from tests.support.backing_up import Cluster
 from tests.support.memory_store import MemoryStore
 from tests.support.retaining import GRACE, MaintainedRepository

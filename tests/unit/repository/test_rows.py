@@ -13,7 +13,7 @@ from backstay import errors
 from backstay.errors import BackstayError
 from backstay.formats.mvcc import KeyValue, Record, RevisionKey, encode_record
 from backstay.repository.compression import LARGEST_CONTENT
-from backstay.repository.points import writing
+from backstay.repository.points import writer
 from backstay.repository.records import BucketElement, StoredRecord, digest_of, record_digest, record_of
 from backstay.repository.run.rows import decode_entries, decode_rows, encode_entries, encode_rows
 from tests.support.backing_up import Cluster, SampleRepository
@@ -122,7 +122,7 @@ def test_a_value_that_no_reader_would_take_is_refused_before_there_is_a_point(tm
 
 
 def test_more_vanished_keys_than_a_run_can_name_make_a_base(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(writing, "_MOST_VANISHED", 2)
+    monkeypatch.setattr(writer, "_MOST_VANISHED", 2)
     repo, cluster = SampleRepository(), Cluster()
     for each in (b"a", b"b", b"c", b"d"):
         cluster.put(each, b"1")

@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 
 from backstay import errors
-from backstay.crypto.signing import SigningKey
+from backstay.crypto.signatures import SigningKey
 from backstay.errors import BackstayError
 from backstay.repository.notes.tags import put_tag, read_tags, require_tag
-from backstay.repository.points.choosing import choose
+from backstay.repository.points.selection import choose
 from tests.support.backing_up import Cluster, SampleRepository
 
 

@@ -8,15 +8,15 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
-from backstay.crypto.signing import SigningKey
-from backstay.jobs.copy.run import copy_repository
-from backstay.jobs.retention.sweep import sweep
+from backstay.copy.transfer import copy_repository
+from backstay.crypto.signatures import SigningKey
 from backstay.repository.archive.spans import archived_spans, gap_ends
 from backstay.repository.archive.timeline import Timeline
-from backstay.repository.points.choosing import choose, choose_newest
-from backstay.repository.trust.changing import plan_revocation, put_trust
+from backstay.repository.points.selection import choose, choose_newest
 from backstay.repository.trust.documents import TrustedWriter
 from backstay.repository.trust.revocation import archive_loss, put_revocation
+from backstay.repository.trust.update import plan_revocation, put_trust
+from backstay.retention.sweep import sweep
 from backstay.telemetry import SilentProgress
 from tests.support.archiving import BatchWriter
 from tests.support.backing_up import BEGIN, Cluster, SampleRepository, small_history

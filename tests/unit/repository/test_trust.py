@@ -11,16 +11,16 @@ from typing import Any
 import pytest
 
 from backstay import errors
-from backstay.crypto.signing import SigningKey
-from backstay.crypto.slots import PassphraseRule, identity_of
+from backstay.agent.repository_state import read_heads
+from backstay.crypto.key_slots import PassphraseRule, identity_of
+from backstay.crypto.signatures import SigningKey
 from backstay.errors import BackstayError
-from backstay.jobs.automation.copy_state import read_heads
-from backstay.repository import names
+from backstay.repository import object_names
 from backstay.repository.description import Encryption
 from backstay.repository.lineage.catalogue import facts_of, read_catalogue
 from backstay.repository.repository import Founding, create, open_repository
 from backstay.repository.trust.documents import TrustedRecipient, TrustedWriter
-from backstay.repository.trust.rewrapping import plan_rewrap
+from backstay.repository.trust.rewrap import plan_rewrap
 from tests.support.backing_up import BEGIN, SampleRepository, entropy_of, small_history
 from tests.support.memory_store import MemoryStore
 from tests.support.signed_documents import resigned, with_trust
@@ -43,7 +43,7 @@ def test_an_object_under_number_zero_hides_no_point() -> None:
     """The numbers of a chain begin at 1."""
     repo, cluster = SampleRepository(), small_history()
     first = repo.back_up(cluster).manifest
-    repo.store.put(names.manifest(first.lineage, 0), b"whoever may create an object\n")
+    repo.store.put(object_names.manifest(first.lineage, 0), b"whoever may create an object\n")
     assert [each.sequence for each in repo.catalogue().points] == [1]
     assert repo.back_up(cluster).manifest.sequence == 2
 
@@ -64,11 +64,11 @@ def test_trust_that_is_not_signed_by_the_root_or_lacks_a_link_is_refused() -> No
     repo = SampleRepository()
     with_trust(repo, lambda trust: trust)
     open_repository(repo.store, ())
-    forged = resigned(repo, names.trust(2), SigningKey(bytes(32)), lambda fields: None)
+    forged = resigned(repo, object_names.trust(2), SigningKey(bytes(32)), lambda fields: None)
     assert kind_of(lambda: open_repository(forged, ())) is errors.SIGNATURE_WRONG
-    relinked = resigned(repo, names.trust(2), repo.root, lambda fields: fields.update(previous="0" * 64))
+    relinked = resigned(repo, object_names.trust(2), repo.root, lambda fields: fields.update(previous="0" * 64))
     assert kind_of(lambda: open_repository(relinked, ())) is errors.CHAIN_BROKEN
-    repo.store.delete(names.trust(1))
+    repo.store.delete(object_names.trust(1))
     assert kind_of(lambda: open_repository(repo.store, ())) is errors.CHAIN_BROKEN
 
 
@@ -83,7 +83,7 @@ def test_trust_that_is_not_signed_by_the_root_or_lacks_a_link_is_refused() -> No
 )
 def test_a_newer_repository_is_refused_and_says_what_is_newer(change: Callable[[dict[str, Any]], None]) -> None:
     repo = SampleRepository()
-    store = resigned(repo, names.DESCRIPTION, repo.root, change)
+    store = resigned(repo, object_names.DESCRIPTION, repo.root, change)
     with pytest.raises(BackstayError) as raised:
         open_repository(store, ())
     assert raised.value.kind is errors.REPOSITORY_NEWER
@@ -206,7 +206,7 @@ def test_a_missing_trust_document_is_a_rollback_also_for_a_new_host() -> None:
         lambda trust: replace(trust, writers=(trust.writers[0], replace(trust.writers[1], revoked={}))),
     )
     repo.back_up(cluster)
-    rolled_back = without(repo, names.trust(3))
+    rolled_back = without(repo, object_names.trust(3))
     repository = open_repository(rolled_back, ())
     assert repository.trust.writers[1].revoked is None
     assert kind_of(lambda: read_catalogue(repository).require_sound()) is errors.REPOSITORY_ROLLED_BACK

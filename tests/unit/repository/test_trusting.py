@@ -8,16 +8,16 @@ from typing import Any
 import pytest
 
 from backstay import errors
-from backstay.blobs.contract import BlobStore
-from backstay.crypto.signing import SigningKey
-from backstay.crypto.slots import identity_of
+from backstay.blobs.interface import BlobStore
+from backstay.crypto.key_slots import identity_of
+from backstay.crypto.signatures import SigningKey
 from backstay.errors import BackstayError
-from backstay.jobs.points.verify import verify
 from backstay.repository.lineage.catalogue import facts_of, read_catalogue
 from backstay.repository.repository import Repository, new_epoch, open_repository
-from backstay.repository.trust.changing import plan_revocation, put_trust
 from backstay.repository.trust.documents import TrustedRecipient, TrustedWriter
-from backstay.repository.trust.rewrapping import epochs, plan_rewrap, rewrap, slot_names
+from backstay.repository.trust.rewrap import epochs, plan_rewrap, rewrap, slot_names
+from backstay.repository.trust.update import plan_revocation, put_trust
+from backstay.restore.verify import verify
 from backstay.snapshot.verify import Level
 from backstay.telemetry import SilentProgress
 from tests.support.backing_up import SampleRepository, small_history

@@ -11,7 +11,7 @@ from backstay.server.calls.contract import Call, Reply
 from backstay.server.calls.methods import Op
 
 if TYPE_CHECKING:
-    from backstay.native import extension
+    from backstay.runtime.native import extension
 
 Answers = Callable[[list[Call]], tuple[list[Reply], Sequence[bytes]]]
 

@@ -14,10 +14,10 @@ from backstay.formats.membership import Member
 from backstay.server.calls.contract import Call, CallId, Conn, Peer, Reply, Status, StreamId, Token
 from backstay.server.calls.methods import Op
 from backstay.server.handler import ServedMember, Sizes, StoreHandler
-from backstay.server.handler.hosting import Snapshot
+from backstay.server.handler.host_interface import Snapshot
 from backstay.store.engine import Engine, EngineOptions
 from backstay.store.tokens import SimpleTokens
-from backstay.values import ClusterId, MemberId
+from backstay.text.values import ClusterId, MemberId
 from tests.unit.store.building import empty
 from tests.unit.store.engine.engines import HandClock, PlainHashes
 

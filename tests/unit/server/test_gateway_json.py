@@ -14,10 +14,10 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from backstay.etcd.pb import rpc_pb2 as rpc
-from backstay.server.http.gateway import json_scan, mapping
+from backstay.server.http.gateway import json_scan, protojson
 from backstay.server.http.gateway.gateway import JsonStream
 from backstay.server.http.gateway.json_scan import DEPTH_LIMIT, EndOfInput, JsonError, JsonType, Node, scan
-from backstay.server.http.gateway.mapping import MappingError
+from backstay.server.http.gateway.protojson import MappingError
 
 VALUES = st.recursive(
     st.none() | st.booleans() | st.integers() | st.floats(allow_nan=False, allow_infinity=False) | st.text(),
@@ -121,9 +121,9 @@ ALARMS = st.builds(
 
 @given(st.one_of(RANGES, USERS, ALARMS), st.booleans())
 def test_a_message_comes_back_from_its_json(message: Any, compact: bool) -> None:
-    written = mapping.encode_compact(message) if compact else mapping.encode(message)
+    written = protojson.encode_compact(message) if compact else protojson.encode(message)
     read = type(message)()
-    mapping.decode(written.encode(), read)
+    protojson.decode(written.encode(), read)
     assert read == message
     theirs = json_format.MessageToDict(message, preserving_proto_field_name=True)
     assert json.loads(written) == theirs
@@ -132,12 +132,12 @@ def test_a_message_comes_back_from_its_json(message: Any, compact: bool) -> None
 @given(st.binary(max_size=30), st.booleans(), st.booleans())
 def test_bytes_are_read_from_every_base64(data: bytes, for_urls: bool, padded: bool) -> None:
     text = (base64.urlsafe_b64encode if for_urls else base64.b64encode)(data).decode()
-    assert mapping.from_base64(text if padded else text.rstrip("=")) == data
+    assert protojson.from_base64(text if padded else text.rstrip("=")) == data
 
 
 @pytest.mark.parametrize("text", ["A", "!!!!", "A===", "AAAA=", "-+AA", "AA=A", "é"])
 def test_invalid_base64_gives_none(text: str) -> None:
-    assert mapping.from_base64(text) is None
+    assert protojson.from_base64(text) is None
 
 
 @pytest.mark.parametrize(
@@ -156,7 +156,7 @@ def test_invalid_base64_gives_none(text: str) -> None:
 )
 def test_an_integer_is_taken_however_it_is_written(written: str, limit: int) -> None:
     request = rpc.RangeRequest()
-    mapping.decode(f'{{"limit":{written}}}'.encode(), request)
+    protojson.decode(f'{{"limit":{written}}}'.encode(), request)
     assert request.limit == limit
 
 
@@ -165,11 +165,11 @@ def test_an_integer_is_taken_however_it_is_written(written: str, limit: int) -> 
 )
 def test_an_invalid_integer_is_refused_with_its_position(written: str) -> None:
     with pytest.raises(MappingError, match=r"\(line 1:10\): invalid value for int64 field limit: "):
-        mapping.decode(f'{{"limit":{written}}}'.encode(), rpc.RangeRequest())
+        protojson.decode(f'{{"limit":{written}}}'.encode(), rpc.RangeRequest())
 
 
 def test_a_number_of_a_million_digits_takes_no_time() -> None:
     digits = "9" * 1_000_000
     for written in (digits, f"0.{digits}", f"1e{digits[:100]}"):
         with pytest.raises(MappingError):
-            mapping.decode(f'{{"limit":{written}}}'.encode(), rpc.RangeRequest())
+            protojson.decode(f'{{"limit":{written}}}'.encode(), rpc.RangeRequest())

@@ -13,9 +13,9 @@ from backstay.formats.protowire import bytes_field
 from backstay.formats.requests import decode_request, encode_request
 from backstay.server.calls.contract import COUNT_ONLY, KEYS_ONLY, PREV_KV, SORT_ORDER_SHIFT, SORT_TARGET_SHIFT, CallId
 from backstay.server.calls.methods import Op
-from backstay.server.handler.decoding import request_of
-from backstay.server.handler.encoding import range_response
-from backstay.store.answers import RangeAnswer
+from backstay.server.handler.request_decoder import request_of
+from backstay.server.handler.response_encoder import range_response
+from backstay.store.responses import RangeAnswer
 from tests.unit.server.served import CLUSTER, CONN, MEMBER, TERM, HandlerWithStore, grant_everything_to_root
 
 

@@ -11,8 +11,8 @@ from backstay.formats import requests, schema
 from backstay.formats.requests import decode_request
 from backstay.server.calls.contract import CallId, Conn, Peer, StreamId
 from backstay.server.calls.methods import Op
-from backstay.server.running.passwords import BcryptHashes
-from backstay.values import LeaseId
+from backstay.server.runner.bcrypt_passwords import BcryptHashes
+from backstay.text.values import LeaseId
 from tests.unit.server.served import CONN, MEMBER, HandlerWithStore, grant_everything_to_root
 
 

@@ -11,9 +11,9 @@ from backstay.formats import requests
 from backstay.formats.requests import Request
 from backstay.server.calls.contract import StreamId
 from backstay.server.calls.methods import Op
-from backstay.server.handler.decoding import request_of
+from backstay.server.handler.request_decoder import request_of
 from backstay.store.apply import apply_request
-from backstay.store.ranges import key_range
+from backstay.store.key_ranges import key_range
 from tests.unit.server.served import CONN, MEMBER, TERM, HandlerWithStore, grant_everything_to_root, log_in
 
 SLOW = 64 << 20

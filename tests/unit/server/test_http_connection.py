@@ -9,7 +9,7 @@ import pytest
 
 from backstay.server.calls.contract import Conn
 from backstay.server.http.connection import UNWANTED_BYTES, HttpConnection, Serve
-from backstay.server.http.exchange import TEXT, Exchange, Response
+from backstay.server.http.messages import TEXT, Exchange, Response
 
 HEAD = "POST /nothing HTTP/1.1\r\nHost: here\r\nContent-Length: {}\r\n\r\n"
 

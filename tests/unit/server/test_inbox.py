@@ -15,8 +15,8 @@ from backstay.server.calls.contract import Call, CallId, Peer, Reply, StreamId
 from backstay.server.calls.inbox import LIST_LIMIT, Inbox
 from backstay.server.calls.methods import Op
 from backstay.server.calls.options import InboxLimits
-from backstay.server.calls.statuses import SERVER_STOPPED, TOO_MANY_REQUESTS
-from backstay.store.refusals import COMPACTED, Refused
+from backstay.server.calls.status_codes import SERVER_STOPPED, TOO_MANY_REQUESTS
+from backstay.store.request_errors import COMPACTED, Refused
 from tests.unit.server.inboxing import HeldJournal, QuickJournal, RecordingHandler
 
 SECONDS = 10.0

@@ -5,8 +5,8 @@ from __future__ import annotations
 import socket
 from pathlib import Path
 
-from backstay.server.listening.listeners import Listener
-from backstay.server.listening.ports import SocketFile, bind
+from backstay.server.listeners.listener import Listener
+from backstay.server.listeners.sockets import SocketFile, bind
 
 
 def test_a_connection_sends_at_once() -> None:

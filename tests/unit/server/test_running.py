@@ -16,9 +16,9 @@ from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.formats import bbolt, schema
 from backstay.server.calls.contract import Call, CallId, Conn, Reply, StreamId
 from backstay.server.calls.methods import Op
-from backstay.server.running import checkpointing as checkpoints
-from backstay.server.running.compacting import PeriodicCompaction, RevisionCompaction
-from backstay.server.running.runner import (
+from backstay.server.runner import checkpoint_scheduler as checkpoints
+from backstay.server.runner.auto_compaction import PeriodicCompaction, RevisionCompaction
+from backstay.server.runner.runner import (
     NO_IDENTITY,
     RunnerTools,
     RunningOptions,
@@ -26,11 +26,11 @@ from backstay.server.running.runner import (
     open_runner,
     view_runner,
 )
-from backstay.store.durable.replay import open_base
+from backstay.store.durable.wal_replay import open_base
 from backstay.store.engine import EngineOptions
-from backstay.store.loading import load_state
-from backstay.store.refusals import Refused
-from backstay.values import Revision
+from backstay.store.loader import load_state
+from backstay.store.request_errors import Refused
+from backstay.text.values import Revision
 from tests.unit.server.served import NotingTransport
 from tests.unit.store.engine.engines import HandClock
 

@@ -13,14 +13,14 @@ from typing import Any
 import pytest
 
 from backstay import errors
-from backstay.cli.main import run
+from backstay.cli.app import run
 from backstay.errors import BackstayError
-from backstay.findings import Severity, worst
+from backstay.errors.findings import Severity, worst
 from backstay.formats import bbolt, hashkv, membership, schema, wal
 from backstay.formats.mvcc import KeyValue
 from backstay.formats.raft import EntryType, LogEntry
 from backstay.snapshot.opened import OpenedStore, open_directory
-from backstay.values import Revision
+from backstay.text.values import Revision
 from tests.support import golden
 from tests.support.ranges import range_at
 

@@ -13,7 +13,7 @@ from backstay import errors
 from backstay.errors import BackstayError
 from backstay.formats import hashkv, schema
 from backstay.snapshot.opened import OpenedStore, open_file
-from backstay.values import Revision
+from backstay.text.values import Revision
 from tests.support import golden
 
 

@@ -21,7 +21,7 @@ from backstay.errors import BackstayError
 from backstay.formats import schema
 from backstay.formats.bbolt import build
 from backstay.snapshot.opened import Unpacking, open_file, open_store
-from backstay.snapshot.opened.recognition import GPG, packing
+from backstay.snapshot.opened.file_type import GPG, packing
 from tests.corrupt import small_snapshot
 
 SNAPSHOT = small_snapshot.with_trailer(small_snapshot.content())

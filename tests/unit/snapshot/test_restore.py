@@ -16,7 +16,7 @@ import pytest
 from backstay import errors
 from backstay.durable import LocalDisk
 from backstay.errors import BackstayError, ErrorKind
-from backstay.findings import Finding, Severity
+from backstay.errors.findings import Finding, Severity
 from backstay.formats import bbolt, hashkv, mvcc, schema, wal
 from backstay.formats.raft_snapshot import decode_file, decode_v2_store
 from backstay.formats.wal import Segment, SnapshotRecord, read_log
@@ -32,10 +32,10 @@ from backstay.snapshot.restore import (
     open_source,
     restore,
 )
-from backstay.snapshot.restore.examine import _refuse_damaged, find_kubernetes_prefix
-from backstay.snapshot.restore.log import LOG_NAME, new_log
+from backstay.snapshot.restore.source_check import _refuse_damaged, find_kubernetes_prefix
+from backstay.snapshot.restore.wal import LOG_NAME, new_log
 from backstay.telemetry import SilentProgress
-from backstay.values import NO_COMPACTION, Revision
+from backstay.text.values import NO_COMPACTION, Revision
 from tests.support import golden
 from tests.support.backing_up import Cluster
 from tests.support.restoring import WITHOUT_BUMP, golden_snapshot, restore_all, restore_one
@@ -403,7 +403,7 @@ def test_long_damage_reports_list_the_first_findings_and_count_the_rest(tmp_path
 def test_a_disk_without_room_is_named_before_anything_is_written(
     source: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("backstay.durable.room.free_bytes", lambda _: 1000)
+    monkeypatch.setattr("backstay.durable.free_space.free_bytes", lambda _: 1000)
     with pytest.raises(BackstayError) as raised:
         restore_one(source, tmp_path / "new" / "data")
     assert raised.value.kind is errors.TARGET_FULL and not (tmp_path / "new").exists()

@@ -8,7 +8,7 @@ from backstay import errors
 from backstay.errors import BackstayError
 from backstay.snapshot.restore import check_advertised, new_cluster
 from backstay.snapshot.restore.members import check_names_for_directories
-from backstay.values import hex_id
+from backstay.text.values import hex_id
 
 THREE = "a=http://127.0.0.1:20031,b=http://127.0.0.1:20041,c=http://127.0.0.1:20051"
 

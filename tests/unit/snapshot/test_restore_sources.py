@@ -8,11 +8,11 @@ import pytest
 
 from backstay import errors
 from backstay.errors import BackstayError
-from backstay.findings import Finding, Severity
+from backstay.errors.findings import Finding, Severity
 from backstay.snapshot.hash import BackgroundDigest
 from backstay.snapshot.inspect import Trailer
 from backstay.snapshot.restore import SourceDigest, examine, open_source
-from backstay.snapshot.restore.examine import _refuse_damaged, data_directory_of
+from backstay.snapshot.restore.source_check import _refuse_damaged, data_directory_of
 from backstay.telemetry import SilentProgress
 from tests.support import golden
 from tests.support.backing_up import Cluster

@@ -8,20 +8,20 @@ from pathlib import Path
 import pytest
 
 from backstay.formats import bbolt, mvcc, schema, wal
-from backstay.formats.bbolt.remains import Hole
+from backstay.formats.bbolt.damaged_file import Hole
 from backstay.formats.mvcc import KeyValue, Record, RevisionKey
 from backstay.formats.raft import EntryType, HardState, LogEntry
 from backstay.formats.requests import Compare, CompareTarget, Operation, Put, Request, Txn, encode_request
-from backstay.formats.wal.remains import LogRemains
+from backstay.formats.wal.damaged_log import LogRemains
 from backstay.snapshot.opened import Unpacking
 from backstay.snapshot.salvage import examine, open_damaged
 from backstay.snapshot.salvage.log_revisions import without_compacted
+from backstay.snapshot.salvage.log_writes import Anchor, LoggedWrites
 from backstay.snapshot.salvage.missing import count
 from backstay.snapshot.salvage.overwritten import is_overwritten
 from backstay.snapshot.salvage.pages import Damaged, Item, Origin
-from backstay.snapshot.salvage.writes import Anchor, LoggedWrites
 from backstay.telemetry import SilentProgress
-from backstay.values import ClusterId, MemberId
+from backstay.text.values import ClusterId, MemberId
 from tests.unit.formats.logs import START, normal, segment
 
 PAGE = 4096

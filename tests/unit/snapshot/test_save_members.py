@@ -9,13 +9,13 @@ import pytest
 
 from backstay import errors
 from backstay.errors import BackstayError
+from backstay.errors.findings import Severity
 from backstay.etcd.messages.results import HashKV
-from backstay.findings import Severity
 from backstay.formats.bbolt import open_database
 from backstay.snapshot.inspect import inspect_database
 from backstay.snapshot.save import HashSource, SaveReport, Verdict, save
-from backstay.snapshot.save.members import answers_only_of
-from backstay.values import Revision
+from backstay.snapshot.save.hash_check import answers_only_of
+from backstay.text.values import Revision
 from tests.support.saving import OTHER_ID, SteppingClock, answering, content_of, source_of
 
 CONTENT = content_of("3.7.3")

@@ -7,13 +7,13 @@ from pathlib import Path
 
 import pytest
 
-from backstay.findings import Severity, worst
+from backstay.errors.findings import Severity, worst
 from backstay.formats import membership, mvcc, schema
 from backstay.formats.membership import ConfState, Member
 from backstay.formats.schema import Alarm, AlarmType
 from backstay.snapshot.opened import open_file
 from backstay.snapshot.verify import Level, Verification, verify
-from backstay.values import LeaseId, MemberId
+from backstay.text.values import LeaseId, MemberId
 from tests.corrupt.small_snapshot import with_trailer
 from tests.support import golden
 from tests.unit.formats.databases import build_bytes

@@ -13,8 +13,8 @@ from backstay.etcd.messages.results import Header, KeyValue, Permission, Permiss
 from backstay.sources import live_access
 from backstay.sources.live import LiveSource
 from backstay.sources.selection import Selection
-from backstay.store.ranges import RangeSet, key_range
-from backstay.values import ClusterId, LeaseId, MemberId, Revision
+from backstay.store.key_ranges import RangeSet, key_range
+from backstay.text.values import ClusterId, LeaseId, MemberId, Revision
 
 KEYS = (b"/other/secret", b"/payments/a", b"/payments/b", b"/search/a", b"/shop/a")
 ROLES = {

@@ -7,7 +7,7 @@ import pytest
 from backstay.formats import bbolt, mvcc, schema
 from backstay.formats.mvcc import KeyValue, Record, RevisionKey
 from backstay.sources import lookup
-from backstay.values import Revision
+from backstay.text.values import Revision
 
 
 def database(*records: Record) -> bbolt.Database:

@@ -11,12 +11,12 @@ import pytest
 from backstay import errors
 from backstay.errors import BackstayError
 from backstay.formats.mvcc import decode_key_value, decode_revision
-from backstay.repository.points import view
+from backstay.repository.points import key_reader
 from backstay.repository.retention.pins import explaining_sweeps
 from backstay.sources import Selection
 from backstay.sources.repository import RepositorySource, open_point
 from backstay.sources.source import NEWEST
-from backstay.values import Revision
+from backstay.text.values import Revision
 from tests.support.backing_up import Cluster, SampleRepository
 from tests.support.maintenance_events import StoreWithEvents, nothing, ready
 from tests.support.retaining import copied
@@ -137,7 +137,7 @@ def test_an_object_swept_during_a_read_is_not_reported_as_missing() -> None:
 def test_backups_that_share_runs_are_compared_as_if_both_were_read(
     seed: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(view, "_NEAR_FRAMES", -1)  # so that each key is a range of its own
+    monkeypatch.setattr(key_reader, "_NEAR_FRAMES", -1)  # so that each key is a range of its own
     repo, told, sources = SampleRepository(spill=tmp_path), RecordedCluster(seed), []
     told.cluster.put(b"large", told.source.randbytes(20_000))  # so that small changes do not cause a new base
     for _ in range(4):

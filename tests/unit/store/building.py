@@ -9,8 +9,8 @@ from backstay.formats.bbolt import Database, open_database
 from backstay.formats.mvcc import Record
 from backstay.formats.requests import Message, Request
 from backstay.store.apply import Applied, apply_request
-from backstay.store.loading import load_state
-from backstay.store.refusals import Refusal
+from backstay.store.loader import load_state
+from backstay.store.request_errors import Refusal
 from backstay.store.state import StoreState
 from tests.unit.formats.databases import build_bytes
 

@@ -36,10 +36,10 @@ from backstay.formats.requests import (
     UserRevokeRole,
 )
 from backstay.formats.schema import Permission, PermissionType, decode_user
-from backstay.store import refusals
-from backstay.store.answers import AuthStatusAnswer, NamesAnswer, PermissionsAnswer
-from backstay.store.loading import load_state
-from backstay.store.refusals import Refusal
+from backstay.store import request_errors
+from backstay.store.loader import load_state
+from backstay.store.request_errors import Refusal
+from backstay.store.responses import AuthStatusAnswer, NamesAnswer, PermissionsAnswer
 from backstay.store.state import StoreState
 from tests.unit.store.building import database, do, empty, refusal_of
 
@@ -120,26 +120,26 @@ def test_users_and_roles_survive_in_their_buckets(state: StoreState) -> None:
 @pytest.mark.parametrize(
     ("body", "refusal"),
     [
-        (UserAdd(""), refusals.USER_EMPTY),
-        (UserAdd("alice"), refusals.USER_EXISTS),
-        (UserAdd("x", hashed_password="not base64"), refusals.NO_PASSWORD_USER),
-        (UserDelete("nobody"), refusals.USER_NOT_FOUND),
-        (UserChangePassword("nobody"), refusals.USER_NOT_FOUND),
-        (UserGet("nobody"), refusals.USER_NOT_FOUND),
-        (UserGrantRole("nobody", "app"), refusals.USER_NOT_FOUND),
-        (UserGrantRole("alice", "none"), refusals.ROLE_NOT_FOUND),
-        (UserRevokeRole("nobody", "app"), refusals.USER_NOT_FOUND),
-        (UserRevokeRole("alice", "root"), refusals.ROLE_NOT_GRANTED),
-        (RoleAdd(""), refusals.ROLE_EMPTY),
-        (RoleAdd("app"), refusals.ROLE_EXISTS),
-        (RoleDelete("none"), refusals.ROLE_NOT_FOUND),
-        (RoleGet("root"), refusals.ROLE_NOT_FOUND),
-        (RoleGrantPermission("app"), refusals.PERMISSION_NOT_GIVEN),
-        (grant("none", READ, b"a"), refusals.ROLE_NOT_FOUND),
-        (grant("app", READ, b""), refusals.INVALID_AUTH_MANAGEMENT),
-        (grant("app", READ, b"b", b"a"), refusals.INVALID_AUTH_MANAGEMENT),
-        (RoleRevokePermission("app", b"m1"), refusals.PERMISSION_NOT_GRANTED),
-        (RoleRevokePermission("none", b"m1"), refusals.ROLE_NOT_FOUND),
+        (UserAdd(""), request_errors.USER_EMPTY),
+        (UserAdd("alice"), request_errors.USER_EXISTS),
+        (UserAdd("x", hashed_password="not base64"), request_errors.NO_PASSWORD_USER),
+        (UserDelete("nobody"), request_errors.USER_NOT_FOUND),
+        (UserChangePassword("nobody"), request_errors.USER_NOT_FOUND),
+        (UserGet("nobody"), request_errors.USER_NOT_FOUND),
+        (UserGrantRole("nobody", "app"), request_errors.USER_NOT_FOUND),
+        (UserGrantRole("alice", "none"), request_errors.ROLE_NOT_FOUND),
+        (UserRevokeRole("nobody", "app"), request_errors.USER_NOT_FOUND),
+        (UserRevokeRole("alice", "root"), request_errors.ROLE_NOT_GRANTED),
+        (RoleAdd(""), request_errors.ROLE_EMPTY),
+        (RoleAdd("app"), request_errors.ROLE_EXISTS),
+        (RoleDelete("none"), request_errors.ROLE_NOT_FOUND),
+        (RoleGet("root"), request_errors.ROLE_NOT_FOUND),
+        (RoleGrantPermission("app"), request_errors.PERMISSION_NOT_GIVEN),
+        (grant("none", READ, b"a"), request_errors.ROLE_NOT_FOUND),
+        (grant("app", READ, b""), request_errors.INVALID_AUTH_MANAGEMENT),
+        (grant("app", READ, b"b", b"a"), request_errors.INVALID_AUTH_MANAGEMENT),
+        (RoleRevokePermission("app", b"m1"), request_errors.PERMISSION_NOT_GRANTED),
+        (RoleRevokePermission("none", b"m1"), request_errors.ROLE_NOT_FOUND),
     ],
 )
 def test_changes_that_cannot_be_made(state: StoreState, body: Message, refusal: Refusal) -> None:
@@ -148,14 +148,14 @@ def test_changes_that_cannot_be_made(state: StoreState, body: Message, refusal: 
 
 def test_switching_on_needs_a_root_that_is_one() -> None:
     state = empty()
-    assert refusal_of(state, AuthEnable()) == refusals.ROOT_USER_MISSING
+    assert refusal_of(state, AuthEnable()) == request_errors.ROOT_USER_MISSING
     do(state, UserAdd("root"))
-    assert refusal_of(state, AuthEnable()) == refusals.ROOT_ROLE_MISSING
+    assert refusal_of(state, AuthEnable()) == request_errors.ROOT_ROLE_MISSING
 
 
 def test_root_cannot_be_taken_away_while_access_control_is_on(guarded: StoreState) -> None:
     for body in (UserDelete("root"), UserRevokeRole("root", "root"), RoleDelete("root")):
-        assert refusal_of(guarded, body, "root", 12) == refusals.INVALID_AUTH_MANAGEMENT
+        assert refusal_of(guarded, body, "root", 12) == request_errors.INVALID_AUTH_MANAGEMENT
 
 
 def test_permissions_are_kept_by_key_and_replaced_over_the_same_range(state: StoreState) -> None:
@@ -226,21 +226,21 @@ def test_permissions_decide_the_allowed_operations(guarded: StoreState, body: Me
     if allowed:
         do(guarded, body, "alice", 12)
     else:
-        assert refusal_of(guarded, body, "alice", 12) == refusals.PERMISSION_DENIED
+        assert refusal_of(guarded, body, "alice", 12) == request_errors.PERMISSION_DENIED
 
 
 def test_identities_that_are_missing_old_or_deleted(guarded: StoreState) -> None:
-    assert refusal_of(guarded, Put(b"w")) == refusals.USER_EMPTY
-    assert refusal_of(guarded, RoleAdd("x")) == refusals.USER_EMPTY
-    assert refusal_of(guarded, Put(b"w"), "alice", 11) == refusals.OLD_AUTH_REVISION
-    assert refusal_of(guarded, Put(b"w"), "nobody", 12) == refusals.PERMISSION_DENIED
-    assert refusal_of(guarded, RoleAdd("x"), "nobody", 12) == refusals.USER_NOT_FOUND
-    assert refusal_of(guarded, RoleGet("app"), "nobody", 12) == refusals.USER_NOT_FOUND
-    assert refusal_of(guarded, LeaseRevoke(5), "nobody", 12) == refusals.PERMISSION_DENIED
+    assert refusal_of(guarded, Put(b"w")) == request_errors.USER_EMPTY
+    assert refusal_of(guarded, RoleAdd("x")) == request_errors.USER_EMPTY
+    assert refusal_of(guarded, Put(b"w"), "alice", 11) == request_errors.OLD_AUTH_REVISION
+    assert refusal_of(guarded, Put(b"w"), "nobody", 12) == request_errors.PERMISSION_DENIED
+    assert refusal_of(guarded, RoleAdd("x"), "nobody", 12) == request_errors.USER_NOT_FOUND
+    assert refusal_of(guarded, RoleGet("app"), "nobody", 12) == request_errors.USER_NOT_FOUND
+    assert refusal_of(guarded, LeaseRevoke(5), "nobody", 12) == request_errors.PERMISSION_DENIED
 
 
 def test_root_may_do_everything_with_a_current_identity(guarded: StoreState) -> None:
-    assert refusal_of(guarded, Put(b"x"), "root", 11) == refusals.OLD_AUTH_REVISION
+    assert refusal_of(guarded, Put(b"x"), "root", 11) == request_errors.OLD_AUTH_REVISION
     do(guarded, LeaseRevoke(5), "root", 11)  # etcd looks only at the role here
     do(guarded, LeaseGrant(60, 5), "root", 12)
     for body in (Put(b"x", lease=5), LeaseRevoke(5), RoleAdd("x")):

@@ -14,13 +14,13 @@ from backstay.formats.bbolt import open_database
 from backstay.formats.membership import ConfState, Member
 from backstay.formats.raft import ConfChange, ConfChangeStep, ConfChangeType, ConfChangeV2, EntryType, LogEntry
 from backstay.formats.requests import Request, decode_request, encode_request
-from backstay.store import refusals
+from backstay.store import request_errors
 from backstay.store.apply import apply_entry, apply_request
-from backstay.store.interest import Interest
-from backstay.store.loading import load_state
-from backstay.store.refusals import Refusal
+from backstay.store.loader import load_state
+from backstay.store.request_errors import Refusal
 from backstay.store.state import StoreState
-from backstay.values import MemberId
+from backstay.store.touched_keys import Interest
+from backstay.text.values import MemberId
 from tests.support import golden
 from tests.unit.store.building import database, do, empty, observable, refusal_of
 
@@ -59,7 +59,7 @@ def test_members_join_and_are_promoted(state: StoreState) -> None:
     assert change(state, ConfChangeType.ADD_NODE, TWO, is_promote=True) is None
     assert conf_state(state) == ((1, 2), ())
     assert not state.cluster.members[TWO.id].is_learner
-    assert change(state, ConfChangeType.ADD_NODE, TWO, is_promote=True) == refusals.MEMBER_NOT_LEARNER
+    assert change(state, ConfChangeType.ADD_NODE, TWO, is_promote=True) == request_errors.MEMBER_NOT_LEARNER
 
 
 def test_a_removed_member_never_returns(state: StoreState) -> None:
@@ -68,15 +68,15 @@ def test_a_removed_member_never_returns(state: StoreState) -> None:
     assert state.cluster.is_single
     assert state.bucket_items(schema.MEMBERS_REMOVED) == [(b"2", b"removed")]
     for kind in ConfChangeType:
-        assert change(state, kind, TWO) == refusals.MEMBER_NOT_FOUND
+        assert change(state, kind, TWO) == request_errors.MEMBER_NOT_FOUND
 
 
 def test_members_are_unique_by_id_and_url(state: StoreState) -> None:
-    assert change(state, ConfChangeType.ADD_NODE, ONE) == refusals.MEMBER_EXISTS
-    assert change(state, ConfChangeType.ADD_NODE, Member(THREE.id, ONE.peer_urls)) == refusals.PEER_URL_EXISTS
-    assert change(state, ConfChangeType.UPDATE_NODE, Member(TWO.id, ONE.peer_urls)) == refusals.PEER_URL_EXISTS
-    assert change(state, ConfChangeType.UPDATE_NODE, THREE) == refusals.MEMBER_NOT_FOUND
-    assert change(state, ConfChangeType.ADD_NODE, THREE, is_promote=True) == refusals.MEMBER_NOT_FOUND
+    assert change(state, ConfChangeType.ADD_NODE, ONE) == request_errors.MEMBER_EXISTS
+    assert change(state, ConfChangeType.ADD_NODE, Member(THREE.id, ONE.peer_urls)) == request_errors.PEER_URL_EXISTS
+    assert change(state, ConfChangeType.UPDATE_NODE, Member(TWO.id, ONE.peer_urls)) == request_errors.PEER_URL_EXISTS
+    assert change(state, ConfChangeType.UPDATE_NODE, THREE) == request_errors.MEMBER_NOT_FOUND
+    assert change(state, ConfChangeType.ADD_NODE, THREE, is_promote=True) == request_errors.MEMBER_NOT_FOUND
     assert change(state, ConfChangeType.UPDATE_NODE, Member(TWO.id, ("http://new:2380",))) is None
     updated = state.cluster.members[TWO.id]
     assert updated.peer_urls == ("http://new:2380",) and updated.is_learner
@@ -113,7 +113,7 @@ def test_attributes_and_versions_come_in_both_forms(state: StoreState) -> None:
     do(state, requests.V2Request(3, "PUT", "/1/a/key", "x"))
     do(state, requests.V2Request(4, "DELETE", "/0/version"))
     assert observable(state) == new
-    assert refusal_of(state, requests.MemberAttributesSet(5)) == refusals.MEMBER_NOT_FOUND
+    assert refusal_of(state, requests.MemberAttributesSet(5)) == request_errors.MEMBER_NOT_FOUND
 
 
 def test_a_downgrade_is_noted_and_closed(state: StoreState) -> None:
@@ -137,7 +137,7 @@ def test_every_entry_moves_the_consistent_index_even_a_refused_or_empty_one(stat
 
 def test_an_unknown_request_is_refused_and_damage_is_an_error(state: StoreState) -> None:
     applied = apply_entry(state, LogEntry(1, 3, EntryType.NORMAL, b"\x82\xf7\x02\x00"))
-    assert applied.refused == refusals.UNKNOWN_REQUEST
+    assert applied.refused == request_errors.UNKNOWN_REQUEST
     with pytest.raises(FormatError):
         apply_entry(state, LogEntry(1, 4, EntryType.NORMAL, b"\xff"))
 

@@ -19,10 +19,10 @@ from backstay.formats.requests import (
     SortTarget,
     Txn,
 )
-from backstay.store import refusals
-from backstay.store.answers import DeleteAnswer, PutAnswer, RangeAnswer, TxnAnswer
+from backstay.store import request_errors
 from backstay.store.apply import Applied
-from backstay.store.loading import load_state
+from backstay.store.loader import load_state
+from backstay.store.responses import DeleteAnswer, PutAnswer, RangeAnswer, TxnAnswer
 from backstay.store.state import StoreState
 from tests.unit.store.building import database, do, empty, refusal_of, shown
 
@@ -82,8 +82,8 @@ def test_a_base_counts_as_if_it_had_been_written_here(state: StoreState) -> None
 def test_ignore_value_and_ignore_lease_keep_the_existing_ones(state: StoreState) -> None:
     assert do(state, Put(b"c", b"5", ignore_lease=True)).records[0].item == KeyValue(b"c", 6, 7, 2, b"5", 7)
     assert do(state, Put(b"c", ignore_value=True)).records[0].item == KeyValue(b"c", 6, 8, 3, b"5", 0)
-    assert refusal_of(state, Put(b"b", ignore_value=True)) == refusals.KEY_NOT_FOUND
-    assert refusal_of(state, Put(b"b", ignore_lease=True)) == refusals.KEY_NOT_FOUND
+    assert refusal_of(state, Put(b"b", ignore_value=True)) == request_errors.KEY_NOT_FOUND
+    assert refusal_of(state, Put(b"b", ignore_lease=True)) == request_errors.KEY_NOT_FOUND
 
 
 def test_the_previous_pair_is_answered_where_it_is_asked_for(state: StoreState) -> None:
@@ -114,10 +114,10 @@ def test_a_write_without_effect_takes_no_revision(state: StoreState, body: Delet
 def test_ranges_read_old_revisions_and_refuse_those_they_cannot_have(state: StoreState) -> None:
     assert [item.value for item in read(state, Range(b"a", b"z", revision=3)).items] == [b"1", b"2"]
     assert read(state, Range(b"a", revision=2)).revision == 6
-    assert refusal_of(state, Range(b"a", revision=7)) == refusals.FUTURE_REVISION
+    assert refusal_of(state, Range(b"a", revision=7)) == request_errors.FUTURE_REVISION
     do(state, Compaction(4))
     assert read(state, Range(b"b", revision=4)).total == 1
-    assert refusal_of(state, Range(b"b", revision=3)) == refusals.COMPACTED
+    assert refusal_of(state, Range(b"b", revision=3)) == request_errors.COMPACTED
 
 
 def test_limit_count_and_filters(state: StoreState) -> None:
@@ -143,7 +143,7 @@ def test_orders(state: StoreState) -> None:
     assert keys(SortOrder.ASCEND, SortTarget.VALUE) == [b"b", b"a", b"c"]
     assert keys(SortOrder.DESCEND, SortTarget.VERSION, 1) == [b"a"]
     assert keys(SortOrder.NONE, SortTarget.VALUE, 1) == [b"b"], "cut to two keys first, then sorted, as etcd does"
-    assert refusal_of(state, Range(b"a", sort_target=9)) == refusals.INVALID_SORT
+    assert refusal_of(state, Range(b"a", sort_target=9)) == request_errors.INVALID_SORT
 
 
 # Transactions.
@@ -175,11 +175,11 @@ def test_every_compare_sees_the_state_before_the_transaction(state: StoreState) 
 
 
 def test_a_refused_operation_drops_the_whole_transaction(state: StoreState) -> None:
-    assert refusal_of(state, txn(Put(b"x"), Put(b"y", lease=99))) == refusals.LEASE_NOT_FOUND
-    assert refusal_of(state, txn(Put(b"x"), txn(Put(b"none", ignore_value=True)))) == refusals.KEY_NOT_FOUND
-    assert refusal_of(state, txn(Put(b"x"), Range(b"a", revision=7))) == refusals.FUTURE_REVISION
+    assert refusal_of(state, txn(Put(b"x"), Put(b"y", lease=99))) == request_errors.LEASE_NOT_FOUND
+    assert refusal_of(state, txn(Put(b"x"), txn(Put(b"none", ignore_value=True)))) == request_errors.KEY_NOT_FOUND
+    assert refusal_of(state, txn(Put(b"x"), Range(b"a", revision=7))) == request_errors.FUTURE_REVISION
     # The key exists before, so the check lets it pass, but it is gone when its turn comes.
-    assert refusal_of(state, txn(DeleteRange(b"a"), Put(b"a", ignore_value=True))) == refusals.KEY_NOT_FOUND
+    assert refusal_of(state, txn(DeleteRange(b"a"), Put(b"a", ignore_value=True))) == request_errors.KEY_NOT_FOUND
 
 
 def test_the_branch_not_taken_is_not_checked(state: StoreState) -> None:
@@ -229,15 +229,15 @@ def test_compares(state: StoreState, compare: Compare, expected: bool) -> None:
 def test_compaction_only_moves_forward_and_never_past_the_present(state: StoreState) -> None:
     assert do(state, Compaction(4)) == Applied(state.revision)
     assert state.compact_revision == 4
-    assert refusal_of(state, Compaction(4)) == refusals.COMPACTED
-    assert refusal_of(state, Compaction(7)) == refusals.FUTURE_REVISION
+    assert refusal_of(state, Compaction(4)) == request_errors.COMPACTED
+    assert refusal_of(state, Compaction(7)) == request_errors.FUTURE_REVISION
     do(state, Compaction(6))
 
 
 def test_revision_0_can_be_compacted_once() -> None:
     state = empty()
     do(state, Compaction(0))
-    assert refusal_of(state, Compaction(0)) == refusals.COMPACTED
+    assert refusal_of(state, Compaction(0)) == request_errors.COMPACTED
 
 
 def test_the_revision_of_a_store_is_never_below_its_compact_revision() -> None:

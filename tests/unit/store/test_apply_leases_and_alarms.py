@@ -20,10 +20,10 @@ from backstay.formats.requests import (
     Txn,
 )
 from backstay.formats.schema import AlarmType, Lease, encode_lease
-from backstay.store import refusals
-from backstay.store.answers import AlarmAnswer, LeaseAnswer
-from backstay.store.loading import load_state
-from backstay.values import LeaseId
+from backstay.store import request_errors
+from backstay.store.loader import load_state
+from backstay.store.responses import AlarmAnswer, LeaseAnswer
+from backstay.text.values import LeaseId
 from tests.unit.store.building import database, do, empty, refusal_of, shown
 
 
@@ -31,9 +31,9 @@ def test_a_lease_lives_at_least_as_long_as_an_election_allows() -> None:
     state = empty()
     assert do(state, LeaseGrant(1, 5)).answer == LeaseAnswer(Lease(LeaseId(5), 2))
     assert do(state, LeaseGrant(9_000_000_000, -6)).revision == 1
-    assert refusal_of(state, LeaseGrant(60, 5)) == refusals.LEASE_EXISTS
-    assert refusal_of(state, LeaseGrant(9_000_000_001, 7)) == refusals.LEASE_TTL_TOO_LARGE
-    assert refusal_of(state, LeaseGrant(60, 0)) == refusals.LEASE_NOT_FOUND
+    assert refusal_of(state, LeaseGrant(60, 5)) == request_errors.LEASE_EXISTS
+    assert refusal_of(state, LeaseGrant(9_000_000_001, 7)) == request_errors.LEASE_TTL_TOO_LARGE
+    assert refusal_of(state, LeaseGrant(60, 0)) == request_errors.LEASE_NOT_FOUND
 
 
 def test_revoking_deletes_the_attached_keys_in_order_in_one_revision() -> None:
@@ -45,7 +45,7 @@ def test_revoking_deletes_the_attached_keys_in_order_in_one_revision() -> None:
     do(state, Put(b"b", lease=6))
     do(state, Put(b"d"))
     assert shown(do(state, LeaseRevoke(5)).records) == ["8.0 a deleted", "8.1 c deleted"]
-    assert refusal_of(state, LeaseRevoke(5)) == refusals.LEASE_NOT_FOUND
+    assert refusal_of(state, LeaseRevoke(5)) == request_errors.LEASE_NOT_FOUND
     assert state.bucket_items(b"lease") == [encode_lease(Lease(LeaseId(6), 60))]
 
 
@@ -101,7 +101,7 @@ def test_alarms_are_raised_listed_and_lowered_by_name() -> None:
     assert state.bucket_items(b"alarm") == [(b"\x08\x07\x10\x01", b"")]
     assert do(state, Alarm(AlarmAction.DEACTIVATE, 7, AlarmType.NOSPACE)).answer == raised
     assert state.bucket_items(b"alarm") == []
-    assert refusal_of(state, Alarm(9)) == refusals.UNKNOWN_ACTION
+    assert refusal_of(state, Alarm(9)) == request_errors.UNKNOWN_ACTION
 
 
 PUT_IN_THE_BRANCH_NOT_TAKEN = Txn(failure=(Operation(txn=Txn(success=(Operation(put=Put(b"x")),))),))
@@ -126,8 +126,8 @@ DELETE_ONLY = Txn(success=(Operation(delete_range=DeleteRange(b"a")),))
 )
 def test_an_alarm_blocks_the_matching_requests(body: Message, no_space: bool, corrupt: bool) -> None:
     for kind, stops, refusal in (
-        (AlarmType.NOSPACE, no_space, refusals.NO_SPACE),
-        (AlarmType.CORRUPT, corrupt, refusals.CORRUPT),
+        (AlarmType.NOSPACE, no_space, request_errors.NO_SPACE),
+        (AlarmType.CORRUPT, corrupt, request_errors.CORRUPT),
     ):
         state = empty()
         do(state, LeaseGrant(60, 5))

@@ -5,9 +5,9 @@ from __future__ import annotations
 from backstay.formats import hashkv
 from backstay.formats.mvcc import KeyValue, Record, RevisionKey
 from backstay.formats.requests import Compaction, DeleteRange, Put
-from backstay.store.loading import load_state
+from backstay.store.loader import load_state
 from backstay.store.state import StoreState
-from backstay.values import Revision
+from backstay.text.values import Revision
 from tests.unit.store.building import database, do
 
 BASE = (

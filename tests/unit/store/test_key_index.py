@@ -14,11 +14,11 @@ from backstay.formats.requests import DeleteRange, Range
 from backstay.store import key_index, sorted_keys
 from backstay.store.base import Base
 from backstay.store.key_index import MAIN_SHIFT, KeyIndex
-from backstay.store.ranges import KeyRange
-from backstay.store.reading import read_range
+from backstay.store.key_ranges import KeyRange
+from backstay.store.range_request import read_range
 from backstay.store.sorted_keys import SortedKeys
 from backstay.store.state import StoreState
-from backstay.values import Revision
+from backstay.text.values import Revision
 from tests.support.surviving_records import surviving_records
 from tests.unit.store.building import database, do
 

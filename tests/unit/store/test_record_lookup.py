@@ -6,11 +6,11 @@ import random
 
 import pytest
 
-from backstay import native
 from backstay.errors import FormatError
 from backstay.formats import mvcc
 from backstay.formats.bbolt import open_database
 from backstay.formats.mvcc import KeyValue, Record, RevisionKey
+from backstay.runtime import native
 from backstay.store.base import Base
 from backstay.store.key_index import pack
 from backstay.store.record_lookup import RecordLookup

@@ -10,19 +10,19 @@ import pytest
 from backstay.formats import mvcc
 from backstay.formats.mvcc import Record
 from backstay.formats.requests import Compaction, DeleteRange, LeaseGrant, Put, Range
-from backstay.store import repeated_lists
+from backstay.store import range_cache
 from backstay.store.base import Base
-from backstay.store.reading import read_encoded
-from backstay.store.repeated_lists import RepeatedLists
+from backstay.store.range_cache import RepeatedLists
+from backstay.store.range_request import read_encoded
 from backstay.store.state import StoreState
-from backstay.values import Revision
+from backstay.text.values import Revision
 from tests.unit.store.building import database, do, empty
 
 LISTS = [(b"a/", b"a0"), (b"b/", b"b0"), (b"a/5", b"b/5"), (b"a/", b"\0"), (b"b/7", b""), (b"z", b"a")]
 
 
 def test_a_cached_list_equals_a_fresh_read(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(repeated_lists, "KEPT_BYTES", 60_000)  # some lists have no room
+    monkeypatch.setattr(range_cache, "KEPT_BYTES", 60_000)  # some lists have no room
     for seed in range(4):
         chance = random.Random(seed)
         state = empty()
@@ -66,7 +66,7 @@ def test_a_list_without_changes_is_not_read_again(monkeypatch: pytest.MonkeyPatc
         state.put_plain(b"a/%d" % number, b"v")
     lists, asked = RepeatedLists(state), Range(b"a/", b"a0", limit=500)
     expected = [lists.read(asked) for _ in range(2)][-1]
-    monkeypatch.setattr(repeated_lists.reading, "read_encoded", None)
+    monkeypatch.setattr(range_cache.reading, "read_encoded", None)
     assert lists.read(asked) == expected
     state.put_plain(b"b", b"elsewhere")
     assert lists.read(asked) == (Revision(52), *expected[1:])

@@ -13,20 +13,11 @@ from collections.abc import Callable
 import pytest
 
 from backstay.formats.mvcc import KeyValue, Record, RevisionKey
-from backstay.formats.requests import (
-    Compaction,
-    DeleteRange,
-    LeaseGrant,
-    LeaseRevoke,
-    Operation,
-    Put,
-    Range,
-    Txn,
-)
+from backstay.formats.requests import Compaction, DeleteRange, LeaseGrant, LeaseRevoke, Operation, Put, Range, Txn
 from backstay.store.engine import Engine, EngineOptions
-from backstay.store.loading import load_state
-from backstay.store.watching import WatchSpec
-from backstay.values import ClusterId, LeaseId, MemberId
+from backstay.store.loader import load_state
+from backstay.store.watch import WatchSpec
+from backstay.text.values import ClusterId, LeaseId, MemberId
 from tests.unit.store.building import database
 from tests.unit.store.engine.engines import HandClock, run
 

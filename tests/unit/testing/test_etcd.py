@@ -211,7 +211,8 @@ def test_the_plugin_imports_nothing_before_it_is_used() -> None:
     assert not {"grpc", "asyncio", "cryptography", "google.protobuf"} & set(loaded)
     assert [each for each in loaded if each.startswith("backstay.")] == [
         "backstay.moved",
-        "backstay.lazy_names",
+        "backstay.runtime",
+        "backstay.runtime.lazy_imports",
         "backstay.testing",
         "backstay.testing.pytest_plugin",
     ]

@@ -16,14 +16,14 @@ from typing import TYPE_CHECKING
 from obstore.store import S3Store
 
 from backstay import errors
-from backstay.blobs.contract import Answer, Features, locked
-from backstay.blobs.objects import PART_ATTEMPTS, ObjectBlobStore, client_options, retry_config
-from backstay.blobs.refusals import ServiceCodes
-from backstay.blobs.s3.locks import ObjectLocks
-from backstay.blobs.s3.requests import BucketRequests, bucket_address, listed, service_address, virtual_host
-from backstay.clock import SystemClock
+from backstay.blobs.error_responses import ServiceCodes
+from backstay.blobs.interface import Answer, Features, locked
+from backstay.blobs.object_store import PART_ATTEMPTS, ObjectBlobStore, client_options, retry_config
+from backstay.blobs.s3.object_lock import ObjectLocks
+from backstay.blobs.s3.signed_requests import BucketRequests, bucket_address, listed, service_address, virtual_host
 from backstay.https.aws_credentials import AwsCredentials
-from backstay.https.relay import Relay, is_own_authority
+from backstay.https.self_signed import Relay, is_own_authority
+from backstay.runtime.clock import SystemClock
 
 if TYPE_CHECKING:
     from obstore.store import S3Config, S3Credential
@@ -101,7 +101,7 @@ class S3Options:
     allow_http: bool = False
     checksum: str = "SHA256"  # empty: only the signature protects the content
     authority: bytes = field(default=b"", repr=False)  # PEM of a private certificate authority
-    lock_mode: str = "governance"  # one of `s3.locks.MODES`
+    lock_mode: str = "governance"  # one of `object_lock.MODES`
 
 
 class S3BlobStore(ObjectBlobStore):

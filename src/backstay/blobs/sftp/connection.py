@@ -19,9 +19,9 @@ import asyncssh
 from asyncssh.constants import OPEN_CONNECT_FAILED
 
 from backstay import errors
-from backstay.blobs.contract import CHUNK_BYTES, not_found
+from backstay.blobs.interface import CHUNK_BYTES, not_found
+from backstay.errors.suggest import suggest
 from backstay.https.pem import tidy_pem
-from backstay.suggest import suggest
 from backstay.text.encoding import decode_leniently
 
 T = TypeVar("T")

@@ -1,8 +1,8 @@
 """A blob store in a directory of an SSH server, through asyncssh: one file per blob, with the same paths as in `local`.
 
 A blob is first written to a hidden file (`.part-` and a random token), and synced if the server supports `fsync@openssh.com`. Then
-`hardlink@openssh.com` or SFTP's plain rename gives the file its final name. Both should fail if the name exists; `probe` detects
-servers on which they replace the existing file.
+`hardlink@openssh.com` or SFTP's plain rename gives the file its final name. Both should fail if the name exists; `capability_probe`
+detects servers on which they replace the existing file.
 Replacing a blob needs `posix-rename@openssh.com`. SFTP cannot sync a directory. A lost connection
 may leave a hidden file, which is never listed.
 """
@@ -20,7 +20,7 @@ from pathlib import PurePosixPath
 import asyncssh
 
 from backstay import errors
-from backstay.blobs.contract import (
+from backstay.blobs.interface import (
     CHUNK_BYTES,
     Answer,
     Blob,

@@ -8,8 +8,8 @@ from __future__ import annotations
 from datetime import datetime
 
 from backstay import errors
-from backstay.blobs.contract import Content
-from backstay.blobs.wrappers.forwarding import ForwardingStore
+from backstay.blobs.interface import Content
+from backstay.blobs.wrappers.base import ForwardingStore
 
 
 class ReadOnlyStore(ForwardingStore):

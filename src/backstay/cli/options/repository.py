@@ -23,18 +23,18 @@ from typing import TYPE_CHECKING
 import click
 
 from backstay import errors
-from backstay.assembly.names import look_up
-from backstay.assembly.repositories import Access, opened_repository, state_of
 from backstay.cli import invocation
-from backstay.cli.call import Call, with_call
-from backstay.cli.groups import Command, Option, SwitchOption, command_of
-from backstay.cli.options.given import CommandBody, Family, attach
+from backstay.cli.command_groups import Command, Option, SwitchOption, command_of
+from backstay.cli.context import Call, with_call
+from backstay.cli.options.option_groups import CommandBody, Family, attach
 from backstay.cli.options.shared import Format, chosen_file
-from backstay.cli.reporting import Reporting
-from backstay.repository.names import DESCRIPTION
+from backstay.cli.output.reporter import Reporting
+from backstay.repository.object_names import DESCRIPTION
+from backstay.resolve.repositories import Access, opened_repository, state_of
+from backstay.resolve.repository_names import look_up
 
 if TYPE_CHECKING:
-    from backstay.jobs.backup.state import WriterState
+    from backstay.backup.host_state import WriterState
     from backstay.repository.repository import Repository
 
 KEYS = "Keys and state"
@@ -100,8 +100,8 @@ def _first_repository(ctx: click.Context, param: click.Parameter, value: str | N
     """
     if value is not None or ctx.resilient_parsing:
         return value or ""
-    from backstay.config.configuration import Form
-    from backstay.config.reading import load
+    from backstay.config.model import Form
+    from backstay.config.parser import load
 
     try:
         configuration = load(chosen_file(ctx.params.get("config") or ""))

@@ -28,12 +28,12 @@ from typing import Any, TypeVar
 import click
 
 from backstay import errors
-from backstay.assembly.connection_settings import ConnectionSettings, duration_seconds, password_required, resolve
 from backstay.cli import invocation
-from backstay.cli.groups import Option, SwitchOption, TextType
-from backstay.cli.options.given import FLAGS, CommandBody, Family, attach, given_flags
-from backstay.cli.reporting import LogFormat, ProgressMode, Reporting
-from backstay.durable import shortcomings
+from backstay.cli.command_groups import Option, SwitchOption, TextType
+from backstay.cli.options.option_groups import FLAGS, CommandBody, Family, attach, given_flags
+from backstay.cli.output.reporter import LogFormat, ProgressMode, Reporting
+from backstay.durable import unsupported_operations
+from backstay.resolve.connection_options import ConnectionSettings, duration_seconds, password_required, resolve
 
 CONNECTION = "Connection (also from BACKSTAY_* and ETCDCTL_* variables)"
 OUTPUT = "Output"
@@ -65,7 +65,7 @@ class UnsupportedOutputFormat(click.UsageError):
 
 
 class Duration(TextType):
-    """A Go duration. This class only checks the text; `connection_settings.resolve` converts it."""
+    """A Go duration. This class only checks the text; `connection_options.resolve` converts it."""
 
     name = "duration"
 
@@ -128,7 +128,7 @@ def _reporting() -> Reporting:
         progress=ProgressMode(flags.get("progress", (ProgressMode.AUTO.value,))[-1]),
         json_phases=flags.get("output", ("",))[-1] == Format.JSON.value,
     )
-    shortcomings.report_to(reporting.warn)
+    unsupported_operations.report_to(reporting.warn)
     return reporting
 
 
@@ -160,7 +160,7 @@ def config_option(function: CommandBody) -> CommandBody:
 
 def chosen_file(config: str) -> Path:
     """The configuration file: `config`, or the first file that exists in the usual places. Raises `CONFIGURATION_NOT_FOUND`."""
-    from backstay.config.search import find
+    from backstay.config.search_path import find
 
     # The path stays relative, so that messages show a short name such as `backstay.toml`.
     return find(config, invocation.current().environment, Path())

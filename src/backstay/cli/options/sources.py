@@ -8,14 +8,14 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from backstay.assembly.connection_settings import ConnectionSettings
-from backstay.assembly.repositories import Access
-from backstay.assembly.sources import Sources
-from backstay.cli.groups import Option
-from backstay.cli.options.given import CommandBody, Family, attach
+from backstay.cli.command_groups import Option
+from backstay.cli.options.option_groups import CommandBody, Family, attach
+from backstay.cli.options.packed_snapshots import adopt_log_parameter, source_wal_dir_parameter
 from backstay.cli.options.repository import repository_options
 from backstay.cli.options.shared import ask_password, connection_options
-from backstay.cli.options.unpacking import adopt_log_parameter, source_wal_dir_parameter
+from backstay.resolve.connection_options import ConnectionSettings
+from backstay.resolve.repositories import Access
+from backstay.resolve.sources import Sources
 
 BACKUP = "Source in a repository"
 

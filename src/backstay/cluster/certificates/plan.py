@@ -17,8 +17,8 @@ from pathlib import Path
 from cryptography import x509
 
 from backstay import errors
-from backstay.cluster.certificates import issuing
-from backstay.cluster.certificates.issuing import BACKDATED, Algorithm, PrivateKey
+from backstay.cluster.certificates import generate
+from backstay.cluster.certificates.generate import BACKDATED, Algorithm, PrivateKey
 from backstay.cluster.certificates.layout import AUTHORITY, KINDS, LOOPBACK_HOSTS, CertificateKind
 
 SIZE_LIMIT_BYTES = 1 << 20
@@ -168,7 +168,7 @@ def read_pair(kind: CertificateKind, directory: Path) -> tuple[x509.Certificate 
             certificate = x509.load_pem_x509_certificate(pem)
         path = kind.key_in(directory)
         if (pem := read_pem(path)) is not None:
-            key = issuing.read_key(pem)
+            key = generate.read_key(pem)
     except ValueError as problem:
         why = (str(problem).splitlines() or [""])[0][:120]
         raise errors.PKI_UNFIT.error(
@@ -187,7 +187,7 @@ def _present(kind: CertificateKind, directory: Path) -> tuple[x509.Certificate |
             next_step="copy the key to this path; or move the certificate to another directory, and run the same command again to "
             "create a new certificate and key",
         )
-    if certificate is not None and key is not None and not issuing.is_key_of(key, certificate):
+    if certificate is not None and key is not None and not generate.is_key_of(key, certificate):
         raise errors.PKI_UNFIT.error(
             f"the key `{kind.key_in(directory)}` does not belong to the certificate `{where}`",
             where=where,
@@ -199,7 +199,7 @@ def _present(kind: CertificateKind, directory: Path) -> tuple[x509.Certificate |
 
 def _refuse_unfit_authority(authority: x509.Certificate, directory: Path, now: datetime) -> None:
     where, why = str(AUTHORITY.certificate_in(directory)), ""
-    if not issuing.is_authority(authority):
+    if not generate.is_authority(authority):
         why = "this certificate is not allowed to sign other certificates"
     elif authority.not_valid_after_utc <= now:
         why = f"this certificate expired on {authority.not_valid_after_utc:%Y-%m-%d}"
@@ -234,7 +234,7 @@ def _notices(
     if kind.is_authority:
         return []
     path = kind.certificate_in(directory)
-    if authority is None or not issuing.is_issued_by(found, authority):
+    if authority is None or not generate.is_issued_by(found, authority):
         raise errors.PKI_UNFIT.error(
             f"`{path}` was not issued by the certificate authority in this directory",
             where=str(path),

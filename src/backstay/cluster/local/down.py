@@ -13,11 +13,11 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from backstay import errors
-from backstay.clock import Clock
-from backstay.cluster.local.description import FILE_NAME, LocalCluster, Origin
+from backstay.cluster.local.cluster_json import FILE_NAME, LocalCluster, Origin
 from backstay.cluster.local.processes import ProcessIdentity, find_member, has_ended, send
 from backstay.cluster.local.up import exclusive
 from backstay.durable import translated
+from backstay.runtime.clock import Clock
 from backstay.telemetry import Progress
 
 STOP_SECONDS = 30.0

@@ -6,16 +6,16 @@ import subprocess
 from dataclasses import dataclass
 
 from backstay import errors
-from backstay.clock import Clock
-from backstay.cluster.agreement import REFUSED_AND_ALIVE
 from backstay.cluster.certificates import files_for
-from backstay.cluster.etcd_program import log_tail
-from backstay.cluster.local.description import LocalCluster, LocalMember
+from backstay.cluster.etcd_binary import log_tail
+from backstay.cluster.hash_check import REFUSED_AND_ALIVE
+from backstay.cluster.local.cluster_json import LocalCluster, LocalMember
 from backstay.cluster.local.processes import find_member, has_ended, start_member
-from backstay.cluster.patience import seconds_to_start
+from backstay.cluster.start_timeouts import seconds_to_start
 from backstay.durable import Disk
 from backstay.errors import BackstayError
 from backstay.etcd.client import Client
+from backstay.runtime.clock import Clock
 from backstay.telemetry import Progress
 
 READY_SECONDS = 90.0

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from backstay.cluster.local.description import LocalCluster, LocalMember
-from backstay.suggest import suggest
+from backstay.cluster.local.cluster_json import LocalCluster, LocalMember
+from backstay.errors.suggest import suggest
 
 
 def whole_members(cluster: LocalCluster, without: LocalMember | None = None) -> list[LocalMember]:

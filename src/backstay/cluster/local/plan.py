@@ -14,22 +14,15 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.cluster import MOST_MEMBERS
-from backstay.cluster.agreement import HashPromise
-from backstay.cluster.etcd_program import EtcdProgram
-from backstay.cluster.local.description import (
-    FILE_NAME,
-    SAFE_NAME,
-    LocalCluster,
-    LocalMember,
-    Origin,
-    load_cluster,
-)
-from backstay.cluster.local.grown_directory import GrownDirectory, read_directory
+from backstay.cluster.etcd_binary import EtcdProgram
+from backstay.cluster.hash_check import HashPromise
+from backstay.cluster.local.cluster_json import FILE_NAME, SAFE_NAME, LocalCluster, LocalMember, Origin, load_cluster
+from backstay.cluster.local.grow_source import GrownDirectory, read_directory
 from backstay.cluster.local.next_command import has_quorum, next_command, whole_members
 from backstay.durable import refuse_occupied
 from backstay.snapshot import restore as restoring
 from backstay.snapshot.opened import Unpacking
-from backstay.snapshot.opened.directory import is_data_directory
+from backstay.snapshot.opened.data_directory import is_data_directory
 from backstay.snapshot.restore import Changes, NewCluster, RestorePlan, Target
 from backstay.telemetry import Progress
 

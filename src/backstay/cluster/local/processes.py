@@ -21,12 +21,12 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from backstay import errors
-from backstay.children import linked_command, open_process, send_signal
-from backstay.clock import boot_id
-from backstay.cluster.etcd_program import etcd_environment, log_tail
-from backstay.cluster.host import LocalHost, proc
-from backstay.cluster.local.description import LocalCluster, LocalMember
+from backstay.cluster.etcd_binary import etcd_environment, log_tail
+from backstay.cluster.local.cluster_json import LocalCluster, LocalMember
 from backstay.durable import Disk, translated, write_durable
+from backstay.host import LocalHost, procfs
+from backstay.runtime.child_processes import linked_command, open_process, send_signal
+from backstay.runtime.clock import boot_id
 
 PROC = Path("/proc")
 
@@ -42,7 +42,7 @@ class ProcessIdentity:
 
 def identify(pid: int) -> ProcessIdentity | None:
     """The process that has this id now; None if there is no such process, or if it is a zombie."""
-    start = proc.start_ticks(PROC, pid) if proc.is_running(PROC, pid) else None
+    start = procfs.start_ticks(PROC, pid) if procfs.is_running(PROC, pid) else None
     return ProcessIdentity(pid, start, boot_id()) if start is not None else None
 
 

@@ -14,14 +14,14 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from backstay.clock import Clock
 from backstay.cluster.certificates import PkiOptions, make_plan, write_certificates
-from backstay.cluster.etcd_program import EtcdProgram
-from backstay.cluster.local import growing
-from backstay.cluster.local.description import LocalCluster
+from backstay.cluster.etcd_binary import EtcdProgram
+from backstay.cluster.local import grow
+from backstay.cluster.local.cluster_json import LocalCluster
 from backstay.cluster.local.members import Starter
 from backstay.cluster.local.plan import UpOptions, plan_up
 from backstay.durable import Disk, translated
+from backstay.runtime.clock import Clock
 from backstay.telemetry import Progress
 
 _DIRECTORY_MODE = 0o700
@@ -42,7 +42,7 @@ def rehearsed(
 ) -> Iterator[LocalCluster]:
     """Let `data_directory` grow to `member_count` members, and wait until all answer.
 
-    `scratch_dir` is a new directory for the other files. Raises the errors of `plan_up` and `growing.grow`.
+    `scratch_dir` is a new directory for the other files. Raises the errors of `plan_up` and `grow.grow`.
     """
     options = UpOptions(
         scratch_dir, program, "drill", member_count, data_directory, tls=True, user=user, password=password
@@ -54,7 +54,7 @@ def rehearsed(
     write_certificates(make_plan(PkiOptions(cluster.pki), clock.now()), disk, os.urandom)
     held: list[subprocess.Popen[bytes]] = []
     try:
-        growing.grow(Starter(cluster, disk, clock, progress, user, password, held))
+        grow.grow(Starter(cluster, disk, clock, progress, user, password, held))
         yield cluster
     finally:
         # End one member after the other: a leader waits for seconds if it finds no running member to hand over to.

@@ -5,15 +5,15 @@ from __future__ import annotations
 import contextlib
 from dataclasses import dataclass
 
-from backstay.clock import Clock
-from backstay.cluster.agreement import REFUSED_AND_ALIVE
-from backstay.cluster.local.description import LocalCluster, LocalMember
+from backstay.cluster.hash_check import REFUSED_AND_ALIVE
+from backstay.cluster.local.cluster_json import LocalCluster, LocalMember
 from backstay.cluster.local.next_command import next_command
 from backstay.cluster.local.processes import find_member
 from backstay.etcd.client import Client
 from backstay.etcd.health import EndpointHealth, health_of
 from backstay.etcd.messages.results import MemberStatus
-from backstay.values import hex_id
+from backstay.runtime.clock import Clock
+from backstay.text.values import hex_id
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,16 +14,16 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from backstay import errors
-from backstay.clock import Clock
-from backstay.cluster.agreement import HashPromise, agreed
 from backstay.cluster.certificates import PkiOptions, make_plan, write_certificates
-from backstay.cluster.local import growing
-from backstay.cluster.local.description import FILE_NAME, LocalCluster, Origin, encode_cluster
-from backstay.cluster.local.grown_directory import promise_of
+from backstay.cluster.hash_check import HashPromise, agreed
+from backstay.cluster.local import grow
+from backstay.cluster.local.cluster_json import FILE_NAME, LocalCluster, Origin, encode_cluster
+from backstay.cluster.local.grow_source import promise_of
 from backstay.cluster.local.members import Starter
 from backstay.cluster.local.next_command import whole_members
 from backstay.cluster.local.plan import UpPlan, targets_of
 from backstay.durable import Disk, translated, write_durable
+from backstay.runtime.clock import Clock
 from backstay.snapshot import restore as restoring
 from backstay.snapshot.opened import Unpacking
 from backstay.telemetry import Progress
@@ -81,7 +81,7 @@ def bring_up(plan: UpPlan, tools: UpTools, *, user: str = "", password: str = ""
         promise = plan.promise or restored
         starter = Starter(cluster, tools.disk, clock, tools.progress, user, password)
         if cluster.origin is Origin.DIRECTORY:
-            growing.grow(starter)
+            grow.grow(starter)
         else:
             whole = whole_members(cluster)
             for member in whole:
@@ -90,7 +90,7 @@ def bring_up(plan: UpPlan, tools: UpTools, *, user: str = "", password: str = ""
                 starter.wait_until_serving(member)
         for member in cluster.members:
             if cluster.emptied_file(member).exists():
-                growing.rejoin(starter, member)
+                grow.rejoin(starter, member)
                 starter.wait_until_serving(member)
                 with translated(cluster.emptied_file(member)):
                     cluster.emptied_file(member).unlink()

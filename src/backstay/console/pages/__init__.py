@@ -5,32 +5,21 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from http import HTTPStatus
 
-from backstay.console.addresses import address
-from backstay.console.answers import Answer, Page, Redirect
-from backstay.console.pages import (
-    backups,
-    changes,
-    clusters,
-    keys,
-    members,
-    objects,
-    one_backup,
-    one_key,
-    one_object,
-    size,
-)
-from backstay.console.scale import moved
+from backstay.console.pages import backup, backups, changes, clusters, key, keys, members, object, objects, size
+from backstay.console.request_context import Visit
+from backstay.console.responses import Answer, Page, Redirect
 from backstay.console.site import Site
-from backstay.console.states import Shelf
-from backstay.console.visits import Visit
+from backstay.console.source_cache import Shelf
+from backstay.console.time_scale import moved
+from backstay.console.urls import address
 
 _PAGES: dict[str, Callable[[Visit], Answer]] = {
     "": backups.page,
-    "backup": one_backup.page,
+    "backup": backup.page,
     "objects": objects.page,
-    "object": one_object.page,
+    "object": object.page,
     "keys": keys.page,
-    "key": one_key.page,
+    "key": key.page,
     "changes": changes.page,
     "members": members.page,
     "size": size.page,

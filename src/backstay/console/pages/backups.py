@@ -8,16 +8,16 @@ from itertools import pairwise
 from typing import Any, NamedTuple
 
 from backstay import errors
-from backstay.console.answers import Answer, Output, Page, Words
+from backstay.agent.status import ClusterStatus
 from backstay.console.backup_list import Backup
-from backstay.console.drawing import Label, Timeline, marks, percent, timeline
+from backstay.console.backup_summary import Drop, failed_ids, largest_drop, proof, verdict
+from backstay.console.charts import Label, Timeline, marks, percent, timeline
+from backstay.console.request_context import Visit
+from backstay.console.responses import Answer, Output, Page, Words
 from backstay.console.site import Book, Site
-from backstay.console.texts import counted, day, moment, span
-from backstay.console.verdict import Drop, failed_ids, largest_drop, proof, verdict
-from backstay.console.visits import Visit
-from backstay.jobs.automation.status import ClusterStatus
+from backstay.console.text_format import counted, day, moment, span
 from backstay.policy.schedule import Run
-from backstay.repository.notes.facts import rank
+from backstay.repository.notes.verification_results import rank
 
 ROWS = 20
 _TOP, _BOTTOM, _DOTS = 26.0, 158.0, 173.0

@@ -6,18 +6,18 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
-from backstay.console.answers import Words
-from backstay.console.states import State
-from backstay.console.texts import counted
-from backstay.console.values import preview, value_of
-from backstay.console.versions import Field, fields_between
-from backstay.console.visits import Moment, Visit
-from backstay.console.ways_back import keys_back
+from backstay.console.object_versions import Field, fields_between
+from backstay.console.request_context import Moment, Visit
+from backstay.console.responses import Words
+from backstay.console.restore_commands import keys_back
+from backstay.console.source_cache import State
+from backstay.console.text_format import counted
+from backstay.console.value_format import preview, value_of
 from backstay.kube.compare import Change
 from backstay.kube.compare.changes import differing
 from backstay.kube.objects.inventory import beginning
 from backstay.sources import Selection, Source, key_text
-from backstay.sources.deleted import deleted_keys, last_readable
+from backstay.sources.tombstones import deleted_keys, last_readable
 
 MOST_ROWS = 200
 _NAMED = 4

@@ -6,27 +6,27 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from backstay.console.answers import Answer, Output, Words
 from backstay.console.backup_list import Backup
+from backstay.console.backup_summary import largest_drop
+from backstay.console.object_versions import Field, field_of
 from backstay.console.pages import changed_keys
-from backstay.console.scale import ruler_of
-from backstay.console.states import State
+from backstay.console.request_context import Elsewhere, Moment, Visit
+from backstay.console.responses import Answer, Output, Words
+from backstay.console.source_cache import State
 from backstay.console.templates import command_text
-from backstay.console.texts import counted, full_moment, moment, read_stamp
-from backstay.console.verdict import largest_drop
-from backstay.console.versions import Field, field_of
-from backstay.console.visits import Elsewhere, Moment, Visit
+from backstay.console.text_format import counted, full_moment, moment, read_stamp
+from backstay.console.time_scale import ruler_of
 from backstay.kube.categories import Category, category_of
 from backstay.kube.compare import Change, ObjectChange
-from backstay.kube.compare.shown import shown
-from backstay.kube.exporting.deletions import deletions
-from backstay.kube.exporting.lost import Fate, Volume, lost
-from backstay.kube.exporting.short_lived import short_lived
-from backstay.kube.objects.moments import Moments
-from backstay.kube.tracing.biography import chapters
+from backstay.kube.compare.redaction import shown
+from backstay.kube.export.deletion_times import deletions
+from backstay.kube.export.lost import Fate, Volume, lost
+from backstay.kube.export.short_lived import short_lived
+from backstay.kube.history.revisions import chapters
+from backstay.kube.objects.revision_times import Moments
 from backstay.kube.values import Identity
 from backstay.sources import key_text
-from backstay.values import Revision
+from backstay.text.values import Revision
 
 MOST_ROWS = 200
 _MOST_FIELDS = 3

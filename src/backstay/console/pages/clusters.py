@@ -7,14 +7,14 @@ from functools import partial
 from typing import NamedTuple
 
 from backstay import errors
-from backstay.console.answers import Page
+from backstay.agent.status import ClusterStatus
 from backstay.console.backup_list import Backup
+from backstay.console.backup_summary import Verdict, verdict
+from backstay.console.responses import Page
 from backstay.console.site import Book, Site
-from backstay.console.texts import counted
-from backstay.console.verdict import Verdict, verdict
-from backstay.findings import Severity
-from backstay.jobs.automation.status import ClusterStatus
-from backstay.jobs.automation.workers import of_all_clusters
+from backstay.console.text_format import counted
+from backstay.errors.findings import Severity
+from backstay.runtime.workers import of_all_clusters
 from backstay.text.plural import plural
 
 

@@ -7,18 +7,18 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple
 
-from backstay.console.answers import Answer, Output, Words
-from backstay.console.index import Index
-from backstay.console.listing import BYTES, LAST_WRITE, ROWS, Part, Title, chosen_order, part_of, title_of
+from backstay.console.key_index import Index
 from backstay.console.pages.objects import Facet
-from backstay.console.scale import ruler_of
-from backstay.console.states import State
+from backstay.console.pagination import BYTES, LAST_WRITE, ROWS, Part, Title, chosen_order, part_of, title_of
+from backstay.console.request_context import Visit
+from backstay.console.responses import Answer, Output, Words
+from backstay.console.source_cache import State
 from backstay.console.tables import cell_order
-from backstay.console.values import is_secret, preview
-from backstay.console.visits import Visit
+from backstay.console.time_scale import ruler_of
+from backstay.console.value_format import is_secret, preview
 from backstay.sources import Selection, key_bytes, key_text
-from backstay.sources.deleted import DeletedKey, deleted_keys, last_readable
-from backstay.values import Revision
+from backstay.sources.tombstones import DeletedKey, deleted_keys, last_readable
+from backstay.text.values import Revision
 
 _MOST_FOLDERS = 500
 _PLACES = ("", "names", "values")

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from backstay.console.answers import Answer, Output
-from backstay.console.texts import counted
-from backstay.console.visits import Elsewhere, Visit
+from backstay.console.request_context import Elsewhere, Visit
+from backstay.console.responses import Answer, Output
+from backstay.console.text_format import counted
 from backstay.etcd.messages.results import MemberStatus
 from backstay.sources.live_members import MemberHealth
 from backstay.text.plural import plural
-from backstay.values import hex_id
+from backstay.text.values import hex_id
 
 
 class Row(NamedTuple):

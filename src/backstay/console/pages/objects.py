@@ -8,16 +8,16 @@ from datetime import datetime
 from typing import Any, NamedTuple
 
 from backstay import errors
-from backstay.console.addresses import address
-from backstay.console.answers import Answer, Output, Words
-from backstay.console.finding import WITHOUT_NAMESPACE, Found, Search, is_about
-from backstay.console.listing import listing
-from backstay.console.question import Question, read_question
-from backstay.console.scale import ruler_of
-from backstay.console.states import State
+from backstay.console.backup_summary import Drop, largest_drop
+from backstay.console.pagination import listing
+from backstay.console.request_context import Elsewhere, Visit
+from backstay.console.responses import Answer, Output, Words
+from backstay.console.search import WITHOUT_NAMESPACE, Found, Search, is_about
+from backstay.console.search_query import Question, read_question
+from backstay.console.source_cache import State
 from backstay.console.tables import Table
-from backstay.console.verdict import Drop, largest_drop
-from backstay.console.visits import Elsewhere, Visit
+from backstay.console.time_scale import ruler_of
+from backstay.console.urls import address
 from backstay.kube.categories import Category
 from backstay.kube.resources import Resource
 from backstay.kube.values import Identity

@@ -6,17 +6,17 @@ from collections.abc import Sequence
 from datetime import timedelta
 from typing import NamedTuple
 
-from backstay.console.answers import Answer, Output
 from backstay.console.backup_list import Backup
-from backstay.console.drawing import Tile, tiles
-from backstay.console.scale import ruler_of
-from backstay.console.texts import span
-from backstay.console.visits import Visit
+from backstay.console.charts import Tile, tiles
+from backstay.console.request_context import Visit
+from backstay.console.responses import Answer, Output
+from backstay.console.text_format import span
+from backstay.console.time_scale import ruler_of
+from backstay.errors.suggest import suggest
 from backstay.kube.objects.usage import Share, Usage, usage_of
 from backstay.kube.resources import SPECIAL
 from backstay.store.quota import DEFAULT_QUOTA_BYTES
-from backstay.suggest import suggest
-from backstay.values import size_text
+from backstay.text.values import size_text
 
 _ROWS = 12
 _TILES = 24

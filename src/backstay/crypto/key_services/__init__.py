@@ -14,9 +14,9 @@ from collections.abc import Mapping
 from typing import Protocol
 
 from backstay import errors
-from backstay.clock import Clock, SystemClock
 from backstay.crypto.key_services.addresses import AWS_KMS, VAULT_TRANSIT
-from backstay.crypto.slots import AGE, AgeRecipient, SlotContext, SlotRecipient
+from backstay.crypto.key_slots import AGE, AgeRecipient, SlotContext, SlotRecipient
+from backstay.runtime.clock import Clock, SystemClock
 
 IDENTITY_WORD = "kms"
 """The value of `--identity` that means: use the key services that are recipients."""
@@ -71,7 +71,7 @@ class KeyServices:
 
             return VaultTransit(public, self._environment, self._clock)
         if kind == AWS_KMS:
-            from backstay.crypto.key_services.aws import AwsKms
+            from backstay.crypto.key_services.aws_kms import AwsKms
 
             return AwsKms(public, self._environment, self._clock)
         raise errors.REPOSITORY_NEWER.error(

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from backstay.crypto.slots import AGE
+from backstay.crypto.key_slots import AGE
 
 VAULT_TRANSIT = "vault-transit"
 AWS_KMS = "aws-kms"

@@ -8,11 +8,11 @@ from typing import Any
 from urllib.parse import urljoin, urlsplit
 
 from backstay import errors
-from backstay.clock import Clock
-from backstay.https.address import is_loopback
+from backstay.https.backoff import with_retries
 from backstay.https.connection import HttpResponse
-from backstay.https.exchange import NoAnswer, exchange
-from backstay.https.patience import with_retries
+from backstay.https.loopback import is_loopback
+from backstay.https.request import NoAnswer, exchange
+from backstay.runtime.clock import Clock
 
 _ELSEWHERE = (307, 308)
 _NEXT_STEP = "write the address of the key service as https://HOST:PORT"

@@ -20,10 +20,10 @@ from pathlib import Path
 from typing import Any
 
 from backstay import errors
-from backstay.clock import Clock
 from backstay.crypto.key_services.addresses import VAULT_TRANSIT, address_of
 from backstay.crypto.key_services.https import object_of, post, require_address
-from backstay.crypto.slots import SlotContext
+from backstay.crypto.key_slots import SlotContext
+from backstay.runtime.clock import Clock
 
 _PART = r"[A-Za-z0-9_-][A-Za-z0-9_.-]*"  # no `..`, which would lead to another engine
 _ADDRESS = re.compile(rf"(https?://[^/\s?#]+)/({_PART}(?:/{_PART})*)/({_PART})")

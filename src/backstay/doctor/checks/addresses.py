@@ -7,11 +7,11 @@ from collections.abc import Iterator
 from ipaddress import ip_address
 from urllib.parse import urlsplit
 
-from backstay import findings
 from backstay.doctor.check import Check
 from backstay.doctor.facts import Facts
-from backstay.etcd.discovery import Installation
-from backstay.findings import Finding, Severity
+from backstay.errors import findings
+from backstay.errors.findings import Finding, Severity
+from backstay.host.discovery import Installation
 
 PORT_TAKEN = findings.declare(
     "port-taken",

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from backstay import findings
 from backstay.doctor.check import Check
 from backstay.doctor.facts import Facts
-from backstay.findings import Finding, FindingKind, Severity
+from backstay.errors import findings
+from backstay.errors.findings import Finding, FindingKind, Severity
 from backstay.formats.schema import AlarmType
-from backstay.values import hex_id
+from backstay.text.values import hex_id
 
 ALARM_NOSPACE = findings.declare(
     "alarm-nospace",

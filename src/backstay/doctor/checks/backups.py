@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 from datetime import timedelta
 
-from backstay import findings
 from backstay.doctor.check import Check
-from backstay.doctor.checks import backup_places
+from backstay.doctor.checks import backup_locations
 from backstay.doctor.facts import Facts
-from backstay.findings import Finding, Severity
+from backstay.errors import findings
+from backstay.errors.findings import Finding, Severity
 
 OLD = timedelta(hours=26)
 """The newest backup is old after this time: a daily backup is then two hours late."""
@@ -49,7 +49,7 @@ def examine(facts: Facts) -> Iterator[Finding]:
     """Report the newest backup if it is damaged. Check the age and the revision of the newest intact backup."""
     if facts.installation is None:
         return
-    yield from backup_places.examine(facts)
+    yield from backup_locations.examine(facts)
     files = facts.own_backups
     if not files and facts.repositories:
         return  # `backstay status` opens repositories, and shows how old their newest backup is

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 from datetime import datetime, timedelta
 
-from backstay import findings
-from backstay.cluster.certificates.files import CertificateFile
+from backstay.cluster.certificates.inspect import CertificateFile
 from backstay.doctor.check import CHECK_NOT_RUN, Check
 from backstay.doctor.facts import Facts
-from backstay.findings import Finding, Severity
+from backstay.errors import findings
+from backstay.errors.findings import Finding, Severity
 from backstay.text.plural import counted
 
 URGENT = timedelta(days=7)

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from itertools import combinations
 
-from backstay import findings
-from backstay.cluster.sealing import EXISTING, MEMBERS, STATE, is_guarded
 from backstay.doctor.check import Check
 from backstay.doctor.facts import Facts, OtherMember
-from backstay.findings import Finding, Severity
-from backstay.values import hex_id
+from backstay.errors import findings
+from backstay.errors.findings import Finding, Severity
+from backstay.host.bootstrap_guard_manifest import EXISTING, MEMBERS, STATE, is_guarded
+from backstay.text.values import hex_id
 
 TWO_CLUSTERS = findings.declare(
     "two-clusters",
@@ -60,7 +60,7 @@ def examine(facts: Facts) -> Iterator[Finding]:
             f"cluster {hex_id(own.cluster_id)}",
             f"the cluster is at revision {own.revision}, but {where} is at revision {earlier.revision} ({earlier.why})",
         )
-    clusters = (0, facts.start.own.cluster_id)  # `standing` reports a member of another cluster
+    clusters = (0, facts.start.own.cluster_id)  # `member_state` reports a member of another cluster
     serving = [member for member in facts.others if member.serves and member.lists]
     if facts.start.own.cluster_id:
         serving = [member for member in serving if member.cluster_id in clusters]

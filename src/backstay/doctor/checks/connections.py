@@ -1,6 +1,6 @@
 """Whether the members of etcd reach each other: names, proxies, firewalls, and certificates that another member refuses.
 
-`refusals` also uses `REASONS`. etcd writes these messages again every few seconds while the problem lasts.
+`etcd_signatures` also uses `REASONS`. etcd writes these messages again every few seconds while the problem lasts.
 """
 
 from __future__ import annotations
@@ -10,13 +10,13 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from ipaddress import ip_address
 from urllib.parse import urlsplit
 
-from backstay import findings
 from backstay.doctor.check import Check
 from backstay.doctor.checks.certificates import CERTIFICATE_ISSUER, CERTIFICATE_NAMES
 from backstay.doctor.facts import Facts
 from backstay.doctor.log_lines import message_of
 from backstay.doctor.quorum import newest_blocked
-from backstay.findings import Finding, FindingKind, Severity
+from backstay.errors import findings
+from backstay.errors.findings import Finding, FindingKind, Severity
 from backstay.https.proxies import UnsupportedProxy, proxy_for
 
 NAME_UNRESOLVED = findings.declare(

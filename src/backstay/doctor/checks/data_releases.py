@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from backstay import findings
 from backstay.doctor.check import Check
 from backstay.doctor.etcd_flags import Minor, minor_of
 from backstay.doctor.facts import Facts
 from backstay.doctor.start_facts import History
-from backstay.findings import Finding, Severity
+from backstay.errors import findings
+from backstay.errors.findings import Finding, Severity
 
 V2_CONTENT = findings.declare(
     "v2-content",

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from backstay import errors, findings
+from backstay import errors
 from backstay.doctor.check import CHECK_NOT_RUN, Check
 from backstay.doctor.facts import Facts, StoredFacts
-from backstay.errors import BackstayError
-from backstay.findings import Finding, Severity
-from backstay.formats.directory import DIRECTORY_NO_MEMBER
-from backstay.snapshot.coherence import ALARM_INSIDE, VALUES_SEALED
+from backstay.errors import BackstayError, findings
+from backstay.errors.findings import Finding, Severity
+from backstay.formats.data_directory import DIRECTORY_NO_MEMBER
+from backstay.snapshot.consistency import ALARM_INSIDE, VALUES_SEALED
 
 DATABASE_DAMAGED = findings.declare(
     "database-damaged",

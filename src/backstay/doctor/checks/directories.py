@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from backstay import findings
 from backstay.doctor.check import Check
 from backstay.doctor.facts import Facts
-from backstay.etcd.discovery import InstallationKind
-from backstay.findings import Finding, Severity
-from backstay.jobs.recover.founding.old_cluster import FRESH_SHARE
+from backstay.errors import findings
+from backstay.errors.findings import Finding, Severity
+from backstay.host.discovery import InstallationKind
+from backstay.recover.bootstrap.old_cluster import FRESH_SHARE
 
 DATA_ELSEWHERE = findings.declare(
     "data-elsewhere",

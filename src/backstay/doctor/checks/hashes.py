@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator
 
-from backstay import findings
 from backstay.doctor.check import CHECK_NOT_RUN, Check
 from backstay.doctor.facts import Facts
-from backstay.findings import Finding, Severity
+from backstay.errors import findings
+from backstay.errors.findings import Finding, Severity
 
 HASHES_DIFFER = findings.declare(
     "hashes-differ",

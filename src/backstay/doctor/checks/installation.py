@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from backstay import findings
 from backstay.doctor.check import CHECK_NOT_RUN, Check
 from backstay.doctor.facts import Facts
 from backstay.doctor.supervisor import has_no_service
-from backstay.findings import Finding, Severity
+from backstay.errors import findings
+from backstay.errors.findings import Finding, Severity
 
 NO_INSTALLATION = findings.declare(
     "no-installation",

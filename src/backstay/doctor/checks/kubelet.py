@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from backstay import findings
 from backstay.doctor.check import Check
 from backstay.doctor.facts import Facts
 from backstay.doctor.kubelet_log import missing_image, reason_in
 from backstay.doctor.log_lines import message_of
 from backstay.doctor.supervisor import is_pod, kubelet_runs
-from backstay.findings import Finding, Severity
+from backstay.errors import findings
+from backstay.errors.findings import Finding, Severity
 
 KUBELET_FAILS = findings.declare(
     "kubelet-fails",

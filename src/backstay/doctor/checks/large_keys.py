@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from backstay import findings
 from backstay.doctor.check import Check
 from backstay.doctor.facts import Facts
-from backstay.findings import Finding, Severity
-from backstay.values import size_text
+from backstay.errors import findings
+from backstay.errors.findings import Finding, Severity
+from backstay.text.values import size_text
 
 CRITICAL_BYTES = 1_400_000
 

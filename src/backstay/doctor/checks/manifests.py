@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from backstay import findings
 from backstay.doctor.check import Check
 from backstay.doctor.facts import Facts
-from backstay.etcd.discovery import InstallationKind
-from backstay.findings import Finding, Severity
-from backstay.suggest import Command, suggest
+from backstay.errors import findings
+from backstay.errors.findings import Finding, Severity
+from backstay.errors.suggest import Command, suggest
+from backstay.host.discovery import InstallationKind
 
 MANIFEST_COPY = findings.declare(
     "manifest-copy",

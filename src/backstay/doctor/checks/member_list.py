@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from backstay import findings
 from backstay.doctor.check import Check
 from backstay.doctor.facts import Facts
+from backstay.errors import findings
+from backstay.errors.findings import Finding, Severity
+from backstay.errors.suggest import suggest
 from backstay.etcd.messages.results import Member
-from backstay.findings import Finding, Severity
 from backstay.snapshot.restore.members import DEFAULT_PEER_URLS
-from backstay.suggest import suggest
-from backstay.values import hex_id
+from backstay.text.values import hex_id
 
 MEMBER_DOUBLED = findings.declare(
     "member-doubled",

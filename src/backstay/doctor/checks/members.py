@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 from urllib.parse import urlsplit
 
-from backstay import findings
-from backstay.cluster.sealing import is_guarded
 from backstay.doctor.check import Check
 from backstay.doctor.facts import Facts, LiveFacts
+from backstay.errors import findings
+from backstay.errors.findings import Finding, Severity
 from backstay.etcd.messages.results import Member
-from backstay.findings import Finding, Severity
-from backstay.values import hex_id
+from backstay.host.bootstrap_guard_manifest import is_guarded
+from backstay.text.values import hex_id
 
 LAG_LIMIT = 5000
 

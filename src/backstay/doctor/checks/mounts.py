@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from backstay import findings
 from backstay.doctor.check import Check
 from backstay.doctor.facts import Facts
 from backstay.doctor.silent_mounts import ANSWER_SECONDS
-from backstay.findings import Finding, Severity
+from backstay.errors import findings
+from backstay.errors.findings import Finding, Severity
 
 MOUNT_SILENT = findings.declare(
     "mount-silent",

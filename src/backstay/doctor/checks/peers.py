@@ -6,13 +6,13 @@ import re
 from collections.abc import Iterable, Iterator
 from urllib.parse import urlsplit
 
-from backstay import findings
 from backstay.doctor.check import Check
 from backstay.doctor.facts import Facts
-from backstay.etcd.discovery import InstallationKind
-from backstay.findings import Finding, Severity
+from backstay.errors import findings
+from backstay.errors.findings import Finding, Severity
 from backstay.formats.membership import Member
-from backstay.values import hex_id
+from backstay.host.discovery import InstallationKind
+from backstay.text.values import hex_id
 
 PEER_SCHEME = findings.declare(
     "peer-scheme",

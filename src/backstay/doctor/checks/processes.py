@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from backstay import errors, findings
+from backstay import errors
 from backstay.doctor.check import Check
 from backstay.doctor.facts import Facts
 from backstay.doctor.kubelet_log import last_error_about_etcd
 from backstay.doctor.supervisor import kubelet_runs
-from backstay.etcd.connection import Endpoint
-from backstay.findings import Finding, Severity
+from backstay.errors import findings
+from backstay.errors.findings import Finding, Severity
+from backstay.etcd.connection_options import Endpoint
 
 ETCD_NOT_RUNNING = findings.declare(
     "etcd-not-running",
@@ -84,7 +85,7 @@ def examine(facts: Facts) -> Iterator[Finding]:
             yield CREDENTIALS_REFUSED.at(f"member {health.endpoint}", why)
         elif health.status is None:
             yield MEMBER_UNREACHABLE.at(f"member {health.endpoint}", why)
-        elif not (health.status.is_learner and health.status.leader):  # the check `standing` reports learners
+        elif not (health.status.is_learner and health.status.leader):  # the check `member_state` reports learners
             yield NO_QUORUM.at(f"member {health.endpoint}", why)
 
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 from datetime import timedelta
 
-from backstay import findings
 from backstay.doctor.check import Check
 from backstay.doctor.facts import Facts
-from backstay.findings import Finding, Severity
-from backstay.values import size_text
+from backstay.errors import findings
+from backstay.errors.findings import Finding, Severity
+from backstay.text.values import size_text
 
 LOW_SHARE = 0.80
 CRITICAL_SHARE = 0.95

@@ -6,10 +6,10 @@ import re
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from backstay import findings
 from backstay.doctor.check import Check
 from backstay.doctor.facts import Facts
-from backstay.findings import Finding, FindingKind, Severity
+from backstay.errors import findings
+from backstay.errors.findings import Finding, FindingKind, Severity
 
 Version = tuple[int, int, int]
 

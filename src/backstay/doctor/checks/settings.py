@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from backstay import findings
-from backstay.doctor import mistakes
+from backstay.doctor import wrong_settings
 from backstay.doctor.check import Check
 from backstay.doctor.etcd_flags import missing_in
 from backstay.doctor.facts import Facts
-from backstay.etcd.discovery import InstallationKind
-from backstay.findings import Finding, Severity
+from backstay.errors import findings
+from backstay.errors.findings import Finding, Severity
+from backstay.host.discovery import InstallationKind
 
 FLAG_UNKNOWN = findings.declare(
     "flag-unknown",
@@ -81,16 +81,16 @@ def examine(facts: Facts) -> Iterator[Finding]:
         yield FLAG_SET_TWICE.at(where, f"--{name} and {variable} are both set")
     for name, why in missing_in(facts.start.release, installation.typed):
         yield FLAG_UNKNOWN.at(where, f"etcd {facts.start.release} has no --{name}: {why}")
-    for mistake in mistakes.in_flags(installation, facts.start.addresses):
+    for mistake in wrong_settings.in_flags(installation, facts.start.addresses):
         yield FLAG_INVALID.at(where, str(mistake))
     if facts.has_no_data:
-        found = mistakes.in_membership(installation, facts.start.addresses)
+        found = wrong_settings.in_membership(installation, facts.start.addresses)
         if found is None and facts.is_new:
-            found = mistakes.in_joining(installation)
+            found = wrong_settings.in_joining(installation)
         if found is not None:
             yield OWN_NAME_MISSING.at(where, str(found))
         for name in sorted(_DISCOVERY & installation.flags.keys()):
-            own = f"{installation.name}={installation.flags.get(mistakes.ADVERTISED, mistakes.DEFAULT_PEER_URL)}"
+            own = f"{installation.name}={installation.flags.get(wrong_settings.ADVERTISED, wrong_settings.DEFAULT_PEER_URL)}"
             yield DISCOVERY_FAILED.at(
                 where,
                 f"etcd has no data, and --{name}={installation.flags[name]} gives no list of members; create a new token, or write "

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from backstay import findings
-from backstay.cluster.host import DiskSpace
 from backstay.doctor.check import Check
 from backstay.doctor.facts import Facts
-from backstay.findings import Finding, Severity
-from backstay.values import size_text
+from backstay.errors import findings
+from backstay.errors.findings import Finding, Severity
+from backstay.host import DiskSpace
+from backstay.text.values import size_text
 
 FULL_BYTES = 64 << 20
 """etcd preallocates log segments of 64,000,000 bytes. If there is no space for the next segment, etcd stops."""

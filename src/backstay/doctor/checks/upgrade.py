@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from backstay import findings
 from backstay.doctor.check import CHECK_NOT_RUN, Check
 from backstay.doctor.checks.data_releases import (
     DATA_NEWER,
@@ -18,7 +17,8 @@ from backstay.doctor.checks.data_releases import (
 from backstay.doctor.checks.settings import FLAG_UNKNOWN
 from backstay.doctor.etcd_flags import minor_of, missing_in
 from backstay.doctor.facts import Facts
-from backstay.findings import Finding, Severity
+from backstay.errors import findings
+from backstay.errors.findings import Finding, Severity
 
 MINOR_SKIPPED = findings.declare(
     "minor-skipped",

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from backstay.clock import Clock
-from backstay.closing import AsyncClosing
 from backstay.etcd.asynchronous.auth import AsyncAuth
 from backstay.etcd.asynchronous.calls import AsyncCaller
 from backstay.etcd.asynchronous.cluster import AsyncCluster
@@ -11,10 +9,12 @@ from backstay.etcd.asynchronous.kv import AsyncKV
 from backstay.etcd.asynchronous.lease import AsyncLease
 from backstay.etcd.asynchronous.maintenance import AsyncMaintenance
 from backstay.etcd.asynchronous.watch import AsyncWatcher
-from backstay.etcd.connection import ConnectionOptions, Endpoint
+from backstay.etcd.connection_options import ConnectionOptions, Endpoint
 from backstay.etcd.messages.methods import Method, Request, Response
-from backstay.etcd.messages.watching import WatchRequest
-from backstay.values import Revision
+from backstay.etcd.messages.watch import WatchRequest
+from backstay.runtime.clock import Clock
+from backstay.runtime.closeable import AsyncClosing
+from backstay.text.values import Revision
 
 
 class AsyncClient(AsyncClosing):

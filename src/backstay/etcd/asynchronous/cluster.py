@@ -8,7 +8,7 @@ from backstay.etcd.asynchronous.calls import AsyncCaller
 from backstay.etcd.messages import methods, results
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.etcd.services.cluster import MemberAdded, MemberList
-from backstay.values import MemberId
+from backstay.text.values import MemberId
 
 
 class AsyncCluster:

@@ -5,23 +5,23 @@ from __future__ import annotations
 import asyncio
 import contextlib
 
-from backstay.clock import Clock
-from backstay.etcd.connection import ConnectionOptions, Endpoint
-from backstay.etcd.deadlines import LEAST_KEEPALIVE_INTERVAL
-from backstay.etcd.failures import CallFailed, StatusCode
+from backstay.etcd.connection_options import ConnectionOptions, Endpoint
+from backstay.etcd.grpc_errors import CallFailed, StatusCode
 from backstay.etcd.http2.frames import ProtocolError
 from backstay.etcd.http2.headers import request_headers
 from backstay.etcd.http2.session import Call
-from backstay.etcd.transport import dialing
+from backstay.etcd.timeouts import LEAST_KEEPALIVE_INTERVAL
+from backstay.etcd.transport import dialer
 from backstay.etcd.transport.connection import reason_of
-from backstay.etcd.transport.dialing import Dialed
+from backstay.etcd.transport.dialer import Dialed
+from backstay.runtime.clock import Clock
 
 _READ_BYTES = 256 << 10
 
 
 async def dial(endpoint: Endpoint, options: ConnectionOptions, clock: Clock, *, patient: bool) -> Dialed:
     """Connect to `endpoint`. This runs on a thread, because DNS and the TLS handshake would block the event loop."""
-    return await asyncio.to_thread(dialing.dial, endpoint, options, clock, patient=patient)
+    return await asyncio.to_thread(dialer.dial, endpoint, options, clock, patient=patient)
 
 
 class AsyncConnection:

@@ -5,11 +5,10 @@ from __future__ import annotations
 from collections.abc import AsyncIterator
 from typing import Unpack
 
-from backstay.etcd import failures
+from backstay.etcd import grpc_errors
 from backstay.etcd.asynchronous.calls import AsyncCaller
-from backstay.etcd.failures import CallFailed
+from backstay.etcd.grpc_errors import CallFailed
 from backstay.etcd.messages import methods, results
-from backstay.etcd.messages.operations import Compare, Operation, txn_request
 from backstay.etcd.messages.requests import (
     DEFAULT_PAGE_KEYS,
     PageReader,
@@ -19,12 +18,13 @@ from backstay.etcd.messages.requests import (
     put_request,
     range_request,
 )
+from backstay.etcd.messages.transactions import Compare, Operation, txn_request
 from backstay.etcd.pb import rpc_pb2 as rpc
-from backstay.values import Revision
+from backstay.text.values import Revision
 
 
 class AsyncKV:
-    """etcd's KV service. `failures.py` defines the errors that its methods raise if etcd refuses a request."""
+    """etcd's KV service. `etcd/grpc_errors.py` defines the errors that its methods raise if etcd refuses a request."""
 
     def __init__(self, caller: AsyncCaller) -> None:
         self._caller = caller
@@ -34,7 +34,7 @@ class AsyncKV:
     ) -> results.RangeResult:
         """The keys from `key` up to but not including `range_end`, at `revision`; without `range_end`, only `key`.
 
-        With `operations.FROM_KEY` as `range_end`, every key from `key` on is read; `prefix_end` gives the range end for a prefix.
+        With `transactions.FROM_KEY` as `range_end`, every key from `key` on is read; `prefix_end` gives the range end for a prefix.
         Raises `REVISION_COMPACTED`, `REVISION_FUTURE`.
         """
         request = range_request(key, options)
@@ -58,7 +58,7 @@ class AsyncKV:
         except CallFailed as problem:
             if may_renew_token and await self._caller.renew_token(problem, stream.link, stream.token):
                 return await self._stream_range(request, may_renew_token=False)
-            raise failures.translate(problem, stream.link.endpoint, doing=method.name) from problem
+            raise grpc_errors.translate(problem, stream.link.endpoint, doing=method.name) from problem
         finally:
             stream.cancel()
         return whole

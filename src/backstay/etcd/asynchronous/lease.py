@@ -8,10 +8,10 @@ from collections.abc import AsyncIterator
 from backstay import errors
 from backstay.etcd.asynchronous.calls import AsyncStream
 from backstay.etcd.asynchronous.lease_calls import AsyncLeaseCalls
-from backstay.etcd.failures import CallFailed, translate
+from backstay.etcd.grpc_errors import CallFailed, translate
 from backstay.etcd.messages import methods
 from backstay.etcd.pb import rpc_pb2 as rpc
-from backstay.values import LeaseId
+from backstay.text.values import LeaseId
 
 REOPEN_SECONDS = 0.5
 """The pause before a broken renewal stream is opened again, as in etcd's own client."""

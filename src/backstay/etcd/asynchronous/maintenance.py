@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from backstay.etcd.asynchronous.calls import AsyncCaller
 from backstay.etcd.asynchronous.snapshot_stream import AsyncSnapshotStream
-from backstay.etcd.connection import Endpoint
+from backstay.etcd.connection_options import Endpoint
 from backstay.etcd.messages import methods, results
 from backstay.etcd.messages.results import Alarm, AlarmType, HashKV, Header, MemberStatus, header_of
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.etcd.services.maintenance import DowngradeAction
-from backstay.values import MemberId, Revision
+from backstay.text.values import MemberId, Revision
 
 _ALARMS = {AlarmType.NONE: rpc.NONE, AlarmType.NOSPACE: rpc.NOSPACE, AlarmType.CORRUPT: rpc.CORRUPT}
 _ACTIONS = {

@@ -6,14 +6,14 @@ from collections.abc import AsyncIterator
 from types import TracebackType
 
 from backstay import errors
-from backstay.clock import Clock
 from backstay.etcd.asynchronous.calls import AsyncCaller, AsyncStream
-from backstay.etcd.asynchronous.waiting import Event
-from backstay.etcd.failures import CallFailed, translate
+from backstay.etcd.asynchronous.locks import Event
+from backstay.etcd.grpc_errors import CallFailed, translate
 from backstay.etcd.messages import methods
-from backstay.etcd.messages.watching import PROGRESS_REQUEST, WatchBatch, WatchPosition, WatchRequest
+from backstay.etcd.messages.watch import PROGRESS_REQUEST, WatchBatch, WatchPosition, WatchRequest
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.etcd.services.watch import RETRY_SECONDS
+from backstay.runtime.clock import Clock
 
 _Stream = AsyncStream[rpc.WatchRequest, rpc.WatchResponse]
 

@@ -14,7 +14,7 @@ from collections import deque
 from collections.abc import Mapping
 from urllib.parse import unquote
 
-from backstay.etcd.failures import CallFailed, StatusCode
+from backstay.etcd.grpc_errors import CallFailed, StatusCode
 from backstay.etcd.http2 import frames
 from backstay.etcd.http2.frames import HEADER_BYTES, ProtocolError, frame, without_padding
 from backstay.etcd.http2.headers import HeaderReader

@@ -12,9 +12,9 @@ from typing import Generic, TypeVar
 
 from google.protobuf.message import Message
 
-from backstay.etcd.deadlines import Deadline
 from backstay.etcd.pb import rpc_pb2 as rpc
-from backstay.quick_dataclass import dataclass
+from backstay.etcd.timeouts import Deadline
+from backstay.runtime.quick_dataclass import dataclass
 
 Request = TypeVar("Request", bound=Message)
 Response = TypeVar("Response")

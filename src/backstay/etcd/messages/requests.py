@@ -9,8 +9,8 @@ from typing import TypedDict
 
 from backstay.etcd.messages.results import RangeResult
 from backstay.etcd.pb import rpc_pb2 as rpc
-from backstay.formats.sorting import SortOrder, SortTarget
-from backstay.values import LeaseId, Revision, after_prefix
+from backstay.formats.sort_order import SortOrder, SortTarget
+from backstay.text.values import LeaseId, Revision, after_prefix
 
 FROM_KEY = b"\x00"
 """As `range_end`, this means: every key from the given key on."""

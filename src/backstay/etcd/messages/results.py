@@ -11,8 +11,8 @@ from typing import NamedTuple
 from backstay.etcd.pb import auth_pb2 as auth
 from backstay.etcd.pb import kv_pb2 as kv
 from backstay.etcd.pb import rpc_pb2 as rpc
-from backstay.quick_dataclass import dataclass
-from backstay.values import ClusterId, LeaseId, MemberId, Revision, hex_id
+from backstay.runtime.quick_dataclass import dataclass
+from backstay.text.values import ClusterId, LeaseId, MemberId, Revision, hex_id
 
 
 class Header(NamedTuple):

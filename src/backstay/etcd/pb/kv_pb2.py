@@ -1,6 +1,6 @@
 """Generated from proto/kv.proto by tools/generate_protobuf.py: do not edit."""
 
-from backstay.etcd.loading import described
+from backstay.etcd.protobuf_loader import described
 
 DESCRIPTOR, __getattr__ = described(
     __name__,

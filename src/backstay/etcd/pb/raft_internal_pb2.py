@@ -1,7 +1,7 @@
 """Generated from proto/raft_internal.proto by tools/generate_protobuf.py: do not edit."""
 
 from backstay.etcd.pb import rpc_pb2  # its messages are used here
-from backstay.etcd.loading import described
+from backstay.etcd.protobuf_loader import described
 
 DESCRIPTOR, __getattr__ = described(
     __name__,

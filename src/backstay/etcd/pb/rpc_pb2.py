@@ -2,7 +2,7 @@
 
 from backstay.etcd.pb import auth_pb2  # its messages are used here
 from backstay.etcd.pb import kv_pb2  # its messages are used here
-from backstay.etcd.loading import described
+from backstay.etcd.protobuf_loader import described
 
 DESCRIPTOR, __getattr__ = described(
     __name__,

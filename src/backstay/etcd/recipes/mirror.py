@@ -11,9 +11,9 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from backstay.etcd.client import Client
-from backstay.etcd.messages.operations import FROM_KEY, Operation, prefix_end
-from backstay.etcd.messages.watching import Event, EventType
-from backstay.values import Revision
+from backstay.etcd.messages.transactions import FROM_KEY, Operation, prefix_end
+from backstay.etcd.messages.watch import Event, EventType
+from backstay.text.values import Revision
 
 DEFAULT_OPERATIONS = 128
 """etcd's default limit for the operations in a transaction."""

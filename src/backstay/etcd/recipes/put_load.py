@@ -13,7 +13,7 @@ from statistics import pstdev
 
 from backstay.errors import BackstayError
 from backstay.etcd.asynchronous import AsyncClient
-from backstay.etcd.connection import ConnectionOptions
+from backstay.etcd.connection_options import ConnectionOptions
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,7 +10,7 @@ from backstay.etcd.messages.results import Header, Permission, PermissionType, h
 from backstay.etcd.pb import auth_pb2
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.etcd.transport.calls import Caller
-from backstay.quick_dataclass import dataclass
+from backstay.runtime.quick_dataclass import dataclass
 
 _TYPES = {
     PermissionType.READ: auth_pb2.Permission.READ,

@@ -10,8 +10,8 @@ from collections.abc import Iterable
 from backstay.etcd.messages import methods, results
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.etcd.transport.calls import Caller
-from backstay.quick_dataclass import dataclass
-from backstay.values import MemberId
+from backstay.runtime.quick_dataclass import dataclass
+from backstay.text.values import MemberId
 
 
 @dataclass(frozen=True, slots=True)

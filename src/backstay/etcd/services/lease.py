@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from backstay.etcd.services.lease_calls import LeaseCalls
-from backstay.values import LeaseId
+from backstay.text.values import LeaseId
 
 
 class Lease(LeaseCalls):

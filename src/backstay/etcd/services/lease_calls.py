@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from backstay import errors
-from backstay.etcd.failures import CallFailed, translate
+from backstay.etcd.grpc_errors import CallFailed, translate
 from backstay.etcd.messages import methods, results
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.etcd.transport.calls import Caller
-from backstay.values import LeaseId
+from backstay.text.values import LeaseId
 
 
 class LeaseCalls:

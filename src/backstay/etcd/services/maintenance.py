@@ -8,13 +8,13 @@ from __future__ import annotations
 
 from enum import Enum
 
-from backstay.etcd.connection import Endpoint
+from backstay.etcd.connection_options import Endpoint
 from backstay.etcd.messages import methods, results
 from backstay.etcd.messages.results import Alarm, AlarmType, HashKV, Header, MemberStatus, header_of
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.etcd.services.snapshot_stream import SnapshotStream
 from backstay.etcd.transport.calls import Caller
-from backstay.values import MemberId, Revision
+from backstay.text.values import MemberId, Revision
 
 _ALARMS = {AlarmType.NONE: rpc.NONE, AlarmType.NOSPACE: rpc.NOSPACE, AlarmType.CORRUPT: rpc.CORRUPT}
 

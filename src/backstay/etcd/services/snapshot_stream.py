@@ -24,8 +24,8 @@ from types import TracebackType
 from typing import NamedTuple
 
 from backstay import errors
-from backstay.etcd.connection import Endpoint
-from backstay.etcd.failures import CallFailed, StatusCode, translate
+from backstay.etcd.connection_options import Endpoint
+from backstay.etcd.grpc_errors import CallFailed, StatusCode, translate
 from backstay.etcd.messages import methods
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.etcd.transport.calls import Caller, Stream

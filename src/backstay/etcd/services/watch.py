@@ -10,12 +10,12 @@ from threading import Event
 from types import TracebackType
 
 from backstay import errors
-from backstay.clock import Clock
-from backstay.etcd.failures import CallFailed, translate
+from backstay.etcd.grpc_errors import CallFailed, translate
 from backstay.etcd.messages import methods
-from backstay.etcd.messages.watching import PROGRESS_REQUEST, WatchBatch, WatchPosition, WatchRequest
+from backstay.etcd.messages.watch import PROGRESS_REQUEST, WatchBatch, WatchPosition, WatchRequest
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.etcd.transport.calls import Caller, Stream
+from backstay.runtime.clock import Clock
 
 _Stream = Stream[rpc.WatchRequest, rpc.WatchResponse]
 

@@ -15,15 +15,15 @@ from threading import Lock
 from typing import Generic
 
 from backstay import errors
-from backstay.clock import Clock, SystemClock
-from backstay.etcd import failures
-from backstay.etcd.connection import ConnectionOptions, Endpoint
-from backstay.etcd.failures import CallFailed, StatusCode
+from backstay.etcd import grpc_errors
+from backstay.etcd.connection_options import ConnectionOptions, Endpoint
+from backstay.etcd.grpc_errors import CallFailed, StatusCode
 from backstay.etcd.messages import methods
 from backstay.etcd.messages.methods import CallShape, Method, Request, Response
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.etcd.transport.connection import Connection, RunningCall
-from backstay.etcd.transport.dialing import dial
+from backstay.etcd.transport.dialer import dial
+from backstay.runtime.clock import Clock, SystemClock
 
 PASSED_OVER = (errors.EndpointUnreachable, errors.EndpointTls)
 """If an endpoint fails with one of these errors, nothing was sent to it, so the call goes to the next endpoint."""
@@ -112,7 +112,7 @@ class Caller:
     ) -> Response:
         """The answer of `endpoint`, or of the first endpoint that answers.
 
-        Raises the error that `failures.translate` returns for etcd's refusal, `ENDPOINT_UNREACHABLE`, `ENDPOINT_TLS`, or
+        Raises the error that `etcd.grpc_errors.translate` returns for etcd's refusal, `ENDPOINT_UNREACHABLE`, `ENDPOINT_TLS`, or
         `NO_HEALTHY_ENDPOINT` if several endpoints failed in different ways.
         """
         seconds = timeout_seconds or self.options.seconds(method.deadline)
@@ -129,7 +129,7 @@ class Caller:
             try:
                 response = self._send(link, method, request, seconds)
             except CallFailed as problem:
-                error = failures.translate(problem, link.endpoint, doing=method.name)
+                error = grpc_errors.translate(problem, link.endpoint, doing=method.name)
                 if problem.code is not StatusCode.UNAVAILABLE or not (method.repeatable or problem.is_unsent):
                     raise error from problem
                 if not has_repeated and problem.is_about_connection:
@@ -255,7 +255,7 @@ class Caller:
             if "authentication is not enabled" in problem.text:
                 link.was_connected = True
                 return ""  # like etcd's own client: unneeded credentials are ignored
-            raise failures.translate(problem, link.endpoint, doing=method.name) from problem
+            raise grpc_errors.translate(problem, link.endpoint, doing=method.name) from problem
 
     def _candidates(self, endpoint: Endpoint | None) -> list[Endpoint]:
         if endpoint is not None:

@@ -10,13 +10,13 @@ import threading
 import time
 from queue import Empty, SimpleQueue
 
-from backstay.etcd.connection import ConnectionOptions
-from backstay.etcd.deadlines import LEAST_KEEPALIVE_INTERVAL
-from backstay.etcd.failures import CallFailed, StatusCode
+from backstay.etcd.connection_options import ConnectionOptions
+from backstay.etcd.grpc_errors import CallFailed, StatusCode
 from backstay.etcd.http2.frames import ProtocolError
 from backstay.etcd.http2.headers import request_headers
 from backstay.etcd.http2.session import Call
-from backstay.etcd.transport.dialing import Dialed
+from backstay.etcd.timeouts import LEAST_KEEPALIVE_INTERVAL
+from backstay.etcd.transport.dialer import Dialed
 
 _READ_BYTES = 256 << 10
 

@@ -2,7 +2,7 @@
 
 The failure itself names most causes. In two cases this module connects again. If the server closed the connection without a
 reason, it tests whether the server uses TLS. If the certificate does not contain the server's name, it checks whether the
-certificate contains any names. Each of these steps takes at most `deadlines.PROBE` seconds, and sends no request.
+certificate contains any names. Each of these steps takes at most `etcd.timeouts.PROBE` seconds, and sends no request.
 """
 
 from __future__ import annotations
@@ -11,12 +11,12 @@ import socket
 import ssl
 
 from backstay import errors
-from backstay.clock import Clock
-from backstay.etcd import deadlines
-from backstay.etcd.connection import Credentials, Endpoint
+from backstay.etcd import timeouts
+from backstay.etcd.connection_options import Credentials, Endpoint
 from backstay.etcd.http2.frames import PREFACE, SETTINGS, settings
-from backstay.etcd.transport import certificates
-from backstay.etcd.transport.connecting import NoGreeting, connect
+from backstay.etcd.transport import client_tls
+from backstay.etcd.transport.handshake import NoGreeting, connect
+from backstay.runtime.clock import Clock
 
 _CLIENT_CERTIFICATE_ALERTS = (
     "certificate required", "bad certificate", "unknown ca", "certificate unknown", "unsupported certificate",
@@ -34,7 +34,7 @@ def explain(
     if isinstance(problem, ssl.SSLCertVerificationError):
         return _untrusted(endpoint, credentials, problem)
     if isinstance(problem, ssl.SSLError):
-        certificates.check(credentials, clock)
+        client_tls.check(credentials, clock)
         return _refused(endpoint, credentials, problem)
     if isinstance(problem, OSError):
         return errors.ENDPOINT_UNREACHABLE.error(
@@ -73,8 +73,8 @@ def _certificate(endpoint: Endpoint) -> bytes:
     """The server's certificate, even if it is not valid. Raises `OSError`, or `ssl.SSLError` if the TLS handshake fails."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
-    name = certificates.server_name(endpoint, Credentials())
-    with connect(endpoint, deadlines.PROBE) as plain, context.wrap_socket(plain, server_hostname=name) as secured:
+    name = client_tls.server_name(endpoint, Credentials())
+    with connect(endpoint, timeouts.PROBE) as plain, context.wrap_socket(plain, server_hostname=name) as secured:
         return secured.getpeercert(binary_form=True) or b""
 
 
@@ -106,7 +106,7 @@ def _speaks_tls(endpoint: Endpoint) -> bool:
 def _speaks_plain_text(endpoint: Endpoint) -> bool:
     """Whether the port answers HTTP/2 without TLS. Opens a new connection, because the failed connection began with TLS."""
     try:
-        with connect(endpoint, deadlines.PROBE) as plain:
+        with connect(endpoint, timeouts.PROBE) as plain:
             plain.sendall(PREFACE + settings({}))
             answer = plain.recv(9)
     except OSError:

@@ -1,8 +1,8 @@
 """bbolt, the file format of etcd's database: read, check, build.
 
 `layout` specifies the bytes; `pages` decodes single pages; `reader` reads the data of a file; `check` reports everything that
-is wrong (`damage` has the kinds of findings, `glance` the fast path, `check` the free pages); `building` writes a new file
-in a single pass; `extending` adds to an existing file.
+is wrong (`findings` has the kinds of findings, `quick_check` the fast path); `builder` writes a new file
+in a single pass; `append` adds to an existing file.
 """
 
 from typing import TYPE_CHECKING
@@ -10,13 +10,13 @@ from typing import TYPE_CHECKING
 from backstay.formats.bbolt.layout import Buffer, Meta
 from backstay.formats.bbolt.pages import Elements, Leaf
 from backstay.formats.bbolt.reader import Bucket, Database, open_database
-from backstay.lazy_names import lazy_names
+from backstay.runtime.lazy_imports import lazy_names
 
 if TYPE_CHECKING:
-    from backstay.formats.bbolt.building import BuiltFile, build
+    from backstay.formats.bbolt.append import Extension, extend
+    from backstay.formats.bbolt.appended_bucket import Grown
+    from backstay.formats.bbolt.builder import BuiltFile, build
     from backstay.formats.bbolt.check import StructureCheck, check_structure
-    from backstay.formats.bbolt.extending import Extension, extend
-    from backstay.formats.bbolt.grown import Grown
     from backstay.formats.bbolt.page_writer import PagePlace, PageWriter, Sink
 
 __all__ = [
@@ -43,13 +43,13 @@ __all__ = [
 __getattr__ = lazy_names(
     __name__,
     {
-        "BuiltFile": "building",
-        "build": "building",
+        "BuiltFile": "builder",
+        "build": "builder",
         "StructureCheck": "check",
         "check_structure": "check",
-        "Extension": "extending",
-        "extend": "extending",
-        "Grown": "grown",
+        "Extension": "append",
+        "extend": "append",
+        "Grown": "appended_bucket",
         "PagePlace": "page_writer",
         "PageWriter": "page_writer",
         "Sink": "page_writer",

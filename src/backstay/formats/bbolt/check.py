@@ -14,9 +14,9 @@ from itertools import repeat
 from typing import NamedTuple
 
 from backstay.errors import FormatError
-from backstay.findings import Finding, FindingKind, Severity
+from backstay.errors.findings import Finding, FindingKind, Severity
 from backstay.formats.bbolt import layout
-from backstay.formats.bbolt.damage import (
+from backstay.formats.bbolt.findings import (
     BUCKET_DAMAGED,
     FILE_TRUNCATED,
     FREELIST_DAMAGED,
@@ -30,8 +30,8 @@ from backstay.formats.bbolt.damage import (
     PAGE_UNPACKED,
     SINGLE_CHILD,
 )
-from backstay.formats.bbolt.glance import keys_in_order, keys_rise, load_single
 from backstay.formats.bbolt.pages import Elements, Leaf, Page, decode_branch, decode_inline_page, load_packed_leaf
+from backstay.formats.bbolt.quick_check import keys_in_order, keys_rise, load_single
 from backstay.formats.bbolt.reader import MAX_DEPTH, Database
 
 MAX_FINDINGS = 1000

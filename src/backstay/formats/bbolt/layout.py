@@ -36,7 +36,7 @@ import mmap
 import struct
 from dataclasses import replace
 
-from backstay.quick_dataclass import dataclass
+from backstay.runtime.quick_dataclass import dataclass
 
 Buffer = bytes | mmap.mmap
 """A whole file. Slices of either type are `bytes`; a mapping loads only the pages that are read."""

@@ -1,6 +1,6 @@
 """Writes trees of pages one after the other: full leaves, then the branches above them.
 
-`build` decides what is written; this module creates the pages. `building` does the same with the Rust extension.
+`build` decides what is written; this module creates the pages. `builder` does the same with the Rust extension.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from backstay.formats.bbolt import layout
 from backstay.formats.bbolt.layout import Item
 
 if TYPE_CHECKING:
-    from backstay.formats.bbolt.grown import Grown, OldLeaves
+    from backstay.formats.bbolt.appended_bucket import Grown, OldLeaves
 
 Sink = Callable[[list[bytes]], None]
 """Takes the next bytes of the file, starting with page 2."""
@@ -36,7 +36,7 @@ class PageWriter:
         self.hash = 0
         """With `hashed`, the CRC-32C of all elements except buckets.
 
-        `building` adds the names of buckets, and the elements of inline buckets.
+        `builder` adds the names of buckets, and the elements of inline buckets.
         """
         self._hashed = hashed
         self._sink = sink

@@ -10,7 +10,7 @@ from typing import NamedTuple
 from backstay.errors import FormatError
 from backstay.formats.bbolt import layout
 from backstay.formats.bbolt.layout import Buffer
-from backstay.quick_dataclass import dataclass
+from backstay.runtime.quick_dataclass import dataclass
 
 
 class Elements(NamedTuple):

@@ -25,8 +25,8 @@ from backstay.formats.requests.codec import Message as Message
 from backstay.formats.requests.codec import decode, encode
 from backstay.formats.requests.messages import *
 from backstay.formats.requests.messages import BODIES, RequestHeader, V2Request
-from backstay.formats.sorting import SortOrder as SortOrder
-from backstay.formats.sorting import SortTarget as SortTarget
+from backstay.formats.sort_order import SortOrder as SortOrder
+from backstay.formats.sort_order import SortTarget as SortTarget
 
 _ID = 1
 _V2 = 2

@@ -19,7 +19,7 @@ from backstay.formats.wal.layout import (
     encode_metadata,
     encode_snapshot,
 )
-from backstay.values import ClusterId, MemberId
+from backstay.text.values import ClusterId, MemberId
 
 
 class LogEncoder:

@@ -35,7 +35,7 @@ from backstay.formats import protowire, raft
 from backstay.formats.bbolt.layout import Buffer
 from backstay.formats.membership import ConfState
 from backstay.formats.protowire import BYTES, VARINT
-from backstay.values import ClusterId, MemberId
+from backstay.text.values import ClusterId, MemberId
 
 SEGMENT_SIZE = 64_000_000
 """etcd preallocates segments of this size. The last write to a segment may exceed it, so closed segments are a little longer."""

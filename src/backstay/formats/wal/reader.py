@@ -22,16 +22,15 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import NamedTuple, NoReturn
 
-from backstay import findings
-from backstay.errors import FormatError
-from backstay.findings import Finding, FindingKind, Severity
+from backstay.errors import FormatError, findings
+from backstay.errors.findings import Finding, FindingKind, Severity
 from backstay.formats import raft
 from backstay.formats.bbolt.layout import Buffer
 from backstay.formats.crc32c import extend
 from backstay.formats.raft import EntryType, HardState, LogEntry
 from backstay.formats.wal import layout
 from backstay.formats.wal.layout import Metadata, RecordType, Segment, SegmentName, SnapshotRecord, WalRecord
-from backstay.values import hex_id
+from backstay.text.values import hex_id
 
 _ZEROS = bytes(1 << 20)
 
@@ -316,8 +315,6 @@ def _owner(metadata: Metadata | None) -> str:
 
 
 # --- findings ---
-#
-# The kinds of findings of the log's reader.
 
 
 _RESTORE_SNAPSHOT = (

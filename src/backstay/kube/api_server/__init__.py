@@ -8,8 +8,8 @@
 Each thread has one connection.
 """
 
+from backstay.kube.api_server.api_discovery import Endpoint, Served
 from backstay.kube.api_server.client import Answer, ApiServer
 from backstay.kube.api_server.kubeconfig import Access, read_access
-from backstay.kube.api_server.served import Endpoint, Served
 
 __all__ = ["Access", "Answer", "ApiServer", "Endpoint", "Served", "read_access"]

@@ -19,11 +19,11 @@ from typing import Any, NamedTuple
 from urllib.parse import quote, urlsplit
 
 from backstay import errors
-from backstay.closing import Closing
 from backstay.https.connection import HTTP_FAILURES, http_connection
+from backstay.kube.api_server.credentials import Login
 from backstay.kube.api_server.kubeconfig import Access
-from backstay.kube.api_server.login import Login
 from backstay.kube.values import JsonObject
+from backstay.runtime.closeable import Closing
 
 MERGE_PATCH = "application/merge-patch+json"
 JSON_PATCH = "application/json-patch+json"

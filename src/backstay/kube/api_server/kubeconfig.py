@@ -15,7 +15,7 @@ from typing import Any
 
 from backstay import errors
 from backstay.formats.go_yaml import load_yaml
-from backstay.quick_dataclass import dataclass
+from backstay.runtime.quick_dataclass import dataclass
 
 _USUAL = ".kube/config"
 _LISTS = ("clusters", "users", "contexts")

@@ -5,13 +5,13 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import datetime
 
-from backstay.findings import Finding
+from backstay.errors.findings import Finding
+from backstay.kube.audit.api_versions import Versions
+from backstay.kube.audit.broken_references import Relations
 from backstay.kube.audit.certificates import CertificateAudit
 from backstay.kube.audit.encryption import EncryptionAudit
-from backstay.kube.audit.kms_keys import KmsKeys
-from backstay.kube.audit.places import KeyChecks
-from backstay.kube.audit.relations import Relations
-from backstay.kube.audit.versions import Versions
+from backstay.kube.audit.misplaced_keys import KeyChecks
+from backstay.kube.audit.old_kms_keys import KmsKeys
 from backstay.kube.encryption import Decryption
 from backstay.kube.release import Release
 from backstay.kube.values import Identity, KubernetesObject

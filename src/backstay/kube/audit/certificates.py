@@ -8,7 +8,7 @@ import re
 from collections.abc import Iterator
 from datetime import datetime, timedelta
 
-from backstay.findings import Finding, Severity, declare
+from backstay.errors.findings import Finding, Severity, declare
 from backstay.kube.redaction import is_secret
 from backstay.kube.values import KubernetesObject
 

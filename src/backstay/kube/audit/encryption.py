@@ -13,13 +13,13 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
-from backstay.findings import Finding, Severity, declare
+from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.suggest import suggest
 from backstay.kube.audit.tally import Tallies
 from backstay.kube.encryption import Decryption
 from backstay.kube.envelope import ENCRYPTED_MAGIC
 from backstay.kube.resources import SPECIAL
 from backstay.kube.values import Identity, KubernetesObject
-from backstay.suggest import suggest
 
 PLAIN = declare(
     "kube-secret-plain",

@@ -6,7 +6,7 @@ audited(objects, Terms(...)) -> findings, in the order of the checks
 from __future__ import annotations
 
 from backstay import errors
-from backstay.findings import Finding
+from backstay.errors.findings import Finding
 from backstay.kube.audit import Audit, Terms
 from backstay.kube.audit.tally import Tallies
 from backstay.kube.encryption import Decryption, label_of

@@ -10,8 +10,8 @@ other objects; a caller that prints them hides their values with `shown`. Only `
 
 from backstay.kube.compare.fields import MISSING, FieldChange, compare_objects
 from backstay.kube.compare.noise import Noise
+from backstay.kube.compare.redaction import shown
 from backstay.kube.compare.sets import Change, ObjectChange, compare_stored
-from backstay.kube.compare.shown import shown
 
 __all__ = [
     "MISSING", "Change", "FieldChange", "Noise", "ObjectChange", "compare_objects", "compare_stored", "shown",

@@ -20,7 +20,7 @@ from backstay.kube.resources import Resource
 from backstay.sources.selection import Selection
 from backstay.sources.source import Source
 from backstay.sources.stored import StoredSource
-from backstay.values import Revision
+from backstay.text.values import Revision
 
 
 def changes(

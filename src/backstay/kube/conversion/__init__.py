@@ -6,9 +6,9 @@
 A server does the same whenever it reads from etcd. Objects keep the version in which they were last written, so a cluster that was
 upgraded for years has objects of many releases.
 
-    versions     finds a version that is served, and renames or moves fields for it
-    defaults     fields that the server fills in; `defaults.txt` has their values
-    custom       the same for custom objects, from their CustomResourceDefinition
+    versions          finds a version that is served, and renames or moves fields for it
+    defaults          fields that the server fills in; `defaults.txt` has their values
+    custom_resources  the same for custom objects, from their CustomResourceDefinition
 """
 
 from backstay.kube.conversion.converter import Converter

@@ -14,8 +14,8 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 
-from backstay.kube.reading import mapping, mappings, text
 from backstay.kube.release import OLDEST, Release
+from backstay.kube.safe_access import mapping, mappings, text
 from backstay.kube.schema import message_name, shipped_table
 from backstay.kube.values import JsonObject
 

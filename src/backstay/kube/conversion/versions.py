@@ -14,10 +14,10 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from backstay.kube.decode.special import CONVERTED
-from backstay.kube.reading import mapping, mappings, text
+from backstay.kube.decode.special_types import CONVERTED
 from backstay.kube.release import Release
 from backstay.kube.resources import is_of_kubernetes
+from backstay.kube.safe_access import mapping, mappings, text
 from backstay.kube.schema import message_name, shipped_table
 from backstay.kube.schema.versions import is_served
 from backstay.kube.values import JsonObject

@@ -6,7 +6,7 @@
 An unknown type is shown by field numbers, with its metadata decoded. Damage becomes a labelled problem; nothing is raised.
 """
 
-from backstay.kube.decode.item import ObjectDecoder
+from backstay.kube.decode.object_decoder import ObjectDecoder
 from backstay.kube.decode.value import Decoded, ValueDecoder
 
 __all__ = ["Decoded", "ObjectDecoder", "ValueDecoder"]

@@ -13,7 +13,7 @@ from backstay.errors import FormatError
 from backstay.formats import protowire
 from backstay.formats.protowire import read_varint
 from backstay.kube.decode.plan import FieldStep, MessagePlan, StepKind
-from backstay.kube.decode.special import signed32
+from backstay.kube.decode.special_types import signed32
 
 MAX_DEPTH = 64
 """The deepest real object is a Pod: its volumes have nine levels. Schemas of CRDs are JSON, not protobuf."""

@@ -8,17 +8,17 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from backstay import native
-from backstay.kube.decode import special
+from backstay.kube.decode import special_types
 from backstay.kube.decode.plan import FieldStep, MessagePlan, StepKind
 from backstay.kube.values import JsonObject
+from backstay.runtime import native
 
 _CONVERSIONS: dict[Callable[..., Any], int] = {
-    special.text: 0,
-    special.quantity: 1,
-    special.int_or_string: 2,
-    special.time: 3,
-    special.micro_time: 4,
+    special_types.text: 0,
+    special_types.quantity: 1,
+    special_types.int_or_string: 2,
+    special_types.time: 3,
+    special_types.micro_time: 4,
 }
 """The conversions that the extension does itself, with the number that it uses for each."""
 _JSON = 5
@@ -62,7 +62,7 @@ class NativeReader:
         """How to read the field: a number (of a plan, of bits or of a conversion), and the Python function if one is needed."""
         if isinstance(step.how, MessagePlan):
             return self._learn(step.how), None
-        if step.how is special.raw:
+        if step.how is special_types.raw:
             return _JSON, step.how  # the extension calls the function for unusual JSON
         if callable(step.how):
             number = _CONVERSIONS.get(step.how)

@@ -12,7 +12,7 @@ from enum import IntEnum
 from typing import Any, NamedTuple
 
 from backstay.formats.protowire import BYTES, FIXED64, VARINT
-from backstay.kube.decode.special import CONVERTED, text
+from backstay.kube.decode.special_types import CONVERTED, text
 from backstay.kube.release import Release
 from backstay.kube.schema import Field, Table
 
@@ -226,6 +226,6 @@ def _map_step(
 
 
 def _unknown(data: bytes, start: int, end: int) -> Any:
-    from backstay.kube.decode.generic import fields_by_number
+    from backstay.kube.decode.schemaless import fields_by_number
 
     return fields_by_number(data, start, end)

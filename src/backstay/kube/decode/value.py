@@ -9,18 +9,18 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple
 
-from backstay import native
 from backstay.errors import FormatError
 from backstay.formats import cbor, protowire
 from backstay.kube import crds
 from backstay.kube.decode import text_json, text_yaml
-from backstay.kube.decode.generic import fields_by_number
 from backstay.kube.decode.message import MessageReader
 from backstay.kube.decode.native_message import NativeReader
 from backstay.kube.decode.plan import MessagePlan, Plans
+from backstay.kube.decode.schemaless import fields_by_number
 from backstay.kube.envelope import Envelope, encoding_of, open_envelope
 from backstay.kube.schema import message_name
 from backstay.kube.values import UNDECODED, Encoding, JsonObject, Problem
+from backstay.runtime import native
 
 _make = tuple.__new__
 _METADATA = "meta.v1.ObjectMeta"

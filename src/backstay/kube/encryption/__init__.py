@@ -4,13 +4,13 @@
     k8s:enc:kms:v2:cloud: ...
 
 `configuration` reads an EncryptionConfiguration, and `decryption` tries the providers of a resource in the configured order.
-`providers` and `kms` decrypt values, `secretbox` has one cipher, and `plugin` calls a KMS plugin. Only `sealing` and
+`providers` and `kms` decrypt values, `secretbox` has one cipher, and `kms_plugin` calls a KMS plugin. Only `store_encryption` and
 `kms_cipher` encrypt: a store of backstay can use the same configuration as an API server.
 """
 
 from backstay.kube.encryption.configuration import read_configuration
 from backstay.kube.encryption.decryption import Decryption, label_of
 from backstay.kube.encryption.kms import LocalKeys, read_local_keys
-from backstay.kube.encryption.plugin import plugin_at
+from backstay.kube.encryption.kms_plugin import plugin_at
 
 __all__ = ["Decryption", "LocalKeys", "label_of", "plugin_at", "read_configuration", "read_local_keys"]

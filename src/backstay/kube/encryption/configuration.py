@@ -30,7 +30,7 @@ from backstay.kube.encryption.kms import TIMEOUT_SECONDS, KmsProvider, LocalKeys
 from backstay.kube.encryption.providers import KEY_SIZES, KeyProvider, NamedKey
 
 if TYPE_CHECKING:
-    from backstay.kube.encryption.document import Document
+    from backstay.kube.encryption.yaml_document import Document
 
 _VERSIONS = {("apiserver.config.k8s.io/v1", "EncryptionConfiguration"), ("v1", "EncryptionConfig")}
 _REFUSED_GROUPS = ("extensions", "events.k8s.io")
@@ -52,7 +52,7 @@ def read_configuration(
     `where` names the file in errors. `local` has KMS keys that the user provides. For all other KMS keys, `connect` connects to the
     KMS plugins. Raises `ENCRYPTION_CONFIG_INVALID`.
     """
-    from backstay.kube.encryption.document import Mistake, read_document
+    from backstay.kube.encryption.yaml_document import Mistake, read_document
 
     try:
         document = read_document(text)

@@ -212,7 +212,7 @@ def read_local_keys(text: str, where: str) -> LocalKeys:
     `unwrapped` maps a wrapped key or seed to the plain one, both in base64, for keys that a cloud service has unwrapped. Raises
     `ENCRYPTION_CONFIG_INVALID`.
     """
-    from backstay.kube.encryption.document import Mistake, plain, read_document
+    from backstay.kube.encryption.yaml_document import Mistake, plain, read_document
 
     try:
         document = plain(read_document(text).value)

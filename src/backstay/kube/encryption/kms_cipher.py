@@ -3,8 +3,8 @@
     plugin: wraps SEED       ->  EncryptedObject 2 keyID   3 encryptedDEKSource   4 annotations   5 type 1: the tail of every value
     this process: INFO       ->  key = HMAC-SHA256(SEED, INFO | 01), for all values that this process writes
 
-A store keeps the wrapped seed in the note about its keys (`sealing_note`), and uses the seed until the plugin has a new key. So the
-plugin is only needed when a store starts, and when its keys change.
+A store keeps the wrapped seed in the note about its keys (`formats.encryption_metadata`), and uses the seed until the plugin has a
+new key. So the plugin is only needed when a store starts, and when its keys change.
 """
 
 from __future__ import annotations
@@ -16,8 +16,8 @@ from functools import cached_property
 from backstay.errors import BackstayError, FormatError
 from backstay.formats import protowire
 from backstay.kube.encryption.kms import KmsProvider, Wrapped, read_encrypted_object
-from backstay.kube.encryption.plugin import key_id_at, wrap_at
-from backstay.store.sealing import ValueCipher, new_cipher
+from backstay.kube.encryption.kms_plugin import key_id_at, wrap_at
+from backstay.store.encryption import ValueCipher, new_cipher
 
 _INFO_SIZE, _SEED_SIZE = 32, 32
 _SEED_TYPE = 1

@@ -4,7 +4,8 @@
         for each in objects.objects(Choice(objects.find("pods"), "default")):
             print(each.identity.name, each.json["status"])
 
-`cluster` is the entry point; `sampling` detects the prefixes and the release of a source. These modules only read the source.
+`cluster` is the entry point; `release_detection` detects the prefixes and the release of a source. These modules only read the
+source.
 """
 
 from backstay.kube.objects.cluster import Choice, Objects, Past, Settings, open_objects

@@ -13,25 +13,25 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, NamedTuple
 
 from backstay import errors
-from backstay.closing import Closing
 from backstay.formats.mvcc import KeyValue, Record
-from backstay.kube.census import directories
 from backstay.kube.conversion import Converter
 from backstay.kube.crds import resources_of
 from backstay.kube.decode import ObjectDecoder
+from backstay.kube.key_counts import directories
 from backstay.kube.keys import PREFIXES, Layout
-from backstay.kube.objects import sampling as evidence
+from backstay.kube.objects import release_detection as evidence
 from backstay.kube.objects.inventory import inventory
 from backstay.kube.release import OLDEST, Release
 from backstay.kube.resources import Resource, Resources
 from backstay.kube.values import Head, Identity, JsonObject, KubernetesObject, Problem
-from backstay.quick_dataclass import dataclass
+from backstay.runtime.closeable import Closing
+from backstay.runtime.quick_dataclass import dataclass
 from backstay.sources.key_text import key_bytes, key_text
+from backstay.sources.prefilter import Sieve
 from backstay.sources.selection import Selection
-from backstay.sources.sieve import Sieve
 from backstay.sources.source import NEWEST, Source
 from backstay.sources.stored import StoredSource
-from backstay.values import Revision
+from backstay.text.values import Revision
 
 if TYPE_CHECKING:
     from backstay.kube.encryption import Decryption

@@ -5,8 +5,8 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator
 
-from backstay.etcd.discovery import flags
-from backstay.etcd.discovery.pods import read_pod
+from backstay.host.discovery import etcd_flags
+from backstay.host.discovery.pod_manifest import read_pod
 from backstay.kube.objects.cluster import Objects
 from backstay.kube.values import JsonObject
 from backstay.sources.selection import Selection
@@ -41,4 +41,4 @@ def _quota(pod: JsonObject) -> int | None:
     words = container.arguments_of(_PROGRAM)
     if words is None:
         return None
-    return quota_in({**flags.of_variables(container.variables), **flags.of_words(words)})
+    return quota_in({**etcd_flags.of_variables(container.variables), **etcd_flags.of_words(words)})

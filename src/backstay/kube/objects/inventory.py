@@ -15,9 +15,9 @@ from collections import Counter
 from collections.abc import Collection, Iterable
 from dataclasses import field
 
-from backstay.kube.census import Sized, directories
+from backstay.kube.key_counts import Sized, directories
 from backstay.kube.keys import Layout
-from backstay.quick_dataclass import dataclass
+from backstay.runtime.quick_dataclass import dataclass
 
 _MOST_NAMED = 5
 

@@ -17,7 +17,7 @@ from backstay.sources.key_text import key_text
 from backstay.sources.selection import Selection
 from backstay.sources.source import Entry
 from backstay.sources.stored import StoredSource
-from backstay.values import NO_COMPACTION
+from backstay.text.values import NO_COMPACTION
 
 _OUTSIDE = "(no object)"
 """Keys that are neither objects nor in a folder."""

@@ -15,8 +15,8 @@ from urllib.parse import parse_qs, unquote, urlsplit
 
 from backstay.kube.crds import resources_of
 from backstay.kube.objects import Choice
-from backstay.kube.reading import mapping, mappings, text
 from backstay.kube.resources import Resource
+from backstay.kube.safe_access import mapping, mappings, text
 from backstay.kube.schema import message_name, shipped_table
 from backstay.kube.values import JsonObject
 from backstay.lab.cluster.object_store import ObjectStore, Refused

@@ -153,7 +153,7 @@ def _merged(found: Any, wanted: Any) -> Any:
 
 # --- encryption ---
 #
-# Encrypts values like an API server, for `object_store`. `kube.encryption` decrypts them.
+# Encrypts values like an API server. `kube.encryption` decrypts them.
 
 
 _BLOCK = 16

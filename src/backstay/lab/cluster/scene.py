@@ -15,14 +15,14 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from backstay.cluster.readiness import readiness
 from backstay.errors import BackstayError
 from backstay.etcd import Client, ConnectionOptions, Credentials
+from backstay.host.api_server_readiness import readiness
 from backstay.lab.cluster.kubelet import CONTAINERS, MANIFESTS, RUNNING, Container
+from backstay.lab.cluster.launcher import wait_for
 from backstay.lab.cluster.pods import read_pods
-from backstay.lab.cluster.running import wait_for
 from backstay.lab.cluster.settings import LabSettings
-from backstay.lab.notes.place import LabDirectory
+from backstay.lab.state.directories import LabDirectory
 
 ASK_SECONDS = 1.5
 _GIVEN_UP = 2

@@ -17,10 +17,10 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
 import backstay
-from backstay.children import python_environment
-from backstay.cluster.etcd_program import EtcdProgram, version_numbers
+from backstay.cluster.etcd_binary import EtcdProgram, version_numbers
 from backstay.lab.isolation import fence
-from backstay.lab.notes.place import LabDirectory, write_whole
+from backstay.lab.state.directories import LabDirectory, write_whole
+from backstay.runtime.child_processes import python_environment
 
 ETCD, BACKSTAY = "etcd", "backstay"
 """What runs as etcd: the real one, or backstay's embedded store."""

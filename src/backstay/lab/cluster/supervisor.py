@@ -4,8 +4,8 @@
 
 The supervisor creates the lab's namespaces if the kernel allows this, mounts the small disk, and runs the kubelets. With `inside`,
 it already runs in the namespaces. It ends at the time in the settings, or on SIGTERM. With `owned`, it also ends when the terminal
-that holds its standard input is closed. If the supervisor is killed, a guard process cleans up (`marks`). The supervisor does not
-depend on etcd or the judge, so their errors cannot stop it.
+that holds its standard input is closed. If the supervisor is killed, a guard process cleans up (`process_marks`). The supervisor
+does not depend on etcd or the judge, so their errors cannot stop it.
 """
 
 from __future__ import annotations
@@ -23,12 +23,12 @@ from collections.abc import Iterator
 from pathlib import Path
 from types import FrameType
 
-from backstay.children import python_command
 from backstay.lab.cluster.kubelet import Kubelet
 from backstay.lab.cluster.settings import ETCD, LabSettings, read_settings
-from backstay.lab.isolation import enclosure, marks
-from backstay.lab.notes.attempt import Beat, write_beat
-from backstay.lab.notes.place import LabDirectory, write_whole
+from backstay.lab.isolation import linux_namespaces, process_marks
+from backstay.lab.state.attempt import Beat, write_beat
+from backstay.lab.state.directories import LabDirectory, write_whole
+from backstay.runtime.child_processes import python_command
 
 FILE = "supervisor.json"
 OPEN_DOOR = "open-door"
@@ -56,7 +56,7 @@ def main(directory: str, *, is_owned: bool, is_inside: bool) -> int:
     signal.signal(signal.SIGTERM, end)
     signal.signal(signal.SIGHUP, signal.SIG_IGN)
     signal.signal(signal.SIGINT, signal.SIG_IGN)
-    refused = "" if is_inside else enclosure.why_not() or enclosure.enclose()
+    refused = "" if is_inside else linux_namespaces.why_not() or linux_namespaces.enclose()
     disk = lab_dir.host / "var/lib"
     has_disk = _bring_disk(lab_dir, settings, disk)
     with _guard(lab_dir, settings, disk if has_disk else None):
@@ -75,7 +75,7 @@ def _bring_disk(lab_dir: LabDirectory, settings: LabSettings, disk: Path) -> boo
     if not settings.disk_mebibytes:
         return False
     disk.mkdir(parents=True, exist_ok=True)
-    if not os.path.ismount(disk) and not enclosure.mount_disk(disk, settings.disk_mebibytes):
+    if not os.path.ismount(disk) and not linux_namespaces.mount_disk(disk, settings.disk_mebibytes):
         return False
     if lab_dir.disk.is_dir() and not any(disk.iterdir()):
         shutil.copytree(lab_dir.disk, disk, symlinks=True, dirs_exist_ok=True)
@@ -86,7 +86,7 @@ def _bring_disk(lab_dir: LabDirectory, settings: LabSettings, disk: Path) -> boo
 def _guard(lab_dir: LabDirectory, settings: LabSettings, disk: Path | None) -> Iterator[None]:
     """Run a second process, which cleans up when the supervisor ends for any reason."""
     saved = [str(disk), str(lab_dir.disk)] if disk is not None else []
-    command = python_command(marks.__name__, settings.mark, *saved)
+    command = python_command(process_marks.__name__, settings.mark, *saved)
     with subprocess.Popen(command, stdin=subprocess.PIPE, start_new_session=True) as guard:
         yield
         assert guard.stdin is not None
@@ -149,7 +149,11 @@ def _start_beside(lab_dir: LabDirectory, settings: LabSettings) -> None:
 
 def _pod_environment(lab_dir: LabDirectory, settings: LabSettings) -> dict[str, str]:
     kept = {name: text for name, text in os.environ.items() if name in ("PATH", "HOME", "LANG", "TZ", "TMPDIR")}
-    own = {marks.INSIDE: str(lab_dir.behind), marks.PROCESS: settings.mark, "ETCD_UNSUPPORTED_ARCH": os.uname().machine}
+    own = {
+        process_marks.INSIDE: str(lab_dir.behind),
+        process_marks.PROCESS: settings.mark,
+        "ETCD_UNSUPPORTED_ARCH": os.uname().machine,
+    }
     return {**kept, **own, **(settings.python if settings.engine != ETCD else {})}
 
 
@@ -164,7 +168,12 @@ def read_supervisor(lab_dir: LabDirectory) -> dict[str, str | int | bool] | None
 
 def _write_state(lab_dir: LabDirectory, refused: str, has_disk: bool) -> None:
     write_beat(lab_dir, Beat(time.time()))
-    stored = {"pid": os.getpid(), "room": "" if refused else enclosure.room_of(), "refused": refused, "disk": has_disk}
+    stored = {
+        "pid": os.getpid(),
+        "room": "" if refused else linux_namespaces.room_of(),
+        "refused": refused,
+        "disk": has_disk,
+    }
     write_whole(lab_dir.behind / FILE, json.dumps(stored))
 
 

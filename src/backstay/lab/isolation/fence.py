@@ -1,7 +1,8 @@
 """The fence around a lab: a program in the lab can connect only to the lab's own servers.
 
 When `backstay` runs in a lab, `__main__` enables the fence. `tools/gate.py` makes the same check before it starts
-etcdctl. If the kernel gives the lab its own network, nothing else can be reached anyway (`enclosure`). Standard library only.
+etcdctl. If the kernel gives the lab its own network, nothing else can be reached anyway (`linux_namespaces`). Standard library
+only.
 
     lab.json in the lab's directory:  {"ports": {"client": 41233, ...}, ...}
 """
@@ -17,7 +18,7 @@ from pathlib import Path
 from typing import Any
 
 from backstay.lab.isolation.addresses import Address
-from backstay.lab.isolation.marks import belongs_to_lab
+from backstay.lab.isolation.process_marks import belongs_to_lab
 
 FILE = "lab.json"
 

@@ -8,10 +8,10 @@ import time
 from dataclasses import asdict
 from pathlib import Path
 
-from backstay.kube.printing.ages import duration_text
+from backstay.kube.printers.ages import duration_text
 from backstay.lab.cluster.kubelet import RUNNING, Container
 from backstay.lab.cluster.scene import read_containers
-from backstay.lab.notes.place import LabDirectory
+from backstay.lab.state.directories import LabDirectory
 from backstay.lab.tools import here
 
 

@@ -12,7 +12,7 @@ import os
 import sys
 from pathlib import Path
 
-from backstay.lab.isolation import addresses, fence, marks
+from backstay.lab.isolation import addresses, fence, process_marks
 
 _HOST_DIRECTORIES = ("/etc/kubernetes/", "/var/lib/etcd", "/opt/", "/backup/", "/var/lib/crash")
 _ASKS_ETCD = ("etcdctl", "backstay")
@@ -21,7 +21,7 @@ _OFFLINE = ("snapshot status", "snapshot restore", "version", "help", "completio
 
 def main(program: str, arguments: list[str]) -> int:
     """Execute the program, or print why it is not started and return an exit status."""
-    directory = os.environ[marks.INSIDE]
+    directory = os.environ[process_marks.INSIDE]
     known = json.loads((Path(directory) / fence.FILE).read_bytes())
     if refusal := refused(program, arguments, directory, frozenset(known["ports"].values())):
         sys.stderr.write(f"lab: {refusal}\n")
@@ -33,7 +33,7 @@ def main(program: str, arguments: list[str]) -> int:
     environment |= known["python"] if known["programs"][program][0] == known["interpreter"] else {}
     environment["ETCD_UNSUPPORTED_ARCH"] = os.uname().machine
     if arguments[:1] != ["lab"]:  # `backstay lab` ends all marked processes, but must not end itself
-        environment[marks.PROCESS] = known["mark"]
+        environment[process_marks.PROCESS] = known["mark"]
     try:
         os.execvpe(command[0], command, environment)
     except OSError as problem:

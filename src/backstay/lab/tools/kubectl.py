@@ -15,12 +15,12 @@ from typing import Any
 import yaml
 
 from backstay.errors import BackstayError
+from backstay.errors.suggest import suggest
+from backstay.lab.cluster.launcher import wait_for
 from backstay.lab.cluster.object_store import ObjectStore, Refused
-from backstay.lab.cluster.running import wait_for
 from backstay.lab.cluster.scene import Scene
 from backstay.lab.isolation import fence
 from backstay.lab.tools import here
-from backstay.suggest import suggest
 
 _WRITES = ("apply", "create", "replace")
 _WITH_VALUE = (

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from datetime import UTC, datetime, timedelta, tzinfo
 
-from backstay.formats.lengths import read_length
-from backstay.quick_dataclass import dataclass
+from backstay.formats.durations import read_length
+from backstay.runtime.quick_dataclass import dataclass
 
 _SECONDS = {"m": 60, "h": 3600, "d": 86400, "w": 7 * 86400, "mo": 31 * 86400, "y": 366 * 86400}
 _MONDAY = datetime(1970, 1, 5, tzinfo=UTC)
@@ -26,7 +26,7 @@ class Period:
 
     @classmethod
     def parse(cls, text: str) -> Period:
-        """The period that `text` names, as `formats.lengths` reads it; raises `ValueError`."""
+        """The period that `text` names, as `formats.durations` reads it; raises `ValueError`."""
         count, unit = read_length(text)
         if unit == "s":
             if count % _SECONDS["m"]:

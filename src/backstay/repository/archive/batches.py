@@ -14,10 +14,10 @@ from pathlib import Path
 from typing import NamedTuple
 
 from backstay import errors
-from backstay.blobs.contract import BlobStore
-from backstay.crypto.sealing import EpochKey, ObjectClass, damaged
-from backstay.crypto.signing import SigningKey
-from backstay.repository import names
+from backstay.blobs.interface import BlobStore
+from backstay.crypto.object_encryption import EpochKey, ObjectClass, damaged
+from backstay.crypto.signatures import SigningKey
+from backstay.repository import object_names
 from backstay.repository.archive.notes import Notes, decode_notes, encode_notes
 from backstay.repository.records import StoredRecord
 from backstay.repository.repository import Repository
@@ -34,7 +34,7 @@ class Batch(NamedTuple):
     @property
     def sha256(self) -> str:
         """64 hex digits."""
-        return names.run_sha256(self.reader.name)
+        return object_names.run_sha256(self.reader.name)
 
 
 class Sealing(NamedTuple):

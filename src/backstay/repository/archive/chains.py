@@ -16,9 +16,9 @@ from functools import partial
 from typing import NamedTuple
 
 from backstay import errors
-from backstay.blobs.contract import Blob
-from backstay.blobs.wrappers.ahead import ahead
-from backstay.crypto.sealing import damaged
+from backstay.blobs.interface import Blob
+from backstay.blobs.wrappers.prefetch import ahead
+from backstay.crypto.object_encryption import damaged
 from backstay.repository.archive.batches import Batch, open_batch
 from backstay.repository.archive.index import UNREADABLE, BatchIndex
 from backstay.repository.lineage.manifest import Manifest

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from functools import cache
 
-from backstay.blobs.contract import Blob
+from backstay.blobs.interface import Blob
 from backstay.repository.archive.reader import ArchiveReader
 from backstay.repository.lineage.catalogue import Catalogue, Lineage
 from backstay.repository.lineage.point_states import has_history, still_readable

@@ -14,10 +14,10 @@ from functools import cached_property, partial
 from typing import NamedTuple
 
 from backstay import errors
-from backstay.blobs.contract import Blob
-from backstay.blobs.wrappers.ahead import ahead
-from backstay.crypto.sealing import ObjectClass
-from backstay.repository import names
+from backstay.blobs.interface import Blob
+from backstay.blobs.wrappers.prefetch import ahead
+from backstay.crypto.object_encryption import ObjectClass
+from backstay.repository import object_names
 from backstay.repository.archive.notes import Link, peek_link
 from backstay.repository.lineage.catalogue import DAMAGE
 from backstay.repository.lineage.manifest import Manifest
@@ -44,7 +44,7 @@ def batches_in(stored: Iterable[Blob], named: frozenset[str]) -> Sequence[Blob]:
 
 def is_log(name: str) -> bool:
     """Whether `name` is the name of a run of class `log`."""
-    return _LOG in name and names.is_run(name)
+    return _LOG in name and object_names.is_run(name)
 
 
 class BatchIndex:
@@ -52,15 +52,15 @@ class BatchIndex:
 
     def __init__(self, repository: Repository, batches: Iterable[Blob]) -> None:
         self._repository = repository
-        self._numbered = defaultdict[int, list[tuple[names.BatchName, Blob]]](list)
+        self._numbered = defaultdict[int, list[tuple[object_names.BatchName, Blob]]](list)
         self._days = defaultdict[str, list[Blob]](list)
         self._links: dict[str, Link | None] = {}
         self._roots = dict[str, dict[int | None, list[Blob]]]()
         for blob in batches:
-            if parts := names.parse_batch(blob.name):
+            if parts := object_names.parse_batch(blob.name):
                 self._numbered[parts.root].append((parts, blob))
             else:
-                self._days[names.run_day(blob.name)].append(blob)
+                self._days[object_names.run_day(blob.name)].append(blob)
 
     @property
     def is_empty(self) -> bool:
@@ -113,7 +113,7 @@ class BatchIndex:
 
     def links_of(self, batches: Sequence[Blob]) -> dict[str, Link | None]:
         """The link of each of `batches` to its backup, by name; None for a dated batch that cannot be read."""
-        found = {blob.name: Link(parts.root) for blob in batches if (parts := names.parse_batch(blob.name))}
+        found = {blob.name: Link(parts.root) for blob in batches if (parts := object_names.parse_batch(blob.name))}
         unread = [blob for blob in batches if blob.name not in found and blob.name not in self._links]
         calls = ahead((partial(self._peek, blob) for blob in unread), self._repository.store.features().reads_at_once)
         self._links.update({blob.name: call() for blob, call in zip(unread, calls, strict=True)})

@@ -20,8 +20,8 @@ from backstay.repository.archive.timeline import State
 from backstay.repository.archive.windows import Window, new_runs
 from backstay.repository.lineage.catalogue import facts_of
 from backstay.repository.lineage.manifest import RunReference
-from backstay.repository.points import merging
-from backstay.repository.points.reading import PointReader, vanished_records
+from backstay.repository.points import merge
+from backstay.repository.points.reader import PointReader, vanished_records
 from backstay.repository.records import BucketElement, StoredRecord
 from backstay.repository.repository import Repository
 from backstay.repository.run.reader import RunReader
@@ -56,7 +56,7 @@ class MomentReader(PointReader):
         A watch does not report compactions. But the compact revision never falls, so that of the next backup is an upper bound.
         Without a next backup, the only bound is `revision` itself.
         """
-        rule = merging.CompactionRule(revision, keeps_tombstones=True)
+        rule = merge.CompactionRule(revision, keeps_tombstones=True)
         if self._archived.next is not None:
             later = facts_of(self._repository, self._archived.next).rule
             rule = later if later.compact_revision < revision else rule
@@ -71,7 +71,7 @@ class MomentReader(PointReader):
 
     def entries(self) -> Iterator[BucketElement]:
         stored = super().entries()
-        return merging.compacted_entries(stored, self.facts.compact_revision) if self._is_compacted else stored
+        return merge.compacted_entries(stored, self.facts.compact_revision) if self._is_compacted else stored
 
     def run(self, reference: RunReference) -> RunReader:
         reader = super().run(reference)
@@ -83,8 +83,8 @@ class MomentReader(PointReader):
 
     def everything(self) -> Iterator[StoredRecord]:
         readers = [*self.chain(), *self.histories()]
-        merged = merging.merged(reader.records() for reader in readers)
-        yield from merging.everything(merged, self.facts.rule, vanished_records(readers))
+        merged = merge.merged(reader.records() for reader in readers)
+        yield from merge.everything(merged, self.facts.rule, vanished_records(readers))
 
     def _after(self) -> list[RunReader]:
         """The runs with the records of the window, after their content was proven."""

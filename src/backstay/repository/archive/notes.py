@@ -18,12 +18,12 @@ from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
 from backstay import errors
-from backstay.crypto.sealing import damaged
-from backstay.crypto.signing import SigningKey, read_document, sign_document
-from backstay.quick_dataclass import dataclass
-from backstay.repository import names
-from backstay.repository.fields import Fields, head_of, open_document
+from backstay.crypto.object_encryption import damaged
+from backstay.crypto.signatures import SigningKey, read_document, sign_document
+from backstay.repository import object_names
+from backstay.repository.document_fields import Fields, head_of, open_document
 from backstay.repository.repository import Repository
+from backstay.runtime.quick_dataclass import dataclass
 
 _KIND = "archive"
 Pair = tuple[int, int]
@@ -48,7 +48,7 @@ class Notes:
     def batch_name(self, number: int, sha256: str) -> str:
         """The name of the batch with these notes. `number` is its position in the chain after its backup, from 1."""
         second = self.seconds[-1][0] if self.seconds else 0
-        return names.batch(names.BatchName(self.lineage, self.root, number, second), sha256)
+        return object_names.batch(object_names.BatchName(self.lineage, self.root, number, second), sha256)
 
 
 def encode_notes(notes: Notes, repository: str, key: SigningKey) -> bytes:
@@ -87,16 +87,16 @@ def decode_notes(data: bytes, repository: Repository, where: str, *, is_named: b
         )
     fields = open_document(document.fields, _KIND, where, repository.id)
     notes = Notes(
-        fields.text("lineage", names.LINEAGE),
+        fields.text("lineage", object_names.LINEAGE),
         fields.number("from"),
         fields.number("to"),
-        fields.text("before", f"({names.SHA256})?"),
+        fields.text("before", f"({object_names.SHA256})?"),
         fields.number("root", 1),
         fields.number("records"),
         _pairs(fields, "seconds"),
         dict(_pairs(fields, "leases")),
         fields.flag("complete"),
-        fields.text("content", names.SHA256),
+        fields.text("content", object_names.SHA256),
         document.key,
     )
     fields.finish()

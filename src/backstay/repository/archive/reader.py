@@ -10,10 +10,10 @@ from itertools import islice
 from typing import TypeVar
 
 from backstay import errors
-from backstay.blobs.contract import Blob
-from backstay.blobs.wrappers.ahead import ahead
-from backstay.crypto.sealing import ObjectClass
-from backstay.repository import names
+from backstay.blobs.interface import Blob
+from backstay.blobs.wrappers.prefetch import ahead
+from backstay.crypto.object_encryption import ObjectClass
+from backstay.repository import object_names
 from backstay.repository.archive.batches import Batch, open_batch
 from backstay.repository.archive.chains import checked_batch, read_chain
 from backstay.repository.archive.index import UNREADABLE, BatchIndex, batches_in
@@ -111,14 +111,14 @@ class ArchiveReader:
         if lineage not in self._indexes:
             own = self._lineages.get(lineage, ())
             named = frozenset(run.name for point in own for run in point.of_kind(ObjectClass.LOG))
-            listed = self._listed(f"{names.RUNS}{lineage}/{ObjectClass.LOG.label}/")
+            listed = self._listed(f"{object_names.RUNS}{lineage}/{ObjectClass.LOG.label}/")
             self._indexes[lineage] = BatchIndex(self._repository, batches_in(listed, named))
         return self._indexes[lineage]
 
     def sizes(self, lineage: str) -> Mapping[str, int]:
         """The size of each stored run of a lineage."""
         if lineage not in self._sizes:
-            self._sizes[lineage] = {blob.name: blob.size for blob in self._listed(f"{names.RUNS}{lineage}/")}
+            self._sizes[lineage] = {blob.name: blob.size for blob in self._listed(f"{object_names.RUNS}{lineage}/")}
         return self._sizes[lineage]
 
     def _complete(self, point: Manifest) -> Window | None:

@@ -22,7 +22,7 @@ from backstay import errors
 from backstay.repository.archive.reader import ArchiveReader, has_taken_over
 from backstay.repository.archive.windows import Window
 from backstay.repository.lineage.manifest import Manifest, PointFacts
-from backstay.repository.points.reading import PointReader
+from backstay.repository.points.reader import PointReader
 from backstay.repository.points.store_keys import has_store_keys
 from backstay.repository.repository import Repository
 

@@ -12,7 +12,7 @@ from functools import cached_property
 from itertools import takewhile
 
 from backstay import errors
-from backstay.crypto.sealing import ObjectClass
+from backstay.crypto.object_encryption import ObjectClass
 from backstay.repository.archive.batches import Batch
 from backstay.repository.archive.notes import Notes, Pair
 from backstay.repository.lineage.manifest import Manifest, RunReference

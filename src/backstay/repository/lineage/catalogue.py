@@ -21,8 +21,8 @@ from datetime import UTC, datetime
 from functools import cached_property
 
 from backstay import errors
-from backstay.repository import names
-from backstay.repository.lineage.changes import Floor, Sweep
+from backstay.repository import object_names
+from backstay.repository.lineage.maintenance_changes import Floor, Sweep
 from backstay.repository.lineage.manifest import BACKUP, Manifest, PointFacts, decode_manifest, open_facts
 from backstay.repository.lineage.point_states import PointStates, point_states_of
 from backstay.repository.repository import Repository, sha256_text
@@ -214,7 +214,7 @@ def _read_chain(
     first = sequences[0] if sequences else 1
     read: dict[int, str] = {}
     try:
-        fetched = repository.fetch_all(names.manifest(lineage, sequence) for sequence in sequences)
+        fetched = repository.fetch_all(object_names.manifest(lineage, sequence) for sequence in sequences)
         for (index, sequence), content in zip(enumerate(sequences, first), fetched, strict=True):
             if sequence != index:
                 raise _absent(lineage, index)
@@ -269,7 +269,9 @@ def read_manifest(repository: Repository, lineage: str, sequence: int, before: M
 
     Raises the reason why the manifest cannot be trusted. Manifest number 1 has no predecessor.
     """
-    return _decode_checked(repository, lineage, sequence, before, repository.fetch(names.manifest(lineage, sequence)))
+    return _decode_checked(
+        repository, lineage, sequence, before, repository.fetch(object_names.manifest(lineage, sequence))
+    )
 
 
 def _decode_checked(
@@ -297,7 +299,10 @@ def _decode_checked(
 
 def head_number(repository: Repository, lineage: str) -> int:
     """The highest sequence among the stored manifests of a lineage; 0 if there are no manifests."""
-    positions = (names.parse_manifest_name(blob.name) for blob in repository.store.list(f"{names.MANIFESTS}{lineage}/"))
+    positions = (
+        object_names.parse_manifest_name(blob.name)
+        for blob in repository.store.list(f"{object_names.MANIFESTS}{lineage}/")
+    )
     return max((position[1] for position in positions if position is not None), default=0)
 
 
@@ -323,7 +328,7 @@ DAMAGE = (*BROKEN, errors.ObjectMissing, errors.RepositoryNewer)
 
 
 def _absent(lineage: str, sequence: int) -> errors.BackstayError:
-    where = names.manifest(lineage, sequence)
+    where = object_names.manifest(lineage, sequence)
     return errors.CHAIN_BROKEN.error(
         f"the signed list of backups has a gap: `{where}` is missing, although later entries exist", where=where
     )
@@ -332,8 +337,8 @@ def _absent(lineage: str, sequence: int) -> errors.BackstayError:
 def listed_manifests(repository: Repository, below: str = "") -> dict[str, list[int]]:
     """The sequences of the stored manifests, in order, by lineage."""
     sequences: dict[str, list[int]] = {}
-    for blob in repository.store.list(names.MANIFESTS + below):
-        position = names.parse_manifest_name(blob.name)
+    for blob in repository.store.list(object_names.MANIFESTS + below):
+        position = object_names.parse_manifest_name(blob.name)
         if position is not None:
             sequences.setdefault(position[0], []).append(position[1])
     return {lineage: sorted(sequences[lineage]) for lineage in sorted(sequences)}

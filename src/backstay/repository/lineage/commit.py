@@ -13,10 +13,10 @@ from collections.abc import Callable
 from dataclasses import replace
 
 from backstay import errors
-from backstay.blobs.contract import BlobStore, Content
-from backstay.crypto.sealing import EpochKey
-from backstay.crypto.signing import SigningKey
-from backstay.repository import names
+from backstay.blobs.interface import BlobStore, Content
+from backstay.crypto.object_encryption import EpochKey
+from backstay.crypto.signatures import SigningKey
+from backstay.repository import object_names
 from backstay.repository.lineage.catalogue import (
     BROKEN,
     floor_of,
@@ -38,14 +38,14 @@ class OvertakenError(Exception):
 def put_slots(repository: Repository, epoch: EpochKey) -> tuple[SlotReference, ...]:
     """Create the missing slots of this epoch, and return all of them.
 
-    If a key service does not answer, its slot is left out, so that the backup does not fail. `jobs.backup` warns, and a later
+    If a key service does not answer, its slot is left out, so that the backup does not fail. `backup` warns, and a later
     backup of the same epoch creates the slot. The error of the service is raised only if the epoch would have no slot at all.
     """
-    there = {blob.name for blob in repository.store.list(f"{names.KEYS}{epoch.id}/")}
+    there = {blob.name for blob in repository.store.list(f"{object_names.KEYS}{epoch.id}/")}
     found = []
     failure: errors.BackstayError | None = None
     for recipient in repository.trust.recipients:
-        name = names.slot(epoch.id, recipient.id, recipient.type)
+        name = object_names.slot(epoch.id, recipient.id, recipient.type)
         if name in there:
             slot = repository.fetch(name)
         else:
@@ -101,7 +101,7 @@ def require_seen(repository: Repository, lineage: str, sequence: int, sha256: st
 
     Returns False if it is missing because a sweep has removed it.
     """
-    name = names.manifest(lineage, sequence)
+    name = object_names.manifest(lineage, sequence)
     try:
         found = sha256_text(repository.fetch(name))
     except errors.ObjectMissing:
@@ -162,7 +162,7 @@ def commit(
             if is_authorized(repository, manifest):
                 meanwhile(manifest)
         if not previous and number:
-            previous = sha256_text(repository.fetch(names.manifest(draft.lineage, number)))
+            previous = sha256_text(repository.fetch(object_names.manifest(draft.lineage, number)))
         since = number
         manifest = replace(draft, sequence=number + 1, previous=previous, writer=key.public)
         data = encode_manifest(manifest, repository.id, key)
@@ -173,7 +173,7 @@ def commit(
         taken = number + 1
     raise errors.COMMIT_LOST.error(
         f"nothing was changed: at each of {ATTEMPTS} attempts, another host changed the repository first",
-        where=f"{names.MANIFESTS}{draft.lineage}",
+        where=f"{object_names.MANIFESTS}{draft.lineage}",
     )
 
 

@@ -16,7 +16,7 @@ from datetime import datetime
 from operator import attrgetter
 
 from backstay import errors
-from backstay.crypto.sealing import (
+from backstay.crypto.object_encryption import (
     HEADER_SIZE,
     LENGTH_SIZE,
     TRAILER_SIZE,
@@ -28,17 +28,17 @@ from backstay.crypto.sealing import (
     decode_header,
     decode_trailer,
 )
-from backstay.crypto.signing import SigningKey, parse_object, read_document, sign_document
-from backstay.quick_dataclass import dataclass
-from backstay.repository import names
+from backstay.crypto.signatures import SigningKey, parse_object, read_document, sign_document
+from backstay.repository import object_names
 from backstay.repository.compression import pack, unpack
-from backstay.repository.fields import Fields, head_of, open_document, time_text
-from backstay.repository.lineage.changes import KINDS, Change, Merge, decode_change, encode_change
+from backstay.repository.document_fields import Fields, head_of, open_document, time_text
+from backstay.repository.lineage.maintenance_changes import KINDS, Change, Merge, decode_change, encode_change
 from backstay.repository.lineage.references import RunReference as RunReference
 from backstay.repository.lineage.references import SlotReference as SlotReference
 from backstay.repository.lineage.references import parse_manifest, runs_in, slots_in
-from backstay.repository.points.merging import CompactionRule
+from backstay.repository.points.merge import CompactionRule
 from backstay.repository.run.reader import Keys
+from backstay.runtime.quick_dataclass import dataclass
 
 BACKUP = "backup"
 _CLUSTER = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,62}")
@@ -151,7 +151,7 @@ class Manifest:
     @property
     def where(self) -> str:
         """The name of the object that contains the manifest."""
-        return names.manifest(self.lineage, self.sequence)
+        return object_names.manifest(self.lineage, self.sequence)
 
     @property
     def stored_bytes(self) -> int:
@@ -232,13 +232,13 @@ def decode_manifest(
 ) -> Manifest:
     """The manifest in `data`. Raises `SIGNATURE_WRONG`, `CHAIN_BROKEN`, `OBJECT_DAMAGED`, `REPOSITORY_NEWER`.
 
-    `is_checked` tells that the signature of the same bytes was checked before (see `checked`). The caller must check whether
-    `writer` was allowed to sign it (see `catalogue`).
+    `is_checked` tells that the signature of the same bytes was checked before (see `signature_cache`). The caller must check
+    whether `writer` was allowed to sign it (see `catalogue`).
     """
-    where = names.manifest(lineage, sequence)
+    where = object_names.manifest(lineage, sequence)
     document = read_document(data, where, parse=parse_manifest, is_checked=is_checked)
     fields = open_document(document.fields, "manifest", where, repository)
-    if fields.text("lineage", names.LINEAGE) != lineage or fields.number("sequence", 1) != sequence:
+    if fields.text("lineage", object_names.LINEAGE) != lineage or fields.number("sequence", 1) != sequence:
         raise errors.CHAIN_BROKEN.error(
             f"`{where}` has the content of another file, so somebody renamed or replaced it", where=where
         )
@@ -254,7 +254,7 @@ def decode_manifest(
         lineage,
         sequence,
         fields.text("previous", f"({_HASH})?"),
-        None if parent is None else Parent(parent.text("lineage", names.LINEAGE), parent.number("sequence", 1)),
+        None if parent is None else Parent(parent.text("lineage", object_names.LINEAGE), parent.number("sequence", 1)),
         kind,
         fields.text("cluster", _ANY_CLUSTER),
         fields.time("time"),

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from backstay.repository import names
+from backstay.repository import object_names
 from backstay.repository.lineage.catalogue import (
     DAMAGE,
     Catalogue,
@@ -72,4 +72,4 @@ def _begins_well(repository: Repository, lineage: Lineage, first: int) -> bool:
     floor = floor_of(lineage.manifests)
     if floor is None or floor.sequence < first:
         return False
-    return sha256_text(repository.fetch(names.manifest(lineage.id, floor.sequence))) == floor.sha256
+    return sha256_text(repository.fetch(object_names.manifest(lineage.id, floor.sequence))) == floor.sha256

@@ -8,7 +8,7 @@ The latest commit counts. A recall undoes an expiry, a fade, and also a sweep as
 A row is the list of consecutive runs from which a merged run was made. The merged run replaces the row in every point that contains
 the whole row, also in points that are newer than the merge. A point that contains only a part of the row keeps its runs.
 
-Anybody with a writer's key can make maintenance commits. So these commits alone never cause a deletion: `jobs.retention` applies
+Anybody with a writer's key can make maintenance commits. So these commits alone never cause a deletion: `retention` applies
 the policy to each point again, and proves each merged run.
 """
 
@@ -22,10 +22,10 @@ from heapq import heappop, heappush
 from operator import attrgetter
 from typing import TypeAlias
 
-from backstay.crypto.sealing import ObjectClass
-from backstay.quick_dataclass import dataclass
-from backstay.repository.lineage.changes import Expiry, Fade, Merge, Recall, Row, Sweep
+from backstay.crypto.object_encryption import ObjectClass
+from backstay.repository.lineage.maintenance_changes import Expiry, Fade, Merge, Recall, Row, Sweep
 from backstay.repository.lineage.manifest import BACKUP, Manifest, RunReference, SlotReference
+from backstay.runtime.quick_dataclass import dataclass
 
 _NAME = attrgetter("name")
 

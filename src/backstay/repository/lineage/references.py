@@ -12,16 +12,16 @@ from collections.abc import Callable
 from functools import lru_cache
 from typing import Any, TypeAlias
 
-from backstay.crypto.sealing import ObjectClass, damaged
-from backstay.crypto.signing import parse_object
+from backstay.crypto.object_encryption import ObjectClass, damaged
+from backstay.crypto.signatures import parse_object
 from backstay.errors import BackstayError
-from backstay.quick_dataclass import dataclass
-from backstay.repository import names
-from backstay.repository.fields import Fields
+from backstay.repository import object_names
+from backstay.repository.document_fields import Fields
+from backstay.runtime.quick_dataclass import dataclass
 
 _KINDS = {kind.label: kind for kind in ObjectClass if kind is not ObjectClass.MANIFEST}
 _USUAL_RUN = re.compile(
-    rf'"class":"(?P<kind>{"|".join(_KINDS)})","name":"(?P<name>{names.RUN})","size":(?P<size>[1-9][0-9]{{0,17}})'.encode()
+    rf'"class":"(?P<kind>{"|".join(_KINDS)})","name":"(?P<name>{object_names.RUN})","size":(?P<size>[1-9][0-9]{{0,17}})'.encode()
 )
 _HISTORY = b'"class":"%b"' % ObjectClass.HISTORY.label.encode()
 _REMEMBERED = 1 << 14
@@ -91,15 +91,15 @@ def _read(fields: Fields, name: str, read: Callable[[Fields], Any]) -> tuple[Any
 
 def _run(fields: Fields) -> RunReference:
     kind = fields.text("class", "|".join(_KINDS))
-    run = RunReference(_KINDS[kind], fields.text("name", names.RUN), fields.number("size", 1))
+    run = RunReference(_KINDS[kind], fields.text("name", object_names.RUN), fields.number("size", 1))
     fields.finish()
     return run
 
 
 def _slot(fields: Fields) -> SlotReference:
-    slot = SlotReference(fields.text("name"), fields.number("size"), fields.text("sha256", names.SHA256))
+    slot = SlotReference(fields.text("name"), fields.number("size"), fields.text("sha256", object_names.SHA256))
     fields.finish()
-    if names.slot_kind(slot.name) is None:
+    if object_names.slot_kind(slot.name) is None:
         raise damaged(fields.where, "it names a slot with an invalid name")
     return slot
 

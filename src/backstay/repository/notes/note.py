@@ -8,8 +8,8 @@ from datetime import datetime
 from typing import Protocol, TypeVar
 
 from backstay import errors
-from backstay.crypto.signing import read_document
-from backstay.repository.fields import Fields, open_document
+from backstay.crypto.signatures import read_document
+from backstay.repository.document_fields import Fields, open_document
 from backstay.repository.repository import Repository
 
 _INVALID = (errors.ObjectDamaged, errors.ObjectMissing, errors.SignatureWrong, errors.RepositoryNewer)

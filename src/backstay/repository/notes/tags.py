@@ -14,14 +14,14 @@ from collections.abc import Mapping, Sequence
 from datetime import datetime
 
 from backstay import errors
-from backstay.crypto.signing import SigningKey, sign_document
-from backstay.quick_dataclass import dataclass
-from backstay.repository import names
-from backstay.repository.fields import Fields, head_of, time_text
+from backstay.crypto.signatures import SigningKey, sign_document
+from backstay.repository import object_names
+from backstay.repository.document_fields import Fields, head_of, time_text
 from backstay.repository.lineage.commit import put_once
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.notes.note import read_notes
 from backstay.repository.repository import Entropy, Repository
+from backstay.runtime.quick_dataclass import dataclass
 
 PREFIX = "tags/"
 TEXT = re.compile(r"[A-Za-z_][A-Za-z0-9._+-]{0,62}")
@@ -104,6 +104,6 @@ def _decode(fields: Fields, by: str) -> Tag:
 
 
 def _point(fields: Fields) -> str:
-    point = f"{fields.text('lineage', names.LINEAGE)}-{fields.number('sequence', 1)}"
+    point = f"{fields.text('lineage', object_names.LINEAGE)}-{fields.number('sequence', 1)}"
     fields.finish()
     return point

@@ -1,4 +1,4 @@
 """A point, from its making to its reading.
 
-`writing` makes a point, `choosing` finds one, `reading` returns all its records, and `view` returns single keys.
+`writer` makes a point, `selection` finds one, `reader` returns all its records, and `key_reader` returns single keys.
 """

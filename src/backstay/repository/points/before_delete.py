@@ -10,12 +10,12 @@ from __future__ import annotations
 import re
 
 from backstay import errors
+from backstay.errors.suggest import suggest
 from backstay.formats.deletion_timestamp import is_terminating
 from backstay.formats.kubernetes_storage import KUBERNETES_PREFIXES
 from backstay.formats.mvcc import KeyValue
 from backstay.repository.archive.timeline import State, Timeline
 from backstay.repository.points.key_history import KeyHistory, Version
-from backstay.suggest import suggest
 
 _CONTAINER = re.compile(rb"/(namespaces|apiextensions\.k8s\.io/customresourcedefinitions)/[^/]+$")
 """The keys of objects that are always Terminating before they are removed, while their contents are deleted."""

@@ -1,4 +1,4 @@
-"""Reads the list of backups in which `choosing.choose` looks for the value of `--at`.
+"""Reads the list of backups in which `selection.choose` looks for the value of `--at`.
 
 To find the newest backup, the last manifests are enough. To find any other backup, the whole catalogue is read.
 """
@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from backstay.repository.lineage.catalogue import Catalogue, read_catalogue
 from backstay.repository.lineage.newest import read_newest
-from backstay.repository.points.choosing import LATEST
+from backstay.repository.points.selection import LATEST
 from backstay.repository.repository import Repository
 
 

@@ -18,15 +18,15 @@ from collections.abc import Iterator, Sequence
 from dataclasses import field
 
 from backstay import errors
+from backstay.crypto.key_slots import AgeIdentity
+from backstay.crypto.object_encryption import ObjectClass, damaged
 from backstay.crypto.recipients import AgeRecipients, read_recipients
-from backstay.crypto.sealing import ObjectClass, damaged
-from backstay.crypto.signing import parse_object
-from backstay.crypto.slots import AgeIdentity
-from backstay.quick_dataclass import dataclass
-from backstay.repository.fields import Fields
+from backstay.crypto.signatures import parse_object
+from backstay.repository.document_fields import Fields
 from backstay.repository.lineage.manifest import RunReference
-from backstay.repository.points.reading import PointReader
+from backstay.repository.points.reader import PointReader
 from backstay.repository.records import BucketElement
+from backstay.runtime.quick_dataclass import dataclass
 
 LARGEST_FILE = 16 << 20
 """The most bytes of one companion. Certificates, manifests and tokens are never larger."""

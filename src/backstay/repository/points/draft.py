@@ -7,15 +7,15 @@ from dataclasses import field
 from datetime import datetime
 from pathlib import Path
 
-from backstay.crypto.sealing import EpochKey
-from backstay.crypto.signing import SigningKey
-from backstay.quick_dataclass import dataclass
+from backstay.crypto.object_encryption import EpochKey
+from backstay.crypto.signatures import SigningKey
 from backstay.repository.archive.history import Archived
 from backstay.repository.lineage.manifest import FileFacts, HashFacts, Manifest, Parent, PointFacts
 from backstay.repository.points.companions import CompanionsDraft
-from backstay.repository.points.continuing import BaseRule
-from backstay.repository.points.memory import WriterMemory
+from backstay.repository.points.incremental import BaseRule
+from backstay.repository.points.writer_state import WriterMemory
 from backstay.repository.repository import Entropy
+from backstay.runtime.quick_dataclass import dataclass
 from backstay.telemetry import Progress
 
 

@@ -7,13 +7,13 @@ from functools import partial
 from itertools import chain
 from typing import NamedTuple
 
-from backstay.crypto.sealing import ObjectClass
+from backstay.crypto.object_encryption import ObjectClass
 from backstay.formats import mvcc
-from backstay.repository import names
+from backstay.repository import object_names
 from backstay.repository.archive.timeline import State, Timeline
 from backstay.repository.archive.windows import Window, new_runs
 from backstay.repository.lineage.manifest import Manifest, RunReference
-from backstay.repository.points.reading import PointReader
+from backstay.repository.points.reader import PointReader
 from backstay.repository.records import StoredRecord
 
 _CHAIN = (ObjectClass.BASE, ObjectClass.STATE, ObjectClass.MERGED)
@@ -36,7 +36,7 @@ class KeyHistory:
 
     def __init__(self, timeline: Timeline, key: bytes) -> None:
         self._timeline, self._key = timeline, key
-        self._sizes = {blob.name: blob.size for blob in timeline.repository.store.list(names.RUNS)}
+        self._sizes = {blob.name: blob.size for blob in timeline.repository.store.list(object_names.RUNS)}
         self._runs: dict[str, tuple[Sequence[StoredRecord], Sequence[Position]]] = {}
 
     def versions(self, *, only_backups: bool = False) -> Iterator[Version]:

@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from datetime import timedelta
 
 from backstay import errors
-from backstay.findings import Severity, declare
+from backstay.errors.findings import Severity, declare
 from backstay.repository.lineage.catalogue import facts_of
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.repository import Repository

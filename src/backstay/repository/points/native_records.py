@@ -1,6 +1,6 @@
 """Processes the records of points and backups in the Rust extension, without creating Python objects for them.
 
-If a function returns None, the caller uses the Python implementation in `reading`, `merging`, `source` and `sorting`.
+If a function returns None, the caller uses the Python implementation in `reader`, `merge`, `source` and `repository.external_sort`.
 """
 
 from __future__ import annotations
@@ -13,11 +13,10 @@ from contextlib import ExitStack
 from pathlib import Path
 from typing import NamedTuple
 
-from backstay import native
-from backstay.crypto.sealing import ObjectClass
+from backstay.crypto.object_encryption import ObjectClass
 from backstay.durable import translated
 from backstay.formats.bbolt import Buffer, Grown
-from backstay.repository.points.reading import PointReader, vanished_records
+from backstay.repository.points.reader import PointReader, vanished_records
 from backstay.repository.points.source import (
     DOOMED,
     NEWEST,
@@ -28,6 +27,7 @@ from backstay.repository.points.source import (
     without_doomed,
 )
 from backstay.repository.repository import Entropy
+from backstay.runtime import native
 from backstay.telemetry import Progress
 
 _EVERYTHING = (1 << 64) - 1

@@ -12,25 +12,26 @@ from collections.abc import Iterator
 from datetime import datetime
 from typing import NamedTuple
 
-from backstay import errors, native
-from backstay.blobs.contract import StagingStore
-from backstay.crypto.sealing import SALT_SIZE, ObjectClass
-from backstay.repository import names
+from backstay import errors
+from backstay.blobs.interface import StagingStore
+from backstay.crypto.object_encryption import SALT_SIZE, ObjectClass
+from backstay.repository import object_names
 from backstay.repository.archive.batches import Sealing, write_batch
 from backstay.repository.archive.history import Archived, is_same_history, without_state
 from backstay.repository.archive.notes import Notes
+from backstay.repository.external_sort import RecordSorter, by_key
 from backstay.repository.lineage.commit import put_run, put_slots
 from backstay.repository.lineage.manifest import RunReference, SlotReference
 from backstay.repository.points.companions import CompanionsDraft
 from backstay.repository.points.draft import Writer
-from backstay.repository.points.memory import RangedRun, WriterMemory
-from backstay.repository.points.merging import CompactionRule
+from backstay.repository.points.merge import CompactionRule
 from backstay.repository.points.native_records import BaseRows, base_rows
 from backstay.repository.points.source import NEWEST, PUT, Classification, RecordSource
+from backstay.repository.points.writer_state import RangedRun, WriterMemory
 from backstay.repository.records import BucketElement, StoredRecord, digest_of, record_of
 from backstay.repository.repository import Repository
 from backstay.repository.run.writer import RunFacts, WrittenRun, write_entries, write_records, write_rows
-from backstay.repository.sorting import RecordSorter, by_key
+from backstay.runtime import native
 
 _ADVANCE_BYTES = 1 << 20
 
@@ -227,7 +228,7 @@ class NewRuns:
     def _put(self, kind: ObjectClass, written: WrittenRun) -> RunReference:
         progress = self._writer.progress
         with written:
-            name = names.run(self._lineage, kind, self._writer.now, written.salt, written.sha256)
+            name = object_names.run(self._lineage, kind, self._writer.now, written.salt, written.sha256)
             progress.begin(f"storing {kind.label}", written.size)
             if written.staged is not None:
                 written.staged.publish(name)

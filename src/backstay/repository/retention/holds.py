@@ -16,9 +16,9 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
 from backstay import errors
-from backstay.crypto.signing import SigningKey, read_document, sign_document
-from backstay.repository import names
-from backstay.repository.fields import Fields, head_of, open_document, time_text
+from backstay.crypto.signatures import SigningKey, read_document, sign_document
+from backstay.repository import object_names
+from backstay.repository.document_fields import Fields, head_of, open_document, time_text
 from backstay.repository.lineage.commit import put_once
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.repository import Entropy, Repository
@@ -175,7 +175,7 @@ def _optional_time(fields: Fields, name: str) -> datetime | None:
 
 
 def _point(fields: Fields) -> str:
-    point = f"{fields.text('lineage', names.LINEAGE)}-{fields.number('sequence', 1)}"
+    point = f"{fields.text('lineage', object_names.LINEAGE)}-{fields.number('sequence', 1)}"
     fields.finish()
     return point
 

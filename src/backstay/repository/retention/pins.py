@@ -16,19 +16,19 @@ from collections.abc import Iterator
 from datetime import datetime, timedelta
 
 from backstay import errors
-from backstay.blobs.contract import BlobStore
-from backstay.clock import Clock
-from backstay.repository import names
+from backstay.blobs.interface import BlobStore
+from backstay.repository import object_names
 from backstay.repository.lineage.catalogue import DAMAGE, read_catalogue
-from backstay.repository.lineage.changes import Recall, Sweep
 from backstay.repository.lineage.commit import OvertakenError, read_following
+from backstay.repository.lineage.maintenance_changes import Recall, Sweep
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.repository import Entropy, Repository
+from backstay.runtime.clock import Clock
 
 PREFIX = "pins/"
 TTL = timedelta(minutes=15)
 RENEWED_AFTER = timedelta(minutes=5)
-_NAME = re.compile(rf"pins/({names.LINEAGE}-[0-9]{{1,16}})-[0-9a-f]{{16}}")
+_NAME = re.compile(rf"pins/({object_names.LINEAGE}-[0-9]{{1,16}})-[0-9a-f]{{16}}")
 
 
 class Pin:

@@ -6,11 +6,11 @@ import json
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
-from backstay.crypto.sealing import ObjectClass, damaged
-from backstay.crypto.signing import parse_object
-from backstay.repository import names
+from backstay.crypto.object_encryption import ObjectClass, damaged
+from backstay.crypto.signatures import parse_object
+from backstay.repository import object_names
 from backstay.repository.compression import LARGEST_CONTENT, pack, unpack
-from backstay.repository.fields import Fields
+from backstay.repository.document_fields import Fields
 
 _MOST = 1 << 32
 _DIGEST = "([0-9a-f]{64})?"
@@ -66,7 +66,7 @@ def decode_footer(content: bytes, kind: ObjectClass, where: str) -> Footer:
         raise damaged(where, "its footer names another class")
     footer = Footer(
         kind,
-        fields.text("lineage", names.LINEAGE),
+        fields.text("lineage", object_names.LINEAGE),
         fields.number("from"),
         fields.number("to"),
         fields.number("count", highest=_MOST),

@@ -13,8 +13,8 @@ from contextlib import closing
 from typing import NamedTuple
 
 from backstay import errors
-from backstay.blobs.contract import BlobStore
-from backstay.crypto.sealing import (
+from backstay.blobs.interface import BlobStore
+from backstay.crypto.object_encryption import (
     HEADER_SIZE,
     LENGTH_SIZE,
     TRAILER_SIZE,
@@ -26,7 +26,7 @@ from backstay.crypto.sealing import (
     decode_header,
     decode_trailer,
 )
-from backstay.repository import names
+from backstay.repository import object_names
 from backstay.repository.compression import unpack
 from backstay.repository.records import BucketElement, StoredRecord
 from backstay.repository.run.footer import Footer, FrameIndex, decode_footer
@@ -201,7 +201,7 @@ class RunReader:
             self._check_name(digest.hexdigest())
 
     def _check_name(self, sha256: str) -> None:
-        if sha256 != names.run_sha256(self.name):
+        if sha256 != object_names.run_sha256(self.name):
             raise damaged(self.name, "its SHA-256 is not the one in its name")
 
     def _windows(self, start: int, stop: int) -> Iterator[_Window]:

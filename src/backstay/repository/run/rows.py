@@ -19,7 +19,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator
 
-from backstay.crypto.sealing import damaged
+from backstay.crypto.object_encryption import damaged
 from backstay.formats import mvcc
 from backstay.repository.records import BucketElement, StoredRecord
 

@@ -18,8 +18,8 @@ from pathlib import Path
 from types import TracebackType
 from typing import NamedTuple, Protocol, TypeVar
 
-from backstay.blobs.contract import StagedBlob
-from backstay.crypto.sealing import LENGTH_SIZE, EpochKey, ObjectClass, SealWriter
+from backstay.blobs.interface import StagedBlob
+from backstay.crypto.object_encryption import LENGTH_SIZE, EpochKey, ObjectClass, SealWriter
 from backstay.durable import translated
 from backstay.repository.compression import BASE_LEVEL, LEVEL, pack
 from backstay.repository.records import BucketElement, StoredRecord

@@ -16,17 +16,17 @@ from datetime import datetime
 from functools import cached_property
 from typing import NamedTuple
 
-from backstay.crypto.sealing import damaged
-from backstay.crypto.signing import SigningKey, sign_document
-from backstay.repository import names
-from backstay.repository.fields import Fields, head_of, time_text
+from backstay.crypto.object_encryption import damaged
+from backstay.crypto.signatures import SigningKey, sign_document
+from backstay.repository import object_names
+from backstay.repository.document_fields import Fields, head_of, time_text
 from backstay.repository.lineage.commit import put_once
 from backstay.repository.notes.note import read_notes
 from backstay.repository.repository import Entropy, Repository
 from backstay.repository.trust.documents import TrustedWriter
 
 _KIND = "confirmation"
-_NAME = re.compile(rf"{names.CONFIRMATIONS}[0-9a-f]{{16}}")
+_NAME = re.compile(rf"{object_names.CONFIRMATIONS}[0-9a-f]{{16}}")
 _DIGITS = 32
 """How many hex digits of the SHA-256 of a batch are listed."""
 _MOST_BATCHES = 100_000
@@ -50,7 +50,7 @@ def confirm_batches(
     entropy: Entropy,
 ) -> None:
     """Confirm the `batches`, by their names, for the revoked `writer`. Call this before the revocation is stored."""
-    hashes = sorted(names.run_sha256(name)[:_DIGITS] for name in batches)
+    hashes = sorted(object_names.run_sha256(name)[:_DIGITS] for name in batches)
     for first in range(0, len(hashes), _MOST_BATCHES):
         document = head_of(_KIND, repository.id) | {
             "writer": writer.key,
@@ -58,7 +58,7 @@ def confirm_batches(
             "time": time_text(now),
             "batches": hashes[first : first + _MOST_BATCHES],
         }
-        put_once(repository.store, f"{names.CONFIRMATIONS}{entropy(8).hex()}", sign_document(document, root))
+        put_once(repository.store, f"{object_names.CONFIRMATIONS}{entropy(8).hex()}", sign_document(document, root))
 
 
 class ConfirmedBatches:
@@ -76,7 +76,9 @@ class ConfirmedBatches:
 
     @cached_property
     def _confirmations(self) -> Sequence[_Confirmation]:
-        return [found for _, found in read_notes(self._repository, names.CONFIRMATIONS, _NAME, _KIND, _decode, _root)]
+        return [
+            found for _, found in read_notes(self._repository, object_names.CONFIRMATIONS, _NAME, _KIND, _decode, _root)
+        ]
 
 
 def _limits(writer: TrustedWriter) -> dict[str, int]:
@@ -89,7 +91,7 @@ def _root(repository: Repository, key: str) -> str | None:
 
 
 def _decode(fields: Fields, _: str) -> _Confirmation:
-    writer, revoked, time = fields.text("writer", names.SHA256), fields.mapping("revoked"), fields.time("time")
+    writer, revoked, time = fields.text("writer", object_names.SHA256), fields.mapping("revoked"), fields.time("time")
     batches = fields.list("batches")
     if not all(isinstance(sha256, str) for sha256 in batches):
         raise damaged(fields.where, "its field `batches` has an invalid value")

@@ -17,11 +17,11 @@ from datetime import datetime
 from typing import Any
 
 from backstay import errors
-from backstay.crypto.sealing import damaged
-from backstay.crypto.signing import SigningKey, read_document, sign_document
-from backstay.crypto.slots import AGE, PassphraseRule, recipient_id
-from backstay.repository import names
-from backstay.repository.fields import Fields, head_of, open_document, time_text
+from backstay.crypto.key_slots import AGE, PassphraseRule, recipient_id
+from backstay.crypto.object_encryption import damaged
+from backstay.crypto.signatures import SigningKey, read_document, sign_document
+from backstay.repository import object_names
+from backstay.repository.document_fields import Fields, head_of, open_document, time_text
 
 _WITH_ROLES = 2
 """The format of a document with roles."""
@@ -122,13 +122,13 @@ def encode_trust(trust: Trust, repository: str, previous: str, root: SigningKey)
 
 def decode_trust(data: bytes, number: int, repository: str, root: tuple[str, ...], previous: str) -> Trust:
     """The trust document `number`. Raises `SIGNATURE_WRONG`, `CHAIN_BROKEN`, `OBJECT_DAMAGED`, `REPOSITORY_NEWER`."""
-    where = names.trust(number)
+    where = object_names.trust(number)
     document = read_document(data, where)
     if document.key not in root:
         raise errors.SIGNATURE_WRONG.error(f"`{where}` is not signed by the root key of the repository", where=where)
     has_roles = document.fields.get("format") == _WITH_ROLES
     fields = open_document(document.fields, "trust", where, repository, newest=_WITH_ROLES)
-    if fields.number("number") != number or fields.text("previous", f"({names.SHA256})?") != previous:
+    if fields.number("number") != number or fields.text("previous", f"({object_names.SHA256})?") != previous:
         raise errors.CHAIN_BROKEN.error(
             f"`{where}` does not continue the file before it in the list of trusted hosts",
             where=where,
@@ -153,7 +153,7 @@ def _writer_fields(writer: TrustedWriter, *, with_role: bool) -> dict[str, Any]:
 
 def _writer(fields: Fields, *, with_role: bool) -> TrustedWriter:
     writer = TrustedWriter(
-        fields.text("key", names.SHA256),
+        fields.text("key", object_names.SHA256),
         fields.text("label"),  # releases up to commit 6084967 accepted any label
         _limits(fields, "revoked"),
         _limits(fields, "only_backs_up") if with_role else None,

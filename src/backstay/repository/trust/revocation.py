@@ -12,16 +12,16 @@ from dataclasses import replace
 from datetime import datetime
 from typing import NamedTuple
 
-from backstay.crypto.signing import SigningKey
-from backstay.repository import names
+from backstay.crypto.signatures import SigningKey
+from backstay.repository import object_names
 from backstay.repository.archive.index import is_log
 from backstay.repository.archive.spans import ArchivedSpan, lost_spans
 from backstay.repository.archive.timeline import Timeline
 from backstay.repository.lineage.catalogue import Catalogue, read_catalogue
 from backstay.repository.repository import Entropy, Repository
-from backstay.repository.trust.changing import put_trust, require_root
 from backstay.repository.trust.confirmations import confirm_batches
 from backstay.repository.trust.documents import TrustedWriter
+from backstay.repository.trust.update import put_trust, require_root
 
 
 class ArchiveLoss(NamedTuple):
@@ -57,7 +57,7 @@ def put_revocation(
     require_root(repository, root)
     before = repository.trust.writer(revoked.key)
     if keeps_batches and before is not None and before.revoked is None:
-        batches = [blob.name for blob in repository.store.list(names.RUNS) if is_log(blob.name)]
+        batches = [blob.name for blob in repository.store.list(object_names.RUNS) if is_log(blob.name)]
         confirm_batches(repository, root, revoked, batches, now=now, entropy=entropy)
     put_trust(repository, root, now=now, writers=(*_with(repository, revoked), *filter(None, [successor])))
 

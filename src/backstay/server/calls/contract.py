@@ -24,7 +24,7 @@ from backstay.formats.mvcc import KeyValue
 from backstay.server.calls.methods import Op
 
 if TYPE_CHECKING:
-    from backstay.native import extension
+    from backstay.runtime.native import extension
 
 Conn = NewType("Conn", int)
 """A client's connection."""

@@ -32,8 +32,8 @@ from backstay.errors import BackstayError
 from backstay.server.calls.contract import Call, CallId, Conn, Handler, Journal, Peer, Reply, StreamId, Token
 from backstay.server.calls.methods import Op
 from backstay.server.calls.options import InboxLimits
-from backstay.server.calls.outgoing import Outgoing
-from backstay.server.calls.statuses import SERVER_STOPPED, TOO_MANY_REQUESTS
+from backstay.server.calls.send_queue import Outgoing
+from backstay.server.calls.status_codes import SERVER_STOPPED, TOO_MANY_REQUESTS
 
 TICK_SECONDS = 0.1
 LIST_LIMIT = 1024

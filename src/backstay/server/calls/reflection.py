@@ -18,7 +18,7 @@ from backstay.errors import FormatError
 from backstay.etcd.pb import auth_pb2, election_pb2, kv_pb2, lock_pb2, rpc_pb2
 from backstay.formats import protowire
 from backstay.server.calls.methods import CLIENT_STREAMS, PATHS, STREAMS, Op
-from backstay.server.calls.statuses import CODES
+from backstay.server.calls.status_codes import CODES
 from backstay.server.http.gateway.paths import ROUTES, Route
 
 OWN_PACKAGE = "backstay."

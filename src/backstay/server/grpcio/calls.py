@@ -13,13 +13,14 @@ from typing import Any
 import grpc
 from google.protobuf.message import DecodeError
 
-from backstay.server.calls import hot_calls, reflection
+from backstay.server.calls import range_put_codec, reflection
+from backstay.server.calls.call_counters import Traffic
 from backstay.server.calls.contract import Reply, Status, StreamId, Token
 from backstay.server.calls.inbox import Inbox
 from backstay.server.calls.methods import CLIENT_STREAMS, PATHS, STREAMS, Op
 from backstay.server.calls.options import CallOptions
-from backstay.server.calls.outgoing import Outgoing
-from backstay.server.calls.statuses import (
+from backstay.server.calls.send_queue import Outgoing
+from backstay.server.calls.status_codes import (
     CANCELLED,
     INTERNAL,
     RESOURCE_EXHAUSTED,
@@ -27,8 +28,7 @@ from backstay.server.calls.statuses import (
     UNDECODABLE,
     UNIMPLEMENTED,
 )
-from backstay.server.calls.statuses import CODES as STATUS_CODES
-from backstay.server.calls.traffic import Traffic
+from backstay.server.calls.status_codes import CODES as STATUS_CODES
 from backstay.server.grpcio.proxied_clients import ProxiedClients
 from backstay.server.identity import MemberIdentity
 from backstay.telemetry.log import fields
@@ -106,7 +106,7 @@ class Calls(grpc.GenericRpcHandler):
             return await self._refuse(op, 0, context, STRANGER if isinstance(body, bytes) else body)
         size = len(body)
         try:
-            hot = hot_calls.decode(op, body, conn, token)
+            hot = range_put_codec.decode(op, body, conn, token)
         except DecodeError:
             return await self._refuse(op, size, context, UNDECODABLE)
         begun = time.monotonic()
@@ -119,7 +119,7 @@ class Calls(grpc.GenericRpcHandler):
         else:
             call = self._inbox.put_raw(op, conn, token, body, _deliver_to(waiting))
         try:
-            reply = hot_calls.encode_reply(self._identity, await waiting)
+            reply = range_put_codec.encode_reply(self._identity, await waiting)
         except asyncio.CancelledError:
             traffic.refused(op, size, CANCELLED)
             if call is not None:

@@ -7,16 +7,16 @@ import socket
 from collections.abc import Sequence
 from itertools import zip_longest
 
+from backstay.server.calls.call_counters import Traffic
 from backstay.server.calls.contract import Handler, Journal
 from backstay.server.calls.inbox import Inbox
 from backstay.server.calls.options import CallOptions
-from backstay.server.calls.traffic import Traffic
 from backstay.server.grpcio.inner_socket import InnerSocket
 from backstay.server.grpcio.multiplexer import Multiplexer
 from backstay.server.grpcio.transport import GrpcTransport
 from backstay.server.identity import MemberIdentity
-from backstay.server.listening.frontend import HttpProtocol
-from backstay.server.listening.listeners import Listener
+from backstay.server.listeners.frontend import HttpProtocol
+from backstay.server.listeners.listener import Listener
 from backstay.server.shutdown import Shutdown, WaitFor
 
 LAST_REQUESTS_SECONDS = 0.05

@@ -27,13 +27,13 @@ from backstay.server.calls.contract import Peer
 from backstay.server.grpcio.http2_guard import Http2Guard
 from backstay.server.grpcio.inner_socket import InnerSocket
 from backstay.server.grpcio.proxied_clients import ProxiedClients
-from backstay.server.listening import timeouts
-from backstay.server.listening.frontend import HTTP2_LOG, HttpProtocol
-from backstay.server.listening.listeners import Listener, Serves, TlsFiles
-from backstay.server.listening.ports import SocketFile, bind
+from backstay.server.listeners import timeouts
+from backstay.server.listeners.frontend import HTTP2_LOG, HttpProtocol
+from backstay.server.listeners.listener import Listener, Serves, TlsFiles
+from backstay.server.listeners.sockets import SocketFile, bind
 
 if TYPE_CHECKING:
-    from backstay.server.listening.tls import ServerTls
+    from backstay.server.listeners.tls import ServerTls
 
 PREFACE_BEGIN = b"PRI"
 """No method of HTTP/1.1 begins with these letters."""
@@ -319,7 +319,7 @@ async def _connected(name: str, to: str) -> socket.socket:
 
 
 def _server_tls(files: TlsFiles) -> ServerTls:
-    from backstay.server.listening.tls import (
+    from backstay.server.listeners.tls import (
         ServerTls,  # loading its cryptography takes a tenth of a server's start time
     )
 

@@ -11,10 +11,10 @@ import asyncio
 import grpc
 
 from backstay.errors import BackstayError
+from backstay.server.calls.call_counters import Traffic
 from backstay.server.calls.contract import Handler, Journal
 from backstay.server.calls.inbox import Inbox
 from backstay.server.calls.options import METADATA_LIMIT, CallOptions
-from backstay.server.calls.traffic import Traffic
 from backstay.server.grpcio.calls import Calls
 from backstay.server.grpcio.inner_socket import InnerSocket
 from backstay.server.grpcio.proxied_clients import ProxiedClients

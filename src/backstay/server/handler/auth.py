@@ -1,7 +1,8 @@
 """The service Auth: users, roles, permissions, and logging in.
 
 bcrypt is slow on purpose, so hashes are computed on other threads. Log entries contain only the hash, and a second field for etcd
-3.4 (`running/etcd34_passwords.py`). Permissions are checked before the hash is computed, and again when the request is applied.
+3.4 (`server/runner/etcd34_passwords.py`). Permissions are checked before the hash is computed, and again when the request is
+applied.
 """
 
 from __future__ import annotations
@@ -16,17 +17,17 @@ from backstay.errors import FormatError
 from backstay.etcd.pb import auth_pb2
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.formats import requests
-from backstay.server.calls import statuses
+from backstay.server.calls import status_codes
 from backstay.server.calls.contract import CallId, Conn, Reply, Status, Token
 from backstay.server.calls.methods import Op
 from backstay.server.handler.context import HandlerContext, status_of
-from backstay.server.handler.decoding import request_of
+from backstay.server.handler.request_decoder import request_of
 from backstay.server.handler.service import Answer, StreamMethod
-from backstay.server.running.etcd34_passwords import unguessable_password
-from backstay.store import refusals
-from backstay.store.answers import AuthStatusAnswer, NamesAnswer, PermissionsAnswer
+from backstay.server.runner.etcd34_passwords import unguessable_password
+from backstay.store import request_errors
 from backstay.store.apply.permissions import Login, check_permission
-from backstay.store.refusals import Refused
+from backstay.store.request_errors import Refused
+from backstay.store.responses import AuthStatusAnswer, NamesAnswer, PermissionsAnswer
 
 
 class AuthService:
@@ -137,7 +138,7 @@ class AuthService:
             return respond(header=self._context.header(outcome.revision)).SerializeToString()
         if not asked.name:
             check_permission(self._context.engine.state, self._context.identify(conn, token), user)
-            raise Refused(refusals.USER_EMPTY)
+            raise Refused(request_errors.USER_EMPTY)
         return self._with_hash(conn, token, call, asked.password, user, respond)
 
     def change_password(self, conn: Conn, token: Token, body: bytes, call: CallId) -> Reply:
@@ -164,7 +165,7 @@ class AuthService:
             try:
                 hashed = base64.b64encode(passwords.hash(password)).decode()
             except ValueError as problem:
-                failed = (statuses.UNKNOWN, str(problem))
+                failed = (status_codes.UNKNOWN, str(problem))
                 context.post(lambda: context.transport.answer(call, failed))
             else:
                 hashed_user = replace(user, password=unguessable_password(hashed), hashed_password=hashed)
@@ -199,7 +200,7 @@ class AuthService:
     def _log_in(self, name: str, hashed: bytes, *, is_right: bool) -> bytes | Status:
         context = self._context
         if not is_right:
-            return statuses.status_of(refusals.AUTH_FAILED)
+            return status_codes.status_of(request_errors.AUTH_FAILED)
         try:
             issued = context.engine.log_in(name, hashed)
         except Refused as refused:

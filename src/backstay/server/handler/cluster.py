@@ -20,10 +20,10 @@ from backstay.server.calls.contract import CallId, Conn, Reply, Token
 from backstay.server.calls.methods import Op
 from backstay.server.handler.context import HandlerContext
 from backstay.server.handler.service import Answer, StreamMethod
-from backstay.store import refusals
-from backstay.store.engine.rights import require_administrator, require_identity
-from backstay.store.refusals import Refusal, Refused
-from backstay.values import MemberId
+from backstay.store import request_errors
+from backstay.store.engine.permissions import require_administrator, require_identity
+from backstay.store.request_errors import Refusal, Refused
+from backstay.text.values import MemberId
 
 INVALID_URLS = Refusal("InvalidArgument", "etcdserver: given member URLs are invalid")
 NOT_ENOUGH_STARTED = Refusal("Unknown", "etcdserver: re-configuration failed due to not enough started members")
@@ -62,10 +62,10 @@ class ClusterService:
         _check_urls(asked.peerURLs)
         self._require_administrator(conn, token)
         if any(set(asked.peerURLs) & set(other.peer_urls) for other in self._members.values()):
-            raise Refused(refusals.PEER_URL_EXISTS)
+            raise Refused(request_errors.PEER_URL_EXISTS)
         waiting = [other for other in self._members.values() if other.id != self._own_id]
         if asked.isLearner and sum(other.is_learner for other in waiting) >= MOST_LEARNERS:
-            raise Refused(refusals.TOO_MANY_LEARNERS)
+            raise Refused(request_errors.TOO_MANY_LEARNERS)
         if not asked.isLearner and not all(other.is_learner for other in waiting):
             raise Refused(NOT_ENOUGH_STARTED)
         if not asked.isLearner and not self._context.engine.state.cluster.version:
@@ -100,7 +100,9 @@ class ClusterService:
         """MemberPromote. It is always refused, because backstay never sends data to a learner."""
         asked = rpc.MemberPromoteRequest.FromString(body)
         self._require_administrator(conn, token)
-        raise Refused(refusals.LEARNER_NOT_READY if self._known(asked.ID).is_learner else refusals.MEMBER_NOT_LEARNER)
+        raise Refused(
+            request_errors.LEARNER_NOT_READY if self._known(asked.ID).is_learner else request_errors.MEMBER_NOT_LEARNER
+        )
 
     def _change(self, change: ConfChange) -> None:
         self._context.entries.append(self._context.engine.change_membership(change))
@@ -108,7 +110,7 @@ class ClusterService:
     def _known(self, identifier: int) -> Member:
         member = self._members.get(MemberId(identifier))
         if member is None:
-            raise Refused(refusals.MEMBER_NOT_FOUND)
+            raise Refused(request_errors.MEMBER_NOT_FOUND)
         return member
 
     def _listed(self) -> list[rpc.Member]:

@@ -12,9 +12,9 @@ from collections.abc import Callable
 from backstay.errors import FormatError
 from backstay.formats.hashkv import HashKV
 from backstay.server.handler.context import HandlerContext
-from backstay.store.hashing import plan_hash_kv
-from backstay.store.refusals import Refused
-from backstay.values import Revision
+from backstay.store.hashkv import plan_hash_kv
+from backstay.store.request_errors import Refused
+from backstay.text.values import Revision
 
 KEPT = 10
 """The number of hashes to keep, the same as in etcd."""

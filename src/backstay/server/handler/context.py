@@ -10,16 +10,16 @@ from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.formats import protowire
 from backstay.formats.membership import parse_object, read_text
 from backstay.formats.requests import Message
-from backstay.server.calls import statuses
+from backstay.server.calls import status_codes
 from backstay.server.calls.contract import CallId, Conn, Reply, Status, Token, Transport
-from backstay.server.handler.hosting import Hosting, ServedMember
+from backstay.server.handler.host_interface import Hosting, ServedMember
 from backstay.server.handler.service import Answer
 from backstay.server.identity import MemberIdentity as Answerer
 from backstay.store.apply.permissions import Login
 from backstay.store.engine import Engine, Outcome
 from backstay.store.engine.engine import NOBODY
 from backstay.store.engine.validation import check_shape
-from backstay.store.refusals import Refused
+from backstay.store.request_errors import Refused
 
 VERSION: Final = "3.7.3"
 """The version that clients see: backstay behaves like this release of etcd."""
@@ -123,8 +123,8 @@ class HandlerContext:
 def status_of(problem: Refused | FormatError) -> Status:
     """The gRPC status for an error."""
     if isinstance(problem, Refused):
-        return statuses.status_of(problem.refusal)
-    return statuses.CODES["DataLoss"], f"backstay: the store is damaged: {problem}"
+        return status_codes.status_of(problem.refusal)
+    return status_codes.CODES["DataLoss"], f"backstay: the store is damaged: {problem}"
 
 
 def unknown(answer: Answer) -> Answer:
@@ -134,6 +134,6 @@ def unknown(answer: Answer) -> Answer:
         try:
             return answer(conn, token, body, call)
         except Refused as refused:
-            return statuses.UNKNOWN, refused.refusal.text
+            return status_codes.UNKNOWN, refused.refusal.text
 
     return answered

@@ -12,24 +12,24 @@ from backstay.etcd.pb import election_pb2
 from backstay.formats import requests
 from backstay.formats.mvcc import KeyValue
 from backstay.formats.requests import Compare, CompareTarget, Operation
-from backstay.server.calls import statuses
+from backstay.server.calls import status_codes
 from backstay.server.calls.contract import CallId, Conn, Reply, Status, StreamId, Token
 from backstay.server.calls.methods import Op
 from backstay.server.handler.context import HandlerContext, unknown
-from backstay.server.handler.encoding import encode_pair
 from backstay.server.handler.lock_queue import LockQueue, QueuePosition
+from backstay.server.handler.response_encoder import encode_pair
 from backstay.server.handler.service import Answer, OneRequestStream, StreamMethod
 from backstay.server.handler.watch import SLOW_BYTES, Watching
-from backstay.store.answers import TxnAnswer
 from backstay.store.apply.permissions import Login
-from backstay.store.refusals import Refused
-from backstay.store.watching import WatchBatch, WatchSpec, WatchStream
-from backstay.values import after_prefix
+from backstay.store.request_errors import Refused
+from backstay.store.responses import TxnAnswer
+from backstay.store.watch import WatchBatch, WatchSpec, WatchStream
+from backstay.text.values import after_prefix
 
-NOT_LEADER: Status = (statuses.UNKNOWN, "election: not leader")
-NO_LEADER: Status = (statuses.UNKNOWN, "election: no leader")
-TOO_SLOW: Status = (statuses.RESOURCE_EXHAUSTED, "backstay: the observer reads proclamations too slowly")
-NO_LEADER_GIVEN: Status = (statuses.UNKNOWN, '"leader" field must be provided')
+NOT_LEADER: Status = (status_codes.UNKNOWN, "election: not leader")
+NO_LEADER: Status = (status_codes.UNKNOWN, "election: no leader")
+TOO_SLOW: Status = (status_codes.RESOURCE_EXHAUSTED, "backstay: the observer reads proclamations too slowly")
+NO_LEADER_GIVEN: Status = (status_codes.UNKNOWN, '"leader" field must be provided')
 
 
 class ElectionService:
@@ -154,7 +154,7 @@ class Observe(OneRequestStream):
                     found = self._queue.first(observer.prefix, observer.identity)
                 except Refused as refused:  # the caller may have lost its permission in the meantime
                     self.cancelled(stream)
-                    self._context.transport.finish(stream, statuses.UNKNOWN, refused.refusal.text)
+                    self._context.transport.finish(stream, status_codes.UNKNOWN, refused.refusal.text)
                     return
                 if found is not None:
                     self._tell(stream, found, self._context.engine.state.revision)

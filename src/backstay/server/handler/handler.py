@@ -7,7 +7,7 @@ from time import perf_counter
 from google.protobuf.message import DecodeError
 
 from backstay.errors import FormatError
-from backstay.server.calls import statuses
+from backstay.server.calls import status_codes
 from backstay.server.calls.contract import Call, CallId, Reply, Status, StreamId, Transport
 from backstay.server.calls.methods import Op
 from backstay.server.handler.auth import AuthService
@@ -16,7 +16,7 @@ from backstay.server.handler.compaction_hashes import CompactionHashes
 from backstay.server.handler.context import HandlerContext, status_of
 from backstay.server.handler.election import ElectionService
 from backstay.server.handler.health import HealthService
-from backstay.server.handler.hosting import Hosting, ServedMember
+from backstay.server.handler.host_interface import Hosting, ServedMember
 from backstay.server.handler.kv import KvService
 from backstay.server.handler.lease import LeaseService
 from backstay.server.handler.lock import LockService
@@ -25,9 +25,9 @@ from backstay.server.handler.maintenance import MaintenanceService
 from backstay.server.handler.range_stream import RangeStream
 from backstay.server.handler.service import Answer, Service, StreamMethod
 from backstay.server.handler.watch import Watching
-from backstay.server.running.request_times import RequestTimes
+from backstay.server.runner.request_times import RequestTimes
 from backstay.store.engine import Engine
-from backstay.store.refusals import Refused
+from backstay.store.request_errors import Refused
 
 _RANGE, _PUT = int(Op.RANGE), int(Op.PUT)
 _LAST_WITH_ONE_ANSWER = 99
@@ -100,7 +100,7 @@ class StoreHandler:
                 reply = status_of(problem)
             except DecodeError:
                 refused.append(op)
-                reply = statuses.UNDECODABLE
+                reply = status_codes.UNDECODABLE
             replies.append(reply)
         self.times.handled(calls, refused, perf_counter() - begun)
         return replies, self.context.take_entries()
@@ -137,7 +137,7 @@ class StoreHandler:
         except (Refused, FormatError) as problem:
             self._end(handled, stream, status_of(problem))
         except DecodeError:
-            self._end(handled, stream, statuses.UNDECODABLE)
+            self._end(handled, stream, status_codes.UNDECODABLE)
 
     def _end(self, method: StreamMethod, stream: StreamId, status: Status) -> None:
         method.cancelled(stream)

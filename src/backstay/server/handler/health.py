@@ -14,7 +14,7 @@ from backstay.server.calls.contract import CallId, Conn, Reply, StreamId, Token
 from backstay.server.calls.methods import Op
 from backstay.server.handler.context import HandlerContext
 from backstay.server.handler.service import Answer, OneRequestStream, StreamMethod
-from backstay.store.refusals import Refusal, Refused
+from backstay.store.request_errors import Refusal, Refused
 
 UNKNOWN_SERVICE = Refusal("NotFound", "unknown service")
 

@@ -13,8 +13,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TypeAlias
 
-from backstay import native
 from backstay.formats.protowire import varint
+from backstay.runtime import native
 from backstay.server.handler.context import HandlerContext
 
 Update: TypeAlias = tuple[bytes, int, bytes, bool]

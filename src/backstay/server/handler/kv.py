@@ -36,16 +36,16 @@ from backstay.server.calls.contract import (
 from backstay.server.calls.methods import Op
 from backstay.server.handler.compaction_hashes import CompactionHashes
 from backstay.server.handler.context import HandlerContext, status_of
-from backstay.server.handler.decoding import check_nesting, request_of
-from backstay.server.handler.encoding import delete_response, encode_txn_response, put_response, range_response
 from backstay.server.handler.kubernetes_update import Update, UpdateReplies, recogniser
+from backstay.server.handler.request_decoder import check_nesting, request_of
+from backstay.server.handler.response_encoder import delete_response, encode_txn_response, put_response, range_response
 from backstay.server.handler.service import Answer, StreamMethod
-from backstay.store import reading, refusals
-from backstay.store.answers import DeleteAnswer, PutAnswer, RangeAnswer, TxnAnswer
+from backstay.store import range_request, request_errors
 from backstay.store.apply.permissions import Login
-from backstay.store.ranges import KeyRange, key_range
-from backstay.store.refusals import Refused
-from backstay.values import Revision
+from backstay.store.key_ranges import KeyRange, key_range
+from backstay.store.request_errors import Refused
+from backstay.store.responses import DeleteAnswer, PutAnswer, RangeAnswer, TxnAnswer
+from backstay.text.values import Revision
 
 
 class KvService:
@@ -90,7 +90,7 @@ class KvService:
         _, conn, token, key, range_end, limit, revision, bits = call
         if not range_end and revision <= 0 and bits <= SERIALIZABLE and not self._access_of.access.enabled:
             if (sealing := self._access_of.sealing) is not None:
-                return reading.read_one_encoded(self._access_of, key, sealing)
+                return range_request.read_one_encoded(self._access_of, key, sealing)
             newest, item = self._engine.get(key)
             return (newest, [item], False, 1) if item is not None else (newest, [], False, 0)
         body = requests.Range(
@@ -105,7 +105,7 @@ class KvService:
             bool(bits & COUNT_ONLY),
         )
         identity = self._context.identify(conn, token, body)
-        if limit > 0 and reading.is_in_key_order(body):
+        if limit > 0 and range_request.is_in_key_order(body):
             return self._engine.page(body, identity)
         answer = self._engine.execute(body, identity).answer
         assert isinstance(answer, RangeAnswer)
@@ -131,7 +131,7 @@ class KvService:
         asked = request_of(requests.Range, rpc.RangeRequest.FromString(body))
         identity = self._context.identify(conn, token, asked)
         is_page = 0 < asked.limit <= MANY_KEYS
-        if asked.range_end and not is_page and reading.is_in_key_order(asked):
+        if asked.range_end and not is_page and range_request.is_in_key_order(asked):
             counted = requests.Range(asked.key, asked.range_end, revision=asked.revision, count_only=True)
             total = self._engine.execute(counted, identity).answer
             assert isinstance(total, RangeAnswer)
@@ -273,7 +273,7 @@ class LongRanges:
         The caller has checked permission and form. `total` is the number of keys in the range.
         """
         wanted = min(asked.limit, total) if asked.limit > 0 else total
-        if wanted <= MANY_KEYS or not reading.is_in_key_order(asked):
+        if wanted <= MANY_KEYS or not range_request.is_in_key_order(asked):
             return False
         self._running.add(call)
         self._read(self._start(call, asked, total, wanted))
@@ -291,13 +291,13 @@ class LongRanges:
         try:
             if range_.revision < state.compact_revision:
                 if range_.asked.revision > 0:
-                    raise Refused(refusals.COMPACTED)
+                    raise Refused(request_errors.COMPACTED)
                 total = state.count(key_range(range_.asked.key, range_.asked.range_end))
                 limit = range_.asked.limit
                 wanted = min(limit, total) if limit > 0 else total
                 range_ = self._start(range_.call, range_.asked, total, wanted)
             limit = min(_PIECE_KEYS, range_.left)
-            rows, further = reading.read_piece(
+            rows, further = range_request.read_piece(
                 state, range_.within, range_.revision, limit, keys_only=range_.asked.keys_only
             )
         except (Refused, FormatError) as problem:

@@ -10,8 +10,8 @@ from backstay.server.calls.contract import CallId, Conn, Reply, StreamId, Token
 from backstay.server.calls.methods import Op
 from backstay.server.handler.context import HandlerContext
 from backstay.server.handler.service import Answer, StreamMethod
-from backstay.store.answers import LeaseAnswer
-from backstay.values import LeaseId
+from backstay.store.responses import LeaseAnswer
+from backstay.text.values import LeaseId
 
 
 class LeaseService:

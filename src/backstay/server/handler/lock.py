@@ -6,16 +6,16 @@ from collections.abc import Mapping
 
 from backstay.etcd.pb import lock_pb2
 from backstay.formats import requests
-from backstay.server.calls import statuses
+from backstay.server.calls import status_codes
 from backstay.server.calls.contract import CallId, Conn, Reply, Status, Token
 from backstay.server.calls.methods import Op
 from backstay.server.handler.context import HandlerContext, unknown
 from backstay.server.handler.lock_queue import LockQueue, QueuePosition
 from backstay.server.handler.service import Answer, StreamMethod
 from backstay.store.apply.permissions import Login
-from backstay.store.refusals import Refused
+from backstay.store.request_errors import Refused
 
-SESSION_EXPIRED: Status = (statuses.UNKNOWN, "mutex: session is expired")
+SESSION_EXPIRED: Status = (status_codes.UNKNOWN, "mutex: session is expired")
 
 
 class LockService:
@@ -44,7 +44,7 @@ class LockService:
             revision, item = self._context.engine.get(position.key)
             reply = self._locked(position, revision) if item is not None else SESSION_EXPIRED
         except Refused as refused:
-            reply = statuses.UNKNOWN, refused.refusal.text
+            reply = status_codes.UNKNOWN, refused.refusal.text
         self._context.transport.answer(call, reply)
 
     def _locked(self, position: QueuePosition, revision: int) -> bytes:

@@ -12,15 +12,15 @@ from dataclasses import dataclass
 from backstay.formats import requests
 from backstay.formats.mvcc import KeyValue
 from backstay.formats.requests import Compare, CompareTarget, Operation, SortOrder, SortTarget
-from backstay.server.calls import statuses
+from backstay.server.calls import status_codes
 from backstay.server.calls.contract import CallId
 from backstay.server.handler.context import HandlerContext
 from backstay.server.handler.watch import Watching
-from backstay.store.answers import LeaseAnswer, RangeAnswer, TxnAnswer
 from backstay.store.apply.permissions import Login
-from backstay.store.refusals import Refused
-from backstay.store.watching import WatchBatch, WatchSpec, WatchStream
-from backstay.values import after_prefix
+from backstay.store.request_errors import Refused
+from backstay.store.responses import LeaseAnswer, RangeAnswer, TxnAnswer
+from backstay.store.watch import WatchBatch, WatchSpec, WatchStream
+from backstay.text.values import after_prefix
 
 DEFAULT_TTL = 60
 """A caller that gives no lease gets a new lease with this TTL in seconds. That lease is never renewed."""
@@ -85,7 +85,7 @@ class LockQueue:
             try:
                 self.wait(call, position, identity, in_front)
             except Refused as refused:  # the caller may have lost its permission in the meantime
-                self._context.transport.answer(call, (statuses.UNKNOWN, refused.refusal.text))
+                self._context.transport.answer(call, (status_codes.UNKNOWN, refused.refusal.text))
 
         watched = self._watching.watch(WatchSpec(older.key, wants_puts=False), gone)
         self._waiting[call] = watched, position.key, identity

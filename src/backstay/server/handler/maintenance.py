@@ -14,20 +14,20 @@ from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.formats import requests, schema
 from backstay.formats.crc32c import extend
 from backstay.formats.hashkv import HashKV
-from backstay.server.calls import statuses
+from backstay.server.calls import status_codes
 from backstay.server.calls.contract import CallId, Conn, Reply, StreamId, Token
 from backstay.server.calls.methods import Op
 from backstay.server.handler.compaction_hashes import CompactionHashes
 from backstay.server.handler.context import VERSION, HandlerContext, status_of
-from backstay.server.handler.decoding import request_of
-from backstay.server.handler.hosting import Snapshot
+from backstay.server.handler.host_interface import Snapshot
+from backstay.server.handler.request_decoder import request_of
 from backstay.server.handler.service import Answer, OneRequestStream, StreamMethod
-from backstay.store import refusals
-from backstay.store.answers import AlarmAnswer
+from backstay.store import request_errors
 from backstay.store.apply.permissions import Login
-from backstay.store.engine.rights import require_administrator, require_identity
+from backstay.store.engine.permissions import require_administrator, require_identity
 from backstay.store.quota import effective_quota
-from backstay.store.refusals import Refusal, Refused
+from backstay.store.request_errors import Refusal, Refused
+from backstay.store.responses import AlarmAnswer
 
 SNAPSHOT_CHUNK = 32 << 10
 MOST_HASHES = 16
@@ -105,7 +105,7 @@ class MaintenanceService:
         require_administrator(context.engine.state, context.identify(conn, token))
 
         def done(problem: BackstayError | None) -> None:
-            failed = (statuses.UNKNOWN, f"backstay: {problem}")
+            failed = (status_codes.UNKNOWN, f"backstay: {problem}")
             context.transport.answer(call, rpc.DefragmentResponse().SerializeToString() if problem is None else failed)
 
         context.hosting.defragment(done)
@@ -175,7 +175,7 @@ class MaintenanceService:
             except FormatError as problem:
                 reply = status_of(problem)
             except Exception as problem:  # any error ends only this call, and its client gets the message
-                reply = statuses.UNKNOWN, f"backstay: {type(problem).__name__}: {problem}"
+                reply = status_codes.UNKNOWN, f"backstay: {type(problem).__name__}: {problem}"
             context.post(lambda: answer(reply))
 
         def answer(reply: Reply) -> None:
@@ -187,7 +187,7 @@ class MaintenanceService:
 
     def _refuse_more_hashes(self) -> None:
         if self._hashing >= MOST_HASHES:
-            raise Refused(refusals.TOO_MANY_REQUESTS)
+            raise Refused(request_errors.TOO_MANY_REQUESTS)
 
     def move_leader(self, conn: Conn, token: Token, body: bytes, _: CallId) -> Reply:
         """MoveLeader: succeeds without effect if the target is this member, otherwise it is refused."""

@@ -14,13 +14,13 @@ from backstay.formats import requests
 from backstay.formats.requests import SortOrder, SortTarget
 from backstay.server.calls.contract import Conn, StreamId, Token
 from backstay.server.handler.context import HandlerContext, status_of
-from backstay.server.handler.decoding import request_of
-from backstay.server.handler.encoding import encode_pair
+from backstay.server.handler.request_decoder import request_of
+from backstay.server.handler.response_encoder import encode_pair
 from backstay.server.handler.service import OneRequestStream
-from backstay.store import reading
-from backstay.store.answers import RangeAnswer
+from backstay.store import range_request
 from backstay.store.engine.validation import check_shape
-from backstay.store.refusals import Refusal, Refused
+from backstay.store.request_errors import Refusal, Refused
+from backstay.store.responses import RangeAnswer
 
 FIRST_KEYS = 10
 NO_LIMIT = (1 << 63) - 1
@@ -101,7 +101,7 @@ class RangeStream(OneRequestStream):
                 key, asked.range_end, limit, at, sort_target=asked.sort_target, keys_only=asked.keys_only
             )
             # If a compaction has removed the revision, this raises `Refused`, which ends the stream.
-            answer = reading.read_range(self._context.engine.state, page)
+            answer = range_request.read_range(self._context.engine.state, page)
             sent += len(answer.items)
             key = answer.items[-1].key + b"\0" if answer.items else key
             is_last = not answer.more or sent >= wanted
@@ -110,7 +110,7 @@ class RangeStream(OneRequestStream):
                 chunk, last.more, last.count = last, answer.more, sent
                 if answer.more:
                     rest = requests.Range(key, asked.range_end, revision=at, count_only=True)
-                    last.count += reading.read_range(self._context.engine.state, rest).total
+                    last.count += range_request.read_range(self._context.engine.state, rest).total
             chunk.kvs.extend(map(encode_pair, answer.items))
             encoded = rpc.RangeStreamResponse(range_response=chunk).SerializeToString()
             yield encoded

@@ -10,16 +10,16 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-from backstay.etcd.messages.watching import SEALED
+from backstay.etcd.messages.watch import SEALED
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.server.calls.contract import Conn, StreamId, Token
 from backstay.server.handler.context import HandlerContext
 from backstay.server.handler.watch_messages import WatchMessages, watch_id_field
 from backstay.store.engine.engine import NOBODY
-from backstay.store.refusals import Refused
-from backstay.store.watching import Created, WatchBatch, Watcher, WatchSpec, WatchStream
-from backstay.store.watching.hub import Delivery, joined
-from backstay.store.watching.watcher_index import WatcherGroup
+from backstay.store.request_errors import Refused
+from backstay.store.watch import Created, WatchBatch, Watcher, WatchSpec, WatchStream
+from backstay.store.watch.hub import Delivery, joined
+from backstay.store.watch.watcher_index import WatcherGroup
 
 SLOW_BYTES = 16 << 20
 

@@ -8,11 +8,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from backstay import native
 from backstay.formats import mvcc
 from backstay.formats.protowire import bytes_field, int_field, varint
+from backstay.runtime import native
 from backstay.server.handler.context import MESSAGE_ALLOWANCE, HandlerContext
-from backstay.store.watching import WatchBatch, Watcher, WatchEvent
+from backstay.store.watch import WatchBatch, Watcher, WatchEvent
 
 _CANCELLED = b"\x20\x01"
 _FRAGMENT = b"\x38\x01"

@@ -2,6 +2,6 @@
 
 from backstay.server.http.service import HttpOptions, HttpService
 from backstay.server.http.statistics import Statistics
-from backstay.telemetry.durations import Durations, doubling
+from backstay.telemetry.histograms import Durations, doubling
 
 __all__ = ["Durations", "HttpOptions", "HttpService", "Statistics", "doubling"]

@@ -19,7 +19,7 @@ from urllib.parse import parse_qs, unquote
 import h11
 
 from backstay.server.calls.contract import Conn
-from backstay.server.http.exchange import TEXT, Exchange, Headers, Request, Response, TooLarge
+from backstay.server.http.messages import TEXT, Exchange, Headers, Request, Response, TooLarge
 
 HEAD_LIMIT_BYTES = 64 << 10
 HEAD_SECONDS = 10.0

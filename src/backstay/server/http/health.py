@@ -17,9 +17,9 @@ from http import HTTPStatus
 from backstay.server.calls.contract import SERIALIZABLE, Conn, Reply
 from backstay.server.calls.inbox import Inbox
 from backstay.server.calls.methods import Op
-from backstay.server.http.exchange import TEXT, Request, Response, not_found, only, text
+from backstay.server.http.messages import TEXT, Request, Response, not_found, only, text
 from backstay.server.http.statistics import Statistics
-from backstay.store.refusals import PERMISSION_DENIED, USER_EMPTY
+from backstay.store.request_errors import PERMISSION_DENIED, USER_EMPTY
 
 READ_SECONDS = 7.0
 """etcd's timeout for a request: five seconds and two election timeouts."""

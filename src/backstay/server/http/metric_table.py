@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from backstay.telemetry.durations import doubling
+from backstay.telemetry.histograms import doubling
 
 
 class Metric(NamedTuple):

@@ -18,18 +18,18 @@ from decimal import Decimal
 from http import HTTPStatus
 from pathlib import Path
 
-from backstay import native
+from backstay.runtime import native
+from backstay.server.calls.call_counters import Traffic
 from backstay.server.calls.methods import CLIENT_STREAMS, PATHS, STREAMS, Op
-from backstay.server.calls.statuses import NAMES
-from backstay.server.calls.traffic import Traffic
-from backstay.server.http.exchange import Request, Response
+from backstay.server.calls.status_codes import NAMES
+from backstay.server.etcd_version import CLUSTER_VERSION, VERSION
+from backstay.server.http.messages import Request, Response
 from backstay.server.http.metric_table import ALWAYS, METRICS
 from backstay.server.http.statistics import Statistics
 from backstay.server.identity import MemberIdentity
-from backstay.server.listening.frontend import ChosenTransport
-from backstay.server.release import CLUSTER_VERSION, VERSION
-from backstay.server.running.request_times import APPLY, RANGE, REQUEST
-from backstay.telemetry.durations import Durations
+from backstay.server.listeners.frontend import ChosenTransport
+from backstay.server.runner.request_times import APPLY, RANGE, REQUEST
+from backstay.telemetry.histograms import Durations
 
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8; escaping=underscores"
 

@@ -9,21 +9,21 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from http import HTTPStatus
 
+from backstay.errors.suggest import quoted
+from backstay.server.calls.call_counters import Traffic
 from backstay.server.calls.contract import Conn, Peer
 from backstay.server.calls.inbox import Inbox
-from backstay.server.calls.traffic import Traffic
+from backstay.server.etcd_version import VERSION
 from backstay.server.http.connection import HttpConnection
-from backstay.server.http.exchange import JSON, Exchange, Headers, Request, Response, moved, not_found, only, text
 from backstay.server.http.gateway import Gateway
 from backstay.server.http.gateway.paths import OLD_PREFIX, PREFIX
 from backstay.server.http.health import Health
+from backstay.server.http.messages import JSON, Exchange, Headers, Request, Response, moved, not_found, only, text
 from backstay.server.http.metrics import Metrics
 from backstay.server.http.statistics import Statistics
 from backstay.server.identity import MemberIdentity
-from backstay.server.listening.frontend import ChosenTransport
-from backstay.server.listening.listeners import Serves
-from backstay.server.release import VERSION
-from backstay.suggest import quoted
+from backstay.server.listeners.frontend import ChosenTransport
+from backstay.server.listeners.listener import Serves
 
 ANYBODY = frozenset({"*"})
 _COMMON_NAME_IGNORED = (

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Protocol
 
-from backstay.telemetry.durations import Durations
+from backstay.telemetry.histograms import Durations
 
 
 class Statistics(Protocol):

@@ -10,28 +10,28 @@ from collections.abc import Sequence
 from itertools import zip_longest
 from typing import TYPE_CHECKING
 
-from backstay import native
 from backstay.errors import BackstayError
+from backstay.runtime import native
+from backstay.server.calls.call_counters import HANDLING_BOUNDS, Traffic
 from backstay.server.calls.contract import Handler, Journal
-from backstay.server.calls.hot_calls import LONGEST_HOT_RANGE
 from backstay.server.calls.methods import CLIENT_STREAMS, PATHS, STREAMS, Op
 from backstay.server.calls.options import METADATA_LIMIT, CallOptions, InboxLimits
-from backstay.server.calls.outgoing import UNREAD_BYTES
+from backstay.server.calls.range_put_codec import LONGEST_HOT_RANGE
 from backstay.server.calls.reflection import PATH_OF_OLD_CLIENTS
-from backstay.server.calls.traffic import HANDLING_BOUNDS, Traffic
+from backstay.server.calls.send_queue import UNREAD_BYTES
 from backstay.server.identity import MemberIdentity
-from backstay.server.listening import timeouts
-from backstay.server.listening.frontend import HTTP2_LOG, HttpProtocol
-from backstay.server.listening.listeners import Listener, Serves, TlsFiles
-from backstay.server.listening.ports import SocketFile, bind
+from backstay.server.listeners import timeouts
+from backstay.server.listeners.frontend import HTTP2_LOG, HttpProtocol
+from backstay.server.listeners.listener import Listener, Serves, TlsFiles
+from backstay.server.listeners.sockets import SocketFile, bind
 from backstay.server.native.inbox import FIRST_NUMBER, WireInbox
 from backstay.server.native.notices import NoticeHandler
 from backstay.server.shutdown import Shutdown, WaitFor
-from backstay.telemetry.durations import Durations
+from backstay.telemetry.histograms import Durations
 
 if TYPE_CHECKING:
-    from backstay.native import extension
-    from backstay.server.listening.certificates import ListenerCertificates
+    from backstay.runtime.native import extension
+    from backstay.server.listeners.mtls_certificates import ListenerCertificates
 
 OWN_FILES = 64
 """File descriptors that are reserved for the log, checkpoints, and clients of HTTP/1.1, which need three each."""
@@ -143,7 +143,7 @@ _EVENTS = (Op.OPEN, Op.MESSAGE, Op.HALF_CLOSE, Op.CANCEL)
 
 def _certificates(files: TlsFiles) -> ListenerCertificates[extension.TlsConfig]:
     # Importing these modules takes a tenth of a server's start time, so import them only with TLS.
-    from backstay.server.listening.certificates import ListenerCertificates
+    from backstay.server.listeners.mtls_certificates import ListenerCertificates
     from backstay.server.native.tls import wire_tls
 
     return ListenerCertificates(files, wire_tls)

@@ -17,11 +17,11 @@ from typing import TYPE_CHECKING
 from backstay.errors import BackstayError
 from backstay.server.calls.contract import CallId, Conn, Handler, Journal, Peer, Reply, Status, StreamId
 from backstay.server.calls.inbox import LIST_LIMIT, Inbox
-from backstay.server.calls.statuses import OK, UNKNOWN, status_of
-from backstay.store.refusals import Refused
+from backstay.server.calls.status_codes import OK, UNKNOWN, status_of
+from backstay.store.request_errors import Refused
 
 if TYPE_CHECKING:
-    from backstay.native import extension
+    from backstay.runtime.native import extension
 
 FIRST_NUMBER = 1 << 48
 """The lowest number of a connection, call or stream of the wire. Connections and calls of HTTP/1.1 have lower numbers."""

@@ -13,15 +13,15 @@ from google.protobuf.message import DecodeError
 from backstay.server.calls import reflection
 from backstay.server.calls.contract import Conn, Peer, StreamId
 from backstay.server.calls.methods import PATHS, Op
-from backstay.server.calls.statuses import UNDECODABLE
-from backstay.server.listening.certificates import ListenerCertificates
-from backstay.server.listening.frontend import HTTP2_LOG, HttpProtocol
-from backstay.server.listening.listeners import Listener
+from backstay.server.calls.status_codes import UNDECODABLE
+from backstay.server.listeners.frontend import HTTP2_LOG, HttpProtocol
+from backstay.server.listeners.listener import Listener
+from backstay.server.listeners.mtls_certificates import ListenerCertificates
 from backstay.server.native.inbox import WireInbox
 from backstay.telemetry.log import fields
 
 if TYPE_CHECKING:
-    from backstay.native import extension
+    from backstay.runtime.native import extension
 
 _Joining = asyncio.Task[tuple[asyncio.Transport, asyncio.BaseProtocol]]
 

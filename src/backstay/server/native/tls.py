@@ -13,13 +13,13 @@ from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
 from cryptography.hazmat.primitives.serialization import Encoding
 
-from backstay import native
-from backstay.server.listening.certificates import read_certificates, read_file, wants_client_certificate
-from backstay.server.listening.frontend import Unservable
-from backstay.server.listening.listeners import TlsFiles
+from backstay.runtime import native
+from backstay.server.listeners.frontend import Unservable
+from backstay.server.listeners.listener import TlsFiles
+from backstay.server.listeners.mtls_certificates import read_certificates, read_file, wants_client_certificate
 
 if TYPE_CHECKING:
-    from backstay.native import extension
+    from backstay.runtime.native import extension
 
 CURVES = ("secp256r1", "secp384r1")
 RSA_BITS = range(2048, 8193)

@@ -3,14 +3,16 @@
     given.gather        flags, environment, file -> the text of each setting, with its source
     resolve.resolve     these texts -> a checked `ServerSettings`, and notices for the log
 
-`table.py` lists all flags, and which of them are supported.
+`flag_table.py` lists all flags, and which of them are supported.
 """
 
 from typing import TYPE_CHECKING
 
 from backstay.moved import names_of
-from backstay.server.settings.flags import Flag, FlagSupport, FlagType, Given, Group, Notice
-from backstay.server.settings.given import gather
+from backstay.server.settings.flag_table import FLAGS, GROUPS, RENAMED
+from backstay.server.settings.flag_types import Flag, FlagSupport, FlagType, Given, Group, Notice
+from backstay.server.settings.go_syntax import Url
+from backstay.server.settings.precedence import gather
 from backstay.server.settings.resolve import Resolved, resolve
 from backstay.server.settings.server_settings import (
     AutoCompaction,
@@ -21,8 +23,6 @@ from backstay.server.settings.server_settings import (
     ServerSettings,
     TlsSettings,
 )
-from backstay.server.settings.table import FLAGS, GROUPS, RENAMED
-from backstay.server.settings.words import Url
 
 __all__ = [
     "FLAGS",

@@ -19,8 +19,8 @@ from typing import Any
 
 from backstay import errors
 from backstay.formats.go_yaml import load_yaml
-from backstay.server.settings.flags import FlagType, Given, Notice
-from backstay.server.settings.table import FLAGS, RENAMED
+from backstay.server.settings.flag_table import FLAGS, RENAMED
+from backstay.server.settings.flag_types import FlagType, Given, Notice
 
 _SECURITY_KEYS = {
     "cert-file": "cert-file",

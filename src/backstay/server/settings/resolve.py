@@ -13,8 +13,10 @@ from typing import Any, NamedTuple
 
 from backstay import errors
 from backstay.server.calls.options import UNLIMITED_STREAMS, CallOptions
-from backstay.server.settings import words
-from backstay.server.settings.flags import Flag, FlagSupport, FlagType, Given, Notice
+from backstay.server.settings import go_syntax
+from backstay.server.settings.flag_table import FEATURE_GATES, FLAGS
+from backstay.server.settings.flag_types import Flag, FlagSupport, FlagType, Given, Notice
+from backstay.server.settings.go_syntax import Url
 from backstay.server.settings.server_settings import (
     DEFAULT_CLIENT_URL,
     HOUR,
@@ -25,10 +27,8 @@ from backstay.server.settings.server_settings import (
     LogSettings,
     ServerSettings,
 )
-from backstay.server.settings.table import FEATURE_GATES, FLAGS
-from backstay.server.settings.texts import Texts
 from backstay.server.settings.tls import ONLY_IN_FILES, read_tls
-from backstay.server.settings.words import Url
+from backstay.server.settings.value_parsers import Texts
 
 _LONGEST_ELECTION = 50_000
 _HEARTBEATS_PER_ELECTION = 5
@@ -117,7 +117,7 @@ def _check_support(flag: Flag, texts: Texts, notices: list[Notice]) -> None:
         value = texts.seconds(name)
     elif flag.kind is FlagType.URLS:
         texts.urls(name)
-    default = value == words.switch(flag.default) if flag.kind is FlagType.SWITCH else text == flag.default
+    default = value == go_syntax.switch(flag.default) if flag.kind is FlagType.SWITCH else text == flag.default
     if default or flag.standing is FlagSupport.SUPPORTED:
         return
     if flag.standing is FlagSupport.REFUSED:
@@ -156,7 +156,7 @@ def _check_cluster(texts: Texts, name: str, peers: tuple[Url, ...]) -> None:
         if not equals or not member:
             raise texts.invalid("initial-cluster", f"{part.strip()!r} is not of the form NAME=PEER-URL")
         try:
-            members.setdefault(member, set()).add(words.url(text))
+            members.setdefault(member, set()).add(go_syntax.url(text))
         except ValueError as problem:
             raise texts.invalid("initial-cluster", str(problem)) from None
     if len(members) > 1:
@@ -210,9 +210,9 @@ def _auto_compaction(texts: Texts) -> AutoCompaction | None:
     try:
         kept: float
         if mode is CompactionMode.REVISION:
-            kept = words.number(retention)
+            kept = go_syntax.number(retention)
         else:  # a number without unit means hours
-            kept = int(retention) * HOUR if retention.isdecimal() else words.duration(retention)
+            kept = int(retention) * HOUR if retention.isdecimal() else go_syntax.duration(retention)
     except ValueError as problem:
         wanted = "revisions" if mode is CompactionMode.REVISION else "hours, or a duration such as 30m"
         raise texts.invalid(name, str(problem), f"write a number of {wanted}") from None
@@ -267,7 +267,7 @@ def _check_gates(texts: Texts) -> None:
         if name not in FEATURE_GATES:
             raise texts.invalid("feature-gates", f"unrecognized feature gate: {name}", "omit it")
         try:
-            gates[name] = words.switch(value)
+            gates[name] = go_syntax.switch(value)
         except ValueError:
             raise texts.invalid("feature-gates", f"{part!r} is not of the form {name}=true") from None
     if gates.get("LeaseCheckpointPersist") and not gates.get("LeaseCheckpoint"):

@@ -9,7 +9,7 @@ from pathlib import Path
 from types import MappingProxyType
 
 from backstay.server.calls.options import CallOptions
-from backstay.server.settings.words import Url
+from backstay.server.settings.go_syntax import Url
 from backstay.store.limits import ELECTION_TIMEOUT, MAX_OPERATIONS, PROGRESS_INTERVAL, SNAPSHOT_COUNT
 
 DEFAULT_NAME = "default"

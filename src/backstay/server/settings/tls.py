@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from backstay.server.settings import words
-from backstay.server.settings.flags import Given, Notice
+from backstay.server.settings import go_syntax
+from backstay.server.settings.flag_types import Given, Notice
+from backstay.server.settings.go_syntax import Url
 from backstay.server.settings.server_settings import TlsSettings
-from backstay.server.settings.texts import Texts
-from backstay.server.settings.words import Url
+from backstay.server.settings.value_parsers import Texts
 
 ONLY_IN_FILES = "client-cert-allowed-cn"
 """This setting exists only in etcd's configuration file. There is no flag for it."""
@@ -26,7 +26,7 @@ def read_tls(
         key=texts.path("key-file"),
         trusted_authority=texts.path("trusted-ca-file"),
         requires_client_certificate=texts.switch("client-cert-auth") or texts.path("trusted-ca-file") is not None,
-        allowed_common_names=words.words(given[ONLY_IN_FILES].text) if ONLY_IN_FILES in given else (),
+        allowed_common_names=go_syntax.words(given[ONLY_IN_FILES].text) if ONLY_IN_FILES in given else (),
         allowed_hostnames=texts.words("client-cert-allowed-hostname"),
         revoked=texts.path("client-crl-file"),
         make_certificate=texts.switch("auto-tls"),

@@ -1,19 +1,19 @@
 """Opens stores on disk for reading: a snapshot file, packed or not, a bare `db`, or a data directory with its log.
 
-All commands that read etcd's files use this package. `opening` has the entry points. `recognition` determines the kind of a file,
-`unpacking` decrypts and unpacks it, and `folder` finds the snapshot in a folder. `files` maps files, and `changes` detects changes
-while they are read. `store` has the class `OpenedStore`, and `directory` combines a database with its log.
+All commands that read etcd's files use this package. `open` has the entry points. `file_type` determines the kind of a file,
+`unpack` decrypts and unpacks it, and `folder` finds the snapshot in a folder. `mapped_files` maps files, and `change_detection`
+detects changes while they are read. `store` has the class `OpenedStore`, and `data_directory` combines a database with its log.
 """
 
 from typing import TYPE_CHECKING, Any
 
-from backstay.snapshot.opened.files import TRAILER_SIZE, MappedFile, refuse_living, refuse_locked, source_error
-from backstay.snapshot.opened.opening import lacks_its_log, open_file, open_store
+from backstay.snapshot.opened.mapped_files import TRAILER_SIZE, MappedFile, refuse_living, refuse_locked, source_error
+from backstay.snapshot.opened.open import lacks_its_log, open_file, open_store
 from backstay.snapshot.opened.store import OpenedStore
-from backstay.snapshot.opened.unpacking import Unpacking
+from backstay.snapshot.opened.unpack import Unpacking
 
 if TYPE_CHECKING:
-    from backstay.snapshot.opened.directory import open_directory
+    from backstay.snapshot.opened.data_directory import open_directory
 
 __all__ = [
     "TRAILER_SIZE",
@@ -33,7 +33,7 @@ __all__ = [
 def __getattr__(name: str) -> Any:
     """Import `open_directory` on first use, because most commands do not need the modules for logs."""
     if name == "open_directory":
-        from backstay.snapshot.opened.directory import open_directory
+        from backstay.snapshot.opened.data_directory import open_directory
 
         return open_directory
     raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

@@ -1,6 +1,6 @@
 """Decompresses gzip, zstd, xz, bzip2 and zlib piece by piece, with limited memory.
 
-The module `unpacking` decompresses whole files, and the module `folder` decompresses only the beginning of each file.
+The module `unpack` decompresses whole files, and the module `folder` decompresses only the beginning of each file.
 """
 
 from __future__ import annotations

@@ -11,8 +11,9 @@ from pathlib import Path
 from typing import BinaryIO, NamedTuple, cast
 
 from backstay import errors
-from backstay.repository import names
-from backstay.snapshot.opened.recognition import (
+from backstay.errors.suggest import suggest
+from backstay.repository import object_names
+from backstay.snapshot.opened.file_type import (
     ARCHIVES,
     ENCRYPTED,
     HEAD_BYTES,
@@ -23,7 +24,6 @@ from backstay.snapshot.opened.recognition import (
     is_unfinished,
     packing,
 )  # fmt: skip
-from backstay.suggest import suggest
 
 _MOST_NAMED = 3
 _MOST_UNPACKED_BYTES = 256 << 20
@@ -61,7 +61,7 @@ def glance(path: Path) -> Glance:
 
 def snapshot_of(folder: Path) -> Path:
     """The only snapshot in `folder`. Raises `SOURCE_UNKNOWN`, which names the content of the folder, and `OSError`."""
-    if (folder / names.DESCRIPTION).is_file():
+    if (folder / object_names.DESCRIPTION).is_file():
         raise errors.SOURCE_UNKNOWN.error(
             f"`{folder}` is a repository of backups",
             where=str(folder),
@@ -99,11 +99,11 @@ def _judged(head: bytes, name: str) -> tuple[bool | None, str]:
 
 
 def _inside(packed: str, file: BinaryIO, path: Path) -> tuple[bool | None, str]:
-    from backstay.snapshot.opened import archives, compression
+    from backstay.snapshot.opened import compression, zip_tar
 
     name = path.name.rpartition(".")[0]
     if packed in ARCHIVES:
-        begun = next(archives.snapshot_pieces(packed, file, str(path)), b"")
+        begun = next(zip_tar.snapshot_pieces(packed, file, str(path)), b"")
         return _judged(begun[:HEAD_BYTES], name)
     pieces = compression.pieces(packed, file, str(path))
     begun = next(pieces, b"")

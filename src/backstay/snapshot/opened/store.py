@@ -12,15 +12,15 @@ from contextlib import ExitStack
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from backstay.closing import Closing
 from backstay.errors import OtherDatabase
-from backstay.findings import Finding, Severity, declare
+from backstay.errors.findings import Finding, Severity, declare
 from backstay.formats import mvcc, schema
 from backstay.formats.bbolt import Bucket, Database
 from backstay.formats.hashkv import RecordPage, Span
 from backstay.formats.mvcc import Record
-from backstay.snapshot.opened.files import TRAILER_SIZE, MappedFile, trailer_of
-from backstay.values import NO_COMPACTION, Revision, size_text
+from backstay.runtime.closeable import Closing
+from backstay.snapshot.opened.mapped_files import TRAILER_SIZE, MappedFile, trailer_of
+from backstay.text.values import NO_COMPACTION, Revision, size_text
 
 if TYPE_CHECKING:
     from backstay.formats.bbolt import Grown

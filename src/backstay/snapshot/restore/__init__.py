@@ -1,19 +1,19 @@
 """Restores a backup: writes the data directories of a new cluster from the records of the backup, and reads them back.
 
-examine   reads the source, and refuses it if it is damaged
-members   the new cluster from `--initial-cluster`
-plan      all steps and changes, which can be printed before anything is written
-records   the buckets of the new database
-database  writes and proves the new database, and computes the HashKV that a started server must have
-log       the new log
-directories  checks that the targets are free, and gives directories their final names
-write     writes everything under temporary names, and renames it after it was read back
+source_check  reads the source, and refuses it if it is damaged
+members       the new cluster from `--initial-cluster`
+plan          all steps and changes, which can be printed before anything is written
+records       the buckets of the new database
+database      writes and proves the new database, and computes the HashKV that a started server must have
+wal           the new log
+directories   checks that the targets are free, and gives directories their final names
+write         writes everything under temporary names, and renames it after it was read back
 """
 
 from backstay.snapshot.restore.database import RestoreResult
-from backstay.snapshot.restore.examine import SourceDigest, SourceFacts, examine, open_source
 from backstay.snapshot.restore.members import Fence, NewCluster, check_advertised, new_cluster
 from backstay.snapshot.restore.plan import DEFAULT_BUMP, Changes, LeaseTreatment, RestorePlan, Target, make_plan
+from backstay.snapshot.restore.source_check import SourceDigest, SourceFacts, examine, open_source
 from backstay.snapshot.restore.write import restore
 
 __all__ = [

@@ -9,18 +9,18 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.durable import Disk, DurableFile, durable_file, translated
-from backstay.durable.flushing import Flushing
+from backstay.durable.writeback import Flushing
 from backstay.errors import FormatError
-from backstay.findings import Severity
+from backstay.errors.findings import Severity
 from backstay.formats.bbolt import build, layout, open_database
 from backstay.formats.hashkv import CURRENT_RULE
-from backstay.quick_dataclass import dataclass
+from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot.inspect import inspect_database
 from backstay.snapshot.opened import OpenedStore
-from backstay.snapshot.restore.examine import SourceDigest
 from backstay.snapshot.restore.members import NewCluster
 from backstay.snapshot.restore.plan import RestorePlan
 from backstay.snapshot.restore.records import restored_buckets
+from backstay.snapshot.restore.source_check import SourceDigest
 from backstay.telemetry import Progress
 
 FILE_MODE = 0o600

@@ -24,8 +24,8 @@ from backstay.durable import (
     translated,
 )
 from backstay.errors import BackstayError
-from backstay.snapshot.restore.log import LOG_NAME
 from backstay.snapshot.restore.plan import Target
+from backstay.snapshot.restore.wal import LOG_NAME
 
 DIRECTORY_MODE = 0o700
 _BESIDE = (

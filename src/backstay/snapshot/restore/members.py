@@ -13,8 +13,8 @@ from urllib.parse import urlsplit
 from backstay import errors
 from backstay.formats import membership
 from backstay.formats.membership import ConfState, Member
-from backstay.quick_dataclass import dataclass
-from backstay.values import ClusterId, MemberId
+from backstay.runtime.quick_dataclass import dataclass
+from backstay.text.values import ClusterId, MemberId
 
 DEFAULT_NAME = "default"
 DEFAULT_PEER_URLS = "http://localhost:2380"

@@ -12,14 +12,14 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.formats import mvcc
-from backstay.quick_dataclass import dataclass
-from backstay.snapshot.coherence import SALVAGED
+from backstay.runtime.quick_dataclass import dataclass
+from backstay.snapshot.consistency import SALVAGED
 from backstay.snapshot.inspect import Trailer
 from backstay.snapshot.opened.store import LOG_BEYOND_COMMIT
-from backstay.snapshot.restore.examine import SourceFacts
 from backstay.snapshot.restore.members import NewCluster
+from backstay.snapshot.restore.source_check import SourceFacts
 from backstay.text.plural import counted
-from backstay.values import Revision, hex_id, size_text
+from backstay.text.values import Revision, hex_id, size_text
 
 DEFAULT_BUMP = 1_000_000_000
 """More revisions than a busy cluster writes in a week (1,500 a second), as etcd's guide recommends."""

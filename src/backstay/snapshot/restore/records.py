@@ -31,7 +31,7 @@ from backstay.formats.schema import Lease
 from backstay.snapshot.opened import OpenedStore
 from backstay.snapshot.restore.members import NewCluster
 from backstay.snapshot.restore.plan import MISSING_LEASE_SECONDS, LeaseTreatment, RestorePlan
-from backstay.values import LeaseId
+from backstay.text.values import LeaseId
 
 Item = tuple[bytes, bytes]
 
@@ -123,7 +123,7 @@ def _meta(store: OpenedStore, plan: RestorePlan, cluster: NewCluster) -> list[It
     meta = dict(store.bucket_items(schema.META))
     meta.pop(schema.STORAGE_VERSION, None)
     meta.pop(schema.SALVAGED, None)
-    # The new log has one entry for each member, and all of them are applied: see `log.new_log`.
+    # The new log has one entry for each member, and all of them are applied: see `wal.new_log`.
     meta[schema.CONSISTENT_INDEX] = schema.encode_u64(len(cluster.members))
     meta[schema.TERM] = schema.encode_u64(LOG_TERM)
     meta[schema.CONF_STATE] = membership.encode_conf_state(cluster.conf_state)

@@ -19,11 +19,11 @@ from backstay.formats.raft_snapshot import RaftSnapshot, RaftSnapshotName, V2Sto
 from backstay.snapshot.opened import OpenedStore
 from backstay.snapshot.restore.database import FILE_MODE, RestoreResult, copy_database, write_database
 from backstay.snapshot.restore.directories import DIRECTORY_MODE, appearing, fill_both, refuse_occupied_targets
-from backstay.snapshot.restore.examine import SourceDigest
-from backstay.snapshot.restore.log import write_log
 from backstay.snapshot.restore.members import NewCluster
 from backstay.snapshot.restore.plan import RestorePlan, Target
 from backstay.snapshot.restore.records import LOG_TERM
+from backstay.snapshot.restore.source_check import SourceDigest
+from backstay.snapshot.restore.wal import write_log
 from backstay.telemetry import Progress
 
 

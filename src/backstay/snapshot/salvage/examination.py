@@ -12,9 +12,9 @@ this.
 from __future__ import annotations
 
 from backstay import errors
-from backstay.findings import Severity
+from backstay.errors.findings import Severity
 from backstay.formats import schema
-from backstay.formats.survey import compact_revision_from
+from backstay.formats.record_scan import compact_revision_from
 from backstay.snapshot.contents import Contents
 from backstay.snapshot.salvage.from_log import apply_log
 from backstay.snapshot.salvage.missing import Missing, Tally, count

@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from backstay.formats import mvcc, schema
-from backstay.formats.wal.remains import LogRemains, LostEntries
+from backstay.formats.wal.damaged_log import LogRemains, LostEntries
 from backstay.snapshot.salvage.log_revisions import recover_records
 from backstay.snapshot.salvage.missing import count, holds
 from backstay.snapshot.salvage.pages import PageRecords
-from backstay.snapshot.salvage.replay import Replayed, expected_revision, replay_everything, replay_tail
+from backstay.snapshot.salvage.partial_replay import Replayed, expected_revision, replay_everything, replay_tail
 from backstay.snapshot.salvage.salvage import Salvage
 from backstay.telemetry import Progress
-from backstay.values import Revision
+from backstay.text.values import Revision
 
 _COMPARED = 10_000
 """How many records are compared to decide whether log and database belong to the same history."""

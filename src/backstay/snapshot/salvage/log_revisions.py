@@ -20,9 +20,9 @@ from typing import NamedTuple
 
 from backstay.formats import mvcc
 from backstay.formats.mvcc import KeyValue, Record, RevisionKey
-from backstay.formats.wal.remains import LogRemains
+from backstay.formats.wal.damaged_log import LogRemains
+from backstay.snapshot.salvage.log_writes import Anchor, LoggedWrites, Write, write_of
 from backstay.snapshot.salvage.pages import Item, Origin
-from backstay.snapshot.salvage.writes import Anchor, LoggedWrites, Write, write_of
 
 
 class Recovered(NamedTuple):
@@ -186,7 +186,7 @@ def _is_false(newest: tuple[int, bool] | None, expected: int) -> bool:
 
 # --- records ---
 #
-# Makes records from writes in the log, after `log_revisions` has found their revisions.
+# Makes records from writes in the log, after their revisions were found.
 #
 # A record also needs the create revision and the version of its key, which the log does not contain. Both are computed from other
 # records of the key, or else from earlier writes. Records that a compaction has deleted since are not made again.

@@ -15,9 +15,9 @@ from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from backstay.formats import mvcc
-from backstay.formats.bbolt.remains import Hole
+from backstay.formats.bbolt.damaged_file import Hole
 from backstay.snapshot.salvage.pages import Damaged, Item, Origin
-from backstay.values import Revision
+from backstay.text.values import Revision
 
 
 @dataclass(frozen=True, slots=True)

@@ -21,12 +21,12 @@ from typing import NamedTuple
 from backstay.errors import FormatError
 from backstay.formats import mvcc, schema
 from backstay.formats.bbolt import Database
-from backstay.formats.bbolt.remains import Found, Hole, in_order, leaf_at, pages_in_file, walk
+from backstay.formats.bbolt.damaged_file import Found, Hole, in_order, leaf_at, pages_in_file, walk
 from backstay.formats.mvcc import KeyValue
 from backstay.snapshot.salvage.overwritten import is_overwritten
 from backstay.snapshot.salvage.roots import Roots, is_revision
 from backstay.telemetry import Progress
-from backstay.values import Revision
+from backstay.text.values import Revision
 
 _ADVANCE_PAGES = 256
 _LEAF_BEGINS, _LEAF_GOES_ON = b"\1", b"\2"

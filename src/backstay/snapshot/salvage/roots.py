@@ -17,7 +17,7 @@ from dataclasses import dataclass, field
 from backstay.errors import FormatError
 from backstay.formats import mvcc, schema
 from backstay.formats.bbolt import Database, Elements, Meta, layout
-from backstay.formats.bbolt.remains import NO_ROOT, Found, Hole, branch_at, leaf_at, pages_in_file, walk, walk_tree
+from backstay.formats.bbolt.damaged_file import NO_ROOT, Found, Hole, branch_at, leaf_at, pages_in_file, walk, walk_tree
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,12 +7,12 @@ from dataclasses import dataclass
 from itertools import chain
 
 from backstay.formats import mvcc
-from backstay.formats.wal.remains import LostEntries
+from backstay.formats.wal.damaged_log import LostEntries
 from backstay.snapshot.salvage.missing import Missing, Tally
 from backstay.snapshot.salvage.pages import Item, Origin, PageRecords
-from backstay.snapshot.salvage.replay import Replayed, survivors
+from backstay.snapshot.salvage.partial_replay import Replayed, survivors
 from backstay.snapshot.salvage.source import DamagedStore
-from backstay.values import Revision
+from backstay.text.values import Revision
 
 
 @dataclass(frozen=True, slots=True)

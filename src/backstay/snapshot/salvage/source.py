@@ -15,17 +15,17 @@ from pathlib import Path
 from backstay import errors
 from backstay.errors import FormatError
 from backstay.formats.bbolt import Buffer, Database
-from backstay.formats.bbolt.remains import open_remains
+from backstay.formats.bbolt.damaged_file import open_remains
 from backstay.formats.wal import Segment
-from backstay.formats.wal.remains import LogRemains
+from backstay.formats.wal.damaged_log import LogRemains
 from backstay.snapshot.opened import TRAILER_SIZE, MappedFile, Unpacking
-from backstay.snapshot.opened.directory import empty_database, is_data_directory, map_segments, member_directory
-from backstay.snapshot.opened.files import trailer_of
-from backstay.snapshot.opened.opening import unpacked_file
-from backstay.snapshot.opened.recognition import HEAD_BYTES, described, packing
-from backstay.snapshot.restore.examine import data_directory_of
+from backstay.snapshot.opened.data_directory import empty_database, is_data_directory, map_segments, member_directory
+from backstay.snapshot.opened.file_type import HEAD_BYTES, described, packing
+from backstay.snapshot.opened.mapped_files import trailer_of
+from backstay.snapshot.opened.open import unpacked_file
+from backstay.snapshot.restore.source_check import data_directory_of
 from backstay.telemetry import Progress
-from backstay.values import size_text
+from backstay.text.values import size_text
 
 
 @dataclass(frozen=True, slots=True)

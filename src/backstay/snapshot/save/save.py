@@ -13,22 +13,22 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from backstay.clock import Clock, SystemClock
 from backstay.durable import Disk, DurableFile, Held, LocalDisk, durable_file, hold_file, target_error, translated
 from backstay.durable import free_bytes as free_bytes_of
-from backstay.durable.flushing import Flushing
-from backstay.durable.room import FreeBytes
-from backstay.findings import Finding
+from backstay.durable.free_space import FreeBytes
+from backstay.durable.writeback import Flushing
+from backstay.errors.findings import Finding
 from backstay.formats.hashkv import HashKV
-from backstay.quick_dataclass import dataclass
-from backstay.snapshot.save.members import Comparison, HashSource
+from backstay.runtime.clock import Clock, SystemClock
+from backstay.runtime.quick_dataclass import dataclass
+from backstay.snapshot.save.hash_check import Comparison, HashSource
 from backstay.snapshot.save.stream import Received, receive
 from backstay.snapshot.save.target import check_target, refuse_newer
 from backstay.snapshot.save.verify import SaveProof, prove
 from backstay.snapshot.status import Status, status_of
 from backstay.snapshot.verify import Check, Level
 from backstay.telemetry import Progress, SilentProgress
-from backstay.values import ClusterId, MemberId, Revision
+from backstay.text.values import ClusterId, MemberId, Revision
 
 if TYPE_CHECKING:
     from backstay.etcd.services.snapshot_stream import SnapshotChunk

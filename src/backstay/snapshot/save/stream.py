@@ -16,7 +16,7 @@ from backstay import errors
 from backstay.durable import DurableFile
 from backstay.errors import BackstayError
 from backstay.telemetry import Progress
-from backstay.values import size_text
+from backstay.text.values import size_text
 
 if TYPE_CHECKING:
     from backstay.etcd.services.snapshot_stream import SnapshotChunk

@@ -11,14 +11,14 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from backstay import errors
-from backstay.clock import Clock
 from backstay.durable import free_bytes as free_bytes_of
 from backstay.durable import missing_directory, require_room
-from backstay.durable.room import FreeBytes
+from backstay.durable.free_space import FreeBytes
 from backstay.errors import BackstayError
+from backstay.runtime.clock import Clock
 from backstay.snapshot.opened import lacks_its_log, open_file
-from backstay.snapshot.opened.recognition import HEAD_BYTES, is_database
-from backstay.values import Revision
+from backstay.snapshot.opened.file_type import HEAD_BYTES, is_database
+from backstay.text.values import Revision
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,21 +11,21 @@ import functools
 from collections.abc import Sequence
 from pathlib import Path
 
-from backstay import errors, findings
-from backstay.clock import Clock
-from backstay.errors import FormatError
-from backstay.findings import Finding, Severity
+from backstay import errors
+from backstay.errors import FormatError, findings
+from backstay.errors.findings import Finding, Severity
 from backstay.formats.hashkv import CURRENT_RULE, HashRule
-from backstay.quick_dataclass import dataclass
-from backstay.snapshot import coherence
+from backstay.runtime.clock import Clock
+from backstay.runtime.quick_dataclass import dataclass
+from backstay.snapshot import consistency
 from backstay.snapshot.hash import hash_kv_at
 from backstay.snapshot.inspect import Inspection, Trailer, inspect
 from backstay.snapshot.opened import OpenedStore, open_file
-from backstay.snapshot.save import members
-from backstay.snapshot.save.members import Comparison, HashSource, Verdict
+from backstay.snapshot.save import hash_check
+from backstay.snapshot.save.hash_check import Comparison, HashSource, Verdict
 from backstay.snapshot.verify import Check, Level, judge, reached
 from backstay.telemetry import Progress
-from backstay.values import Revision
+from backstay.text.values import Revision
 
 _SHOWN = 10
 
@@ -98,7 +98,7 @@ def _prove(
     classifies: bool,
 ) -> SaveProof:
     revision, compact_revision = store.revision, store.compact_revision
-    with members.asking((source, *others), revision, compact_revision, clock) as answers:
+    with hash_check.asking((source, *others), revision, compact_revision, clock) as answers:
         inspection = inspect(
             store, with_trailer=False, with_hash_kv=CURRENT_RULE, classifies=classifies, progress=progress
         )
@@ -110,14 +110,14 @@ def _prove(
             more = [f"... and {len(damage) - _SHOWN} more"] if len(damage) > _SHOWN else []
             raise _refused("\n".join([*map(str, damage[:_SHOWN]), *more]), source)
         file_hash = _hashes_of(store, inspection)
-        compared = [members.compare(answer.result(), revision, compact_revision, file_hash) for answer in answers]
+        compared = [hash_check.compare(answer.result(), revision, compact_revision, file_hash) for answer in answers]
     _refuse_differences(source, compared[0], compared[1:])
-    found = [finding for finding in found if finding.code != coherence.RELEASE_SUSPECT.code]
+    found = [finding for finding in found if finding.code != consistency.RELEASE_SUSPECT.code]
     found += _doubts(source, inspection, etcd_version, compared)
     return SaveProof(inspection, reached(checks, Level.COHERENT), tuple(checks), tuple(compared), tuple(found))
 
 
-def _hashes_of(store: OpenedStore, inspection: Inspection) -> members.FileHash:
+def _hashes_of(store: OpenedStore, inspection: Inspection) -> hash_check.FileHash:
     known = inspection.hash_kv
 
     @functools.cache
@@ -154,7 +154,7 @@ def _doubts(
     source: HashSource, inspection: Inspection, etcd_version: str, compared: Sequence[Comparison]
 ) -> list[Finding]:
     doubts: list[Finding] = []
-    if etcd_version and any(coherence.check_release(inspection, etcd_version)):
+    if etcd_version and any(consistency.check_release(inspection, etcd_version)):
         doubts.append(MEMBER_RELEASE_SUSPECT.at(str(source), f"the member runs etcd {etcd_version}"))
     for position, comparison in enumerate(compared):
         if comparison.verdict is Verdict.NOT_COMPARED:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from backstay.moved import names_of
-from backstay.sources.repository.opening import open_point
+from backstay.sources.repository.open import open_point
 from backstay.sources.repository.source import RepositorySource
 
 __all__ = ["RepositorySource", "open_point"]

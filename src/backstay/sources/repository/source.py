@@ -10,17 +10,17 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
-from backstay.closing import Closing
-from backstay.findings import Finding
+from backstay.errors.findings import Finding
 from backstay.formats import hashkv, mvcc
 from backstay.formats.mvcc import KeyValue, Record, RevisionKey
-from backstay.repository.points.view import PointView
+from backstay.repository.external_sort import RecordSorter, by_revision
+from backstay.repository.points.key_reader import PointView
 from backstay.repository.records import StoredRecord
 from backstay.repository.repository import Entropy
-from backstay.repository.sorting import RecordSorter, by_revision
+from backstay.runtime.closeable import Closing
 from backstay.sources.selection import Selection
 from backstay.sources.source import FIRST, NEWEST, Counts, Entry
-from backstay.values import LeaseId, Revision, after_prefix
+from backstay.text.values import LeaseId, Revision, after_prefix
 
 
 class RepositorySource(Closing):

@@ -18,15 +18,15 @@ from backstay.formats.mvcc import Record
 from backstay.formats.raft import ConfChange, EntryType, LogEntry
 from backstay.formats.requests import Message, Request, decode_request
 from backstay.formats.schema import AlarmType
-from backstay.store import reading, refusals
-from backstay.store.answers import Answer
-from backstay.store.apply import access, cluster, leases
+from backstay.store import range_request, request_errors
+from backstay.store.apply import auth, cluster, leases
 from backstay.store.apply.permissions import Login, check_permission
 from backstay.store.apply.transactions import operations_of, run_txn
-from backstay.store.refusals import Refusal, Refused
+from backstay.store.request_errors import Refusal, Refused
+from backstay.store.responses import Answer
 from backstay.store.state import StoreState
-from backstay.store.writing import WriteBatch
-from backstay.values import Revision
+from backstay.store.write_transaction import WriteBatch
+from backstay.text.values import Revision
 
 __all__ = ["Applied", "apply_entry", "apply_request"]
 
@@ -65,7 +65,7 @@ def apply_request(state: StoreState, request: Request) -> Applied:
     body = request.body
     try:
         if body is None:
-            raise Refused(refusals.UNKNOWN_REQUEST)
+            raise Refused(request_errors.UNKNOWN_REQUEST)
         _check_alarms(state, body)
         check_permission(state, Login(request.username, request.auth_revision), body)
         answer = _change(state, body, batch)
@@ -98,9 +98,9 @@ def _check_alarms(state: StoreState, body: Message) -> None:
     if not state.alarms:
         return
     if state.has_alarm(AlarmType.CORRUPT) and isinstance(body, _STOPPED_BY_CORRUPTION):
-        raise Refused(refusals.CORRUPT)
+        raise Refused(request_errors.CORRUPT)
     if state.has_alarm(AlarmType.NOSPACE) and _takes_space(body):
-        raise Refused(refusals.NO_SPACE)
+        raise Refused(request_errors.NO_SPACE)
 
 
 def _takes_space(body: Message) -> bool:
@@ -122,7 +122,7 @@ def _change(state: StoreState, body: Message, batch: WriteBatch) -> Answer | Non
         answer = run_txn(state, body, batch)
         batch.commit()
     elif isinstance(body, requests.Range):
-        answer = reading.read_range(state, body)
+        answer = range_request.read_range(state, body)
     elif isinstance(body, requests.Compaction):
         _compact(state, body)
     elif isinstance(body, requests.LeaseGrant):
@@ -143,31 +143,31 @@ def _change(state: StoreState, body: Message, batch: WriteBatch) -> Answer | Non
 def _compact(state: StoreState, request: requests.Compaction) -> None:
     """Mark the history below a revision as compacted. Nobody can read it then; `StoreState.compact_in_steps` removes it later."""
     if request.revision <= state.compact_revision:
-        raise Refused(refusals.COMPACTED)
+        raise Refused(request_errors.COMPACTED)
     if request.revision > state.revision:
-        raise Refused(refusals.FUTURE_REVISION)
+        raise Refused(request_errors.FUTURE_REVISION)
     state.scheduled_compaction = Revision(request.revision)
 
 
 _Handler = Callable[[Any, Any], Any]
 
 _ON_ACCESS: dict[type[Message], _Handler] = {
-    requests.AuthEnable: access.enable,
-    requests.AuthDisable: access.disable,
-    requests.AuthStatus: access.status,
-    requests.UserAdd: access.add_user,
-    requests.UserDelete: access.delete_user,
-    requests.UserGet: access.get_user,
-    requests.UserChangePassword: access.change_password,
-    requests.UserGrantRole: access.grant_role,
-    requests.UserRevokeRole: access.revoke_role,
-    requests.UserList: access.list_users,
-    requests.RoleList: access.list_roles,
-    requests.RoleAdd: access.add_role,
-    requests.RoleDelete: access.delete_role,
-    requests.RoleGet: access.get_role,
-    requests.RoleGrantPermission: access.grant_permission,
-    requests.RoleRevokePermission: access.revoke_permission,
+    requests.AuthEnable: auth.enable,
+    requests.AuthDisable: auth.disable,
+    requests.AuthStatus: auth.status,
+    requests.UserAdd: auth.add_user,
+    requests.UserDelete: auth.delete_user,
+    requests.UserGet: auth.get_user,
+    requests.UserChangePassword: auth.change_password,
+    requests.UserGrantRole: auth.grant_role,
+    requests.UserRevokeRole: auth.revoke_role,
+    requests.UserList: auth.list_users,
+    requests.RoleList: auth.list_roles,
+    requests.RoleAdd: auth.add_role,
+    requests.RoleDelete: auth.delete_role,
+    requests.RoleGet: auth.get_role,
+    requests.RoleGrantPermission: auth.grant_permission,
+    requests.RoleRevokePermission: auth.revoke_permission,
 }
 _ON_CLUSTER: dict[type[Message], _Handler] = {
     requests.ClusterVersionSet: cluster.set_version,

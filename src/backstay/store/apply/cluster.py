@@ -12,11 +12,11 @@ from backstay.formats.membership import ConfState, Member
 from backstay.formats.raft import ConfChange, ConfChangeType
 from backstay.formats.requests import AlarmAction
 from backstay.formats.schema import Alarm, AlarmType
-from backstay.store import refusals
-from backstay.store.answers import AlarmAnswer
-from backstay.store.refusals import Refused
+from backstay.store import request_errors
+from backstay.store.request_errors import Refused
+from backstay.store.responses import AlarmAnswer
 from backstay.store.state import Membership, StoreState
-from backstay.values import MemberId
+from backstay.text.values import MemberId
 
 _V2_ATTRIBUTES = re.compile(r"/0/members/([0-9a-f]{1,16})/attributes")
 _V2_VERSION = "/0/version"
@@ -25,7 +25,7 @@ _V2_VERSION = "/0/version"
 def change_membership(cluster: Membership, change: ConfChange) -> None:
     """Add, promote, update or remove a member. Raises `Refused` if etcd would ignore the change."""
     if change.node_id in cluster.removed or (change.kind is ConfChangeType.REMOVE_NODE and _unknown(cluster, change)):
-        raise Refused(refusals.MEMBER_NOT_FOUND)
+        raise Refused(request_errors.MEMBER_NOT_FOUND)
     if change.kind is ConfChangeType.REMOVE_NODE:
         _configure(cluster, change.node_id, votes=None)
         del cluster.members[change.node_id]
@@ -38,20 +38,20 @@ def change_membership(cluster: Membership, change: ConfChange) -> None:
         )
     if change.kind is ConfChangeType.UPDATE_NODE:
         if _unknown(cluster, change):
-            raise Refused(refusals.MEMBER_NOT_FOUND)
+            raise Refused(request_errors.MEMBER_NOT_FOUND)
         _refuse_used_urls(cluster, member)
         cluster.members[member.id] = replace(cluster.members[member.id], peer_urls=member.peer_urls)
         return
     if change.is_promote:
         known = cluster.members.get(member.id)
         if known is None:
-            raise Refused(refusals.MEMBER_NOT_FOUND)
+            raise Refused(request_errors.MEMBER_NOT_FOUND)
         if not known.is_learner:
-            raise Refused(refusals.MEMBER_NOT_LEARNER)
+            raise Refused(request_errors.MEMBER_NOT_LEARNER)
         member = replace(known, is_learner=False)
     else:
         if not _unknown(cluster, change):
-            raise Refused(refusals.MEMBER_EXISTS)
+            raise Refused(request_errors.MEMBER_EXISTS)
         _refuse_used_urls(cluster, member)
     _configure(cluster, member.id, votes=change.kind is ConfChangeType.ADD_NODE)
     cluster.members[member.id] = member
@@ -66,7 +66,7 @@ def set_attributes(cluster: Membership, request: requests.MemberAttributesSet) -
     """Store the name and the client URLs that a member publishes when it starts."""
     member = cluster.members.get(MemberId(request.member_id))
     if member is None:
-        raise Refused(refusals.MEMBER_NOT_FOUND)
+        raise Refused(request_errors.MEMBER_NOT_FOUND)
     given = request.attributes or requests.MemberAttributes()
     cluster.members[member.id] = replace(member, name=given.name, client_urls=given.client_urls)
 
@@ -108,7 +108,7 @@ def change_alarm(state: StoreState, request: requests.Alarm) -> AlarmAnswer:
             return AlarmAnswer(())
         state.alarms.remove(alarm)
         return AlarmAnswer((alarm,))
-    raise Refused(refusals.UNKNOWN_ACTION)
+    raise Refused(request_errors.UNKNOWN_ACTION)
 
 
 def _unknown(cluster: Membership, change: ConfChange) -> bool:
@@ -118,7 +118,7 @@ def _unknown(cluster: Membership, change: ConfChange) -> bool:
 def _refuse_used_urls(cluster: Membership, member: Member) -> None:
     used = {url for other in cluster.members.values() if other.id != member.id for url in other.peer_urls}
     if used & set(member.peer_urls):
-        raise Refused(refusals.PEER_URL_EXISTS)
+        raise Refused(request_errors.PEER_URL_EXISTS)
 
 
 def _configure(cluster: Membership, identifier: MemberId, *, votes: bool | None) -> None:

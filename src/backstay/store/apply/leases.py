@@ -7,23 +7,23 @@ from dataclasses import replace
 
 from backstay.formats import requests
 from backstay.formats.schema import Lease
-from backstay.store import refusals
-from backstay.store.answers import LeaseAnswer
+from backstay.store import request_errors
 from backstay.store.limits import MAXIMUM_TTL
-from backstay.store.refusals import Refused
+from backstay.store.request_errors import Refused
+from backstay.store.responses import LeaseAnswer
 from backstay.store.state import StoreState
-from backstay.store.writing import WriteBatch
-from backstay.values import LeaseId
+from backstay.store.write_transaction import WriteBatch
+from backstay.text.values import LeaseId
 
 
 def grant(state: StoreState, request: requests.LeaseGrant) -> LeaseAnswer:
     """Create a lease. Raises `Refused`."""
     if request.id == 0:
-        raise Refused(refusals.LEASE_NOT_FOUND)
+        raise Refused(request_errors.LEASE_NOT_FOUND)
     if request.ttl > MAXIMUM_TTL:
-        raise Refused(refusals.LEASE_TTL_TOO_LARGE)
+        raise Refused(request_errors.LEASE_TTL_TOO_LARGE)
     if request.id in state.leases.granted:
-        raise Refused(refusals.LEASE_EXISTS)
+        raise Refused(request_errors.LEASE_EXISTS)
     lease = Lease(LeaseId(request.id), max(request.ttl, state.minimum_lease_ttl))
     state.leases.granted[lease.id] = lease
     return LeaseAnswer(lease)
@@ -33,7 +33,7 @@ def revoke(state: StoreState, request: requests.LeaseRevoke, batch: WriteBatch) 
     """Delete a lease and, in key order, every key attached to it. Raises `Refused`."""
     lease = LeaseId(request.id)
     if lease not in state.leases.granted:
-        raise Refused(refusals.LEASE_NOT_FOUND)
+        raise Refused(request_errors.LEASE_NOT_FOUND)
     batch.delete(state.leases.keys(lease))
     batch.commit()
     state.leases.remove(lease)
@@ -46,7 +46,7 @@ def checkpoint(state: StoreState, request: requests.LeaseCheckpoint) -> None:
     for time in request.checkpoints:
         lease = state.leases.granted.get(LeaseId(time.id))
         if lease is None:
-            raise Refused(refusals.LEASE_NOT_FOUND)
+            raise Refused(request_errors.LEASE_NOT_FOUND)
         state.leases.granted[lease.id] = replace(lease, remaining_ttl=time.remaining_ttl)
 
 

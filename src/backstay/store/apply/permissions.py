@@ -13,11 +13,11 @@ from typing import NamedTuple
 from backstay.formats import requests
 from backstay.formats.requests import Message
 from backstay.formats.schema import PermissionType, User
-from backstay.store import refusals
-from backstay.store.ranges import KeyRange, RangeSet, key_range
-from backstay.store.refusals import Refused
+from backstay.store import request_errors
+from backstay.store.key_ranges import KeyRange, RangeSet, key_range
+from backstay.store.request_errors import Refused
 from backstay.store.state import AccessRules, StoreState
-from backstay.values import LeaseId
+from backstay.text.values import LeaseId
 
 ROOT = "root"
 """The name of the administrator, and of the role with all permissions. The role exists even if nobody has created it."""
@@ -82,11 +82,11 @@ def is_admin(access: AccessRules, identity: Login) -> bool:
 def require_admin(access: AccessRules, identity: Login) -> None:
     """Raise `Refused` if `identity` does not have the role root."""
     if not identity.username:
-        raise Refused(refusals.USER_EMPTY)
+        raise Refused(request_errors.USER_EMPTY)
     if identity.username not in access.users:
-        raise Refused(refusals.USER_NOT_FOUND)
+        raise Refused(request_errors.USER_NOT_FOUND)
     if not is_admin(access, identity):
-        raise Refused(refusals.PERMISSION_DENIED)
+        raise Refused(request_errors.PERMISSION_DENIED)
 
 
 def _check_put(state: StoreState, identity: Login, put: requests.Put) -> None:
@@ -131,14 +131,14 @@ def _require_write(access: AccessRules, identity: Login, wanted: KeyRange) -> No
 
 def _require(access: AccessRules, identity: Login, wanted: KeyRange, kinds: Iterable[PermissionType]) -> None:
     if identity.auth_revision == 0:
-        raise Refused(refusals.USER_EMPTY)
+        raise Refused(request_errors.USER_EMPTY)
     if identity.auth_revision < access.revision:
-        raise Refused(refusals.OLD_AUTH_REVISION)
+        raise Refused(request_errors.OLD_AUTH_REVISION)
     user = access.users.get(identity.username)
     if user is None:
-        raise Refused(refusals.PERMISSION_DENIED)
+        raise Refused(request_errors.PERMISSION_DENIED)
     if ROOT not in user.roles and not _granted(access, user, kinds).covers(wanted):
-        raise Refused(refusals.PERMISSION_DENIED)
+        raise Refused(request_errors.PERMISSION_DENIED)
 
 
 def _granted(access: AccessRules, user: User, kinds: Iterable[PermissionType]) -> RangeSet:

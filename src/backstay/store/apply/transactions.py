@@ -13,13 +13,13 @@ from dataclasses import dataclass
 from backstay.formats import requests
 from backstay.formats.mvcc import KeyValue
 from backstay.formats.requests import CompareResult, CompareTarget
-from backstay.store import reading, refusals
-from backstay.store.answers import OperationAnswer, TxnAnswer
-from backstay.store.ranges import key_range
-from backstay.store.refusals import Refused
+from backstay.store import range_request, request_errors
+from backstay.store.key_ranges import key_range
+from backstay.store.request_errors import Refused
+from backstay.store.responses import OperationAnswer, TxnAnswer
 from backstay.store.state import StoreState
-from backstay.store.writing import WriteBatch
-from backstay.values import LeaseId
+from backstay.store.write_transaction import WriteBatch
+from backstay.text.values import LeaseId
 
 _ABSENT = KeyValue(b"")
 
@@ -104,13 +104,13 @@ def _check(state: StoreState, path: _Path) -> None:
     for operation in path.operations:
         if operation.range is not None:
             if operation.range.revision:
-                reading.check_revision(state, operation.range.revision)
+                range_request.check_revision(state, operation.range.revision)
         elif operation.put is not None:
             put = operation.put
             if put.lease and LeaseId(put.lease) not in state.leases.granted:
-                raise Refused(refusals.LEASE_NOT_FOUND)
+                raise Refused(request_errors.LEASE_NOT_FOUND)
             if (put.ignore_value or put.ignore_lease) and state.read(put.key) is None:
-                raise Refused(refusals.KEY_NOT_FOUND)
+                raise Refused(request_errors.KEY_NOT_FOUND)
         elif operation.txn is not None:
             _check(state, next(nested))
 
@@ -120,7 +120,7 @@ def _run(batch: WriteBatch, path: _Path) -> TxnAnswer:
     answers: list[OperationAnswer | None] = []
     for operation in path.operations:
         if operation.range is not None:
-            answers.append(reading.read_range(batch, operation.range))
+            answers.append(range_request.read_range(batch, operation.range))
         elif operation.put is not None:
             answers.append(batch.put(operation.put))
         elif operation.delete_range is not None:

@@ -11,8 +11,8 @@ After each step, backstay and every etcd since 3.4 can start on the directory (e
     4  append the snapshot record {N, term} to the log                  etcd starts at N and applies the entries after it
     5  delete old segments, oldest first, and older .snap files         the remaining log begins at or before N
 
-Most checkpoints need no child: they add the content of the log to the base (`growing`), and skip steps 3 to 5 until there are
-old segments to delete.
+Most checkpoints need no child: they add the content of the log to the base (`incremental_checkpoint`), and skip steps 3 to 5 until
+there are old segments to delete.
 
 A database that is newer than its log would make the directory unusable. This cannot occur: N is durable in the log before the
 child starts, and the end of the log is never cut off later. Run a checkpoint on its own thread, but call `adopt` on the thread of
@@ -30,24 +30,24 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from backstay import errors
-from backstay.children import python_command, python_environment
 from backstay.durable import translated, write_durable
 from backstay.formats import raft_snapshot
 from backstay.formats.bbolt import Database
-from backstay.formats.directory import DATABASE, SNAP, WAL
+from backstay.formats.data_directory import DATABASE, SNAP, WAL
 from backstay.formats.membership import ConfState
 from backstay.formats.mvcc import KeyValue
 from backstay.formats.raft_snapshot import RaftSnapshot, RaftSnapshotName, V2Store
 from backstay.formats.wal import SegmentName, SnapshotRecord
+from backstay.runtime.child_processes import python_command, python_environment
 from backstay.store.base import Base
-from backstay.store.durable.addition import Addition, plan_addition
+from backstay.store.durable.base_extension import Addition, plan_addition
 from backstay.store.durable.disk import StoreDisk
-from backstay.store.durable.growing import BuiltBase, grow_base
-from backstay.store.durable.opening import DurableStore
-from backstay.store.durable.replay import open_base, release_pages
-from backstay.store.sealing import Sealing
+from backstay.store.durable.incremental_checkpoint import BuiltBase, grow_base
+from backstay.store.durable.open import DurableStore
+from backstay.store.durable.wal_replay import open_base, release_pages
+from backstay.store.encryption import Sealing
 from backstay.store.state import StoreState
-from backstay.values import NO_COMPACTION, Revision
+from backstay.text.values import NO_COMPACTION, Revision
 
 TEMPORARY_DATABASE = "db.tmp.checkpoint"
 TEMPORARY_SNAPSHOT = "db.tmp.snapshot"

@@ -4,8 +4,8 @@ The base, and the log up to INDEX, are on disk and never change. So the child ne
 slow it down. The child writes TARGET durably, without the records that the newest compaction removes. After an error, it prints the
 error on standard error and ends with status 1. It also ends when the store's process ends.
 
-With READER, the child also changes the encryption of all values (see `resealing`). READER is the name of the function that parses
-the keys. The child reads the keys from its standard input, up to a zero byte.
+With READER, the child also changes the encryption of all values (see `reencryption`). READER is the name of the function that
+parses the keys. The child reads the keys from its standard input, up to a zero byte.
 
     bucket key     the records of base and log       bucket meta    consistent_index INDEX, and the term of that entry
 """
@@ -24,19 +24,27 @@ from backstay.durable import durable_file
 from backstay.errors import BackstayError
 from backstay.formats import bbolt, mvcc, schema
 from backstay.formats.bbolt import Database, layout
-from backstay.formats.directory import DATABASE, FILE_MODE, SNAP, WAL
+from backstay.formats.data_directory import DATABASE, FILE_MODE, SNAP, WAL
 from backstay.formats.hashkv import CURRENT_RULE
 from backstay.formats.mvcc import Record, RevisionKey
 from backstay.formats.raft import LogEntry
 from backstay.store.base import Base
 from backstay.store.durable.disk import LocalStoreDisk, StoreDisk
-from backstay.store.durable.pacing import PacedWriter
-from backstay.store.durable.replay import bodies, consistent_index, map_written, open_base, read_segments, replay, unmap
-from backstay.store.interest import Interest
-from backstay.store.loading import load_state
-from backstay.store.sealing import Sealing
+from backstay.store.durable.paced_writes import PacedWriter
+from backstay.store.durable.wal_replay import (
+    bodies,
+    consistent_index,
+    map_written,
+    open_base,
+    read_segments,
+    replay,
+    unmap,
+)
+from backstay.store.encryption import Sealing
+from backstay.store.loader import load_state
 from backstay.store.state import StoreState
-from backstay.values import NO_COMPACTION, Revision
+from backstay.store.touched_keys import Interest
+from backstay.text.values import NO_COMPACTION, Revision
 
 Item = tuple[bytes, bytes]
 

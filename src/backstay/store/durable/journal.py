@@ -17,17 +17,18 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-from backstay import errors, native
+from backstay import errors
 from backstay.durable import target_error
 from backstay.errors import BackstayError
 from backstay.formats.raft import HardState
 from backstay.formats.wal import SEGMENT_SIZE, LogEnd, Metadata, SegmentName, SnapshotRecord
 from backstay.formats.wal.layout import encode_metadata, encode_snapshot, parse_segment_name
+from backstay.runtime import native
 from backstay.store.durable.disk import StoreDisk
-from backstay.store.durable.locking import DirectoryLocks
-from backstay.store.durable.log_writer import BOUNDS, Done, Explain, LogStart, LogTimings, LogWriter, PythonLogWriter
-from backstay.store.durable.segments import Segments
-from backstay.telemetry.durations import Durations
+from backstay.store.durable.file_locks import DirectoryLocks
+from backstay.store.durable.wal_segments import Segments
+from backstay.store.durable.wal_writer import BOUNDS, Done, Explain, LogStart, LogTimings, LogWriter, PythonLogWriter
+from backstay.telemetry.histograms import Durations
 
 
 @dataclass(frozen=True, slots=True)

@@ -17,7 +17,6 @@ from dataclasses import replace
 from random import Random
 from typing import NamedTuple
 
-from backstay.clock import Clock
 from backstay.formats import hashkv, requests
 from backstay.formats.hashkv import HashKV
 from backstay.formats.membership import Member, member_id
@@ -25,27 +24,28 @@ from backstay.formats.mvcc import KeyValue, Record
 from backstay.formats.raft import ConfChange, encode_conf_change
 from backstay.formats.requests import AlarmAction, Message, Request, encode_request
 from backstay.formats.schema import Alarm, AlarmType
-from backstay.store import reading, refusals
-from backstay.store.answers import LeaseAnswer, RangeAnswer, TxnAnswer
+from backstay.runtime.clock import Clock
+from backstay.store import range_request, request_errors
 from backstay.store.apply import apply_request, cluster
 from backstay.store.apply.permissions import Login, check_permission
 from backstay.store.apply.transactions import run_txn
 from backstay.store.engine.log_entries import LogEntries, encode_update
 from backstay.store.engine.options import EngineOptions, Outcome
-from backstay.store.engine.rights import check_attached, check_rights, require_administrator, require_identity
+from backstay.store.engine.permissions import check_attached, check_rights, require_administrator, require_identity
 from backstay.store.engine.validation import changes_nothing, check_shape, is_read_only, refuse_writes
-from backstay.store.hashing import plan_hash_kv
-from backstay.store.leasing import Lessor
+from backstay.store.hashkv import plan_hash_kv
+from backstay.store.lessor import Lessor
 from backstay.store.membership_entry import MembershipEntry
 from backstay.store.quota import PUT_OVERHEAD, cost, effective_quota
-from backstay.store.refusals import Refused
-from backstay.store.repeated_lists import RepeatedLists
+from backstay.store.range_cache import RepeatedLists
+from backstay.store.request_errors import Refused
+from backstay.store.responses import LeaseAnswer, RangeAnswer, TxnAnswer
 from backstay.store.state import StoreState
 from backstay.store.tokens import NoTokens, PasswordHashes, TokenProvider
-from backstay.store.watching import Created, WatchHub, WatchSpec, WatchStream
-from backstay.store.watching.hub import Delivery
-from backstay.store.writing import WriteBatch
-from backstay.values import LeaseId, Revision
+from backstay.store.watch import Created, WatchHub, WatchSpec, WatchStream
+from backstay.store.watch.hub import Delivery
+from backstay.store.write_transaction import WriteBatch
+from backstay.text.values import LeaseId, Revision
 
 NOBODY = Login("", 0)
 
@@ -109,7 +109,7 @@ class Engine:
         check_shape(body, self.options.max_operations)
         if isinstance(body, requests.Range):
             check_permission(self.state, identity, body)
-            answer = reading.read_range(self.state, body)
+            answer = range_request.read_range(self.state, body)
             return Outcome(answer.revision, answer)
         if isinstance(body, requests.Txn) and is_read_only(body):
             check_permission(self.state, identity, body)
@@ -122,7 +122,7 @@ class Engine:
             is_short = encoded is not None and identity is NOBODY
             entry = self._entries.txn(encoded or b"") if is_short else encode_request(request)
             if len(entry) > self.options.max_request_bytes:
-                raise Refused(refusals.REQUEST_TOO_LARGE)
+                raise Refused(request_errors.REQUEST_TOO_LARGE)
         applied = apply_request(self.state, request)
         if applied.refused is not None:
             raise Refused(applied.refused)
@@ -139,7 +139,7 @@ class Engine:
     def change_membership(self, change: ConfChange) -> MembershipEntry:
         """Change the list of members. No data is sent to a new member. Raises `Refused`; the caller checks permissions."""
         if self.options.read_only:
-            raise Refused(refusals.READ_ONLY)
+            raise Refused(request_errors.READ_ONLY)
         cluster.change_membership(self.state.cluster, change)
         return MembershipEntry(encode_conf_change(change))
 
@@ -166,7 +166,7 @@ class Engine:
         return self.state.revision, self.state.opened(item) if item is not None else None
 
     def page(self, asked: requests.Range, identity: Login = NOBODY) -> tuple[Revision, bytes, bool, int]:
-        """Check the permission, and do the same as `reading.read_encoded`. Raises `Refused`."""
+        """Check the permission, and do the same as `store.range_request.read_encoded`. Raises `Refused`."""
         check_shape(asked, self.options.max_operations)
         check_permission(self.state, identity, asked)
         return self._lists.read(asked)
@@ -273,25 +273,25 @@ class Engine:
         if token is not None:
             found = self.tokens.identify(token, revision)
             if found is None:
-                raise Refused(refusals.INVALID_TOKEN)
+                raise Refused(request_errors.INVALID_TOKEN)
             return found
         return NOBODY if common_name is None else Login(common_name, revision)
 
     def password_hash(self, username: str) -> bytes:
         """The stored hash of a user's password. Comparing it is slow, so callers use another thread. Raises `Refused`."""
         if not self.state.access.enabled:
-            raise Refused(refusals.AUTH_NOT_ENABLED)
+            raise Refused(request_errors.AUTH_NOT_ENABLED)
         user = self.state.access.users.get(username)
         if user is None:
-            raise Refused(refusals.AUTH_FAILED)
+            raise Refused(request_errors.AUTH_FAILED)
         if user.no_password:
-            raise Refused(refusals.NO_PASSWORD_USER)
+            raise Refused(request_errors.NO_PASSWORD_USER)
         return user.password
 
     def log_in(self, username: str, checked: bytes) -> str:
         """A token for a user whose password matched the hash `checked`. Raises `Refused` if the hash has changed since."""
         if self.password_hash(username) != checked:
-            raise Refused(refusals.AUTH_FAILED)
+            raise Refused(request_errors.AUTH_FAILED)
         return self.tokens.issue(username, self.state.access.revision, self.state.consistent_index)
 
     # Watching.
@@ -299,7 +299,7 @@ class Engine:
     def watch(self, stream: WatchStream, spec: WatchSpec, identity: Login = NOBODY) -> Created:
         """Create a watcher. A refusal is not raised, but returned in the answer, as etcd does."""
         if spec.start_revision < 0:
-            return Created(-1, self.state.revision, refusals.COMPACTED.text)
+            return Created(-1, self.state.revision, request_errors.COMPACTED.text)
         wanted = requests.Range(spec.key or b"\0", spec.range_end)
         try:
             check_permission(self.state, identity, wanted)
@@ -321,7 +321,7 @@ class Engine:
         if at < 0:
             return lambda: HashKV(hashkv.EMPTY_HASH, Revision(at), compacted)
         if at:
-            reading.check_revision(self.state, at)
+            range_request.check_revision(self.state, at)
         revision = Revision(at) if at else self.state.revision
         return plan_hash_kv(self.state, revision, compacted)
 
@@ -382,7 +382,7 @@ class Engine:
             request = Request(raising, self._entries.take_number())
             apply_request(self.state, request)
             self._raised.append(encode_request(request))
-        raise Refused(refusals.NO_SPACE)
+        raise Refused(request_errors.NO_SPACE)
 
     def _notify(self, body: Message, lease: LeaseAnswer | None, records: tuple[Record, ...]) -> None:
         """Pass an applied request on to the watchers, the timers of leases, and the tokens."""

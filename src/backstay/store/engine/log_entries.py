@@ -5,9 +5,9 @@ TAG LENGTH body    a2 06 LENGTH {08 ID}        InternalRaftRequest: one request,
 
 from __future__ import annotations
 
-from backstay import native
 from backstay.formats import protowire
 from backstay.formats.protowire import varint
+from backstay.runtime import native
 
 PUT, TXN = 0x22, 0x32
 """The protobuf tags of a put and of a transaction in InternalRaftRequest."""

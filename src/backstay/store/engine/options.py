@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from backstay.store.answers import Answer
 from backstay.store.limits import ELECTION_TIMEOUT, MAX_OPERATIONS, MAX_REQUEST_BYTES, PROGRESS_INTERVAL
-from backstay.values import ClusterId, MemberId, Revision
+from backstay.store.responses import Answer
+from backstay.text.values import ClusterId, MemberId, Revision
 
 
 @dataclass(frozen=True, slots=True)

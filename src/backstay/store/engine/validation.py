@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from backstay.formats import requests
 from backstay.formats.requests import AlarmAction, Message, Operation, SortOrder, SortTarget
-from backstay.store import refusals
-from backstay.store.ranges import FROM_KEY_ON, RangeSet, key_range
-from backstay.store.refusals import Refused
+from backstay.store import request_errors
+from backstay.store.key_ranges import FROM_KEY_ON, RangeSet, key_range
+from backstay.store.request_errors import Refused
 
 LONGEST_NAME = 32_768
 """The longest name of a user or role, in bytes.
@@ -49,42 +49,42 @@ def changes_nothing(body: Message) -> bool:
 def refuse_writes(body: Message) -> None:
     """Raise `Refused` for every request that would change the store."""
     if not changes_nothing(body):
-        raise Refused(refusals.READ_ONLY)
+        raise Refused(request_errors.READ_ONLY)
 
 
 def _check_operation(body: Message) -> None:
     if isinstance(body, requests.Range):
         if not body.key:
-            raise Refused(refusals.KEY_NOT_PROVIDED)
+            raise Refused(request_errors.KEY_NOT_PROVIDED)
         if body.sort_order not in _ORDERS or body.sort_target not in _TARGETS:
-            raise Refused(refusals.INVALID_SORT)
+            raise Refused(request_errors.INVALID_SORT)
     elif isinstance(body, requests.Put):
         if not body.key:
-            raise Refused(refusals.KEY_NOT_PROVIDED)
+            raise Refused(request_errors.KEY_NOT_PROVIDED)
         if body.ignore_value and body.value:
-            raise Refused(refusals.VALUE_PROVIDED)
+            raise Refused(request_errors.VALUE_PROVIDED)
         if body.ignore_lease and body.lease:
-            raise Refused(refusals.LEASE_PROVIDED)
+            raise Refused(request_errors.LEASE_PROVIDED)
     elif isinstance(body, requests.DeleteRange):
         if not body.key:
-            raise Refused(refusals.KEY_NOT_PROVIDED)
+            raise Refused(request_errors.KEY_NOT_PROVIDED)
     elif isinstance(body, requests.UserAdd | requests.RoleAdd) and len(body.name.encode()) > LONGEST_NAME:
-        raise Refused(refusals.REQUEST_TOO_LARGE)
+        raise Refused(request_errors.REQUEST_TOO_LARGE)
 
 
 def _check_txn(txn: requests.Txn, limit: int) -> None:
     size = max(len(txn.compare), len(txn.success), len(txn.failure))
     if size > limit:
-        raise Refused(refusals.TOO_MANY_OPERATIONS)
+        raise Refused(request_errors.TOO_MANY_OPERATIONS)
     if not all(compare.key for compare in txn.compare):
-        raise Refused(refusals.KEY_NOT_PROVIDED)
+        raise Refused(request_errors.KEY_NOT_PROVIDED)
     for operation in (*txn.success, *txn.failure):
         if operation.txn is not None:
             _check_txn(operation.txn, limit - size)
             continue
         part = operation.range or operation.put or operation.delete_range
         if part is None:
-            raise Refused(refusals.KEY_NOT_FOUND)
+            raise Refused(request_errors.KEY_NOT_FOUND)
         _check_operation(part)
 
 
@@ -113,14 +113,14 @@ def _written(operations: tuple[Operation, ...]) -> tuple[set[bytes], RangeSet]:
         else_puts, else_deleted = _written(operation.txn.failure)
         nested = then_puts | else_puts
         if nested & puts or _hit(nested, deleted):
-            raise Refused(refusals.DUPLICATE_KEY)
+            raise Refused(request_errors.DUPLICATE_KEY)
         puts |= nested
         deleted += (then_deleted, else_deleted)
     for operation in operations:
         if operation.put is not None:
             key = operation.put.key
             if key in puts or _hit({key}, deleted):
-                raise Refused(refusals.DUPLICATE_KEY)
+                raise Refused(request_errors.DUPLICATE_KEY)
             puts.add(key)
     return puts, RangeSet(deleted_range for ranges in deleted for deleted_range in ranges)
 

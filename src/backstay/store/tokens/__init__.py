@@ -1,6 +1,6 @@
 """Tokens identify the user of a request. Simple tokens are kept in memory; signed tokens (JWT) are verified by their signature.
 
-Import `signed` only where it is needed: loading its cryptography takes a tenth of a server's start time.
+Import `jwt` only where it is needed: loading its cryptography takes a tenth of a server's start time.
 """
 
 from backstay.store.tokens.passwords import PasswordHashes

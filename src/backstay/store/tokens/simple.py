@@ -8,7 +8,7 @@ from __future__ import annotations
 import string
 from random import Random
 
-from backstay.clock import Clock
+from backstay.runtime.clock import Clock
 from backstay.store.apply.permissions import Login
 
 DEFAULT_TTL_SECONDS = 300.0

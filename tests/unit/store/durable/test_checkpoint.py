@@ -17,7 +17,7 @@ from backstay.formats.raft_snapshot import parse_name
 from backstay.store.durable import checkpoint, open_store, snapshot_file
 from backstay.store.durable.checkpoint import ChildBuilder
 from backstay.store.durable.disk import LocalStoreDisk
-from backstay.store.durable.replay import map_file, unmap
+from backstay.store.durable.wal_replay import map_file, unmap
 from tests.support import golden
 from tests.support.storing import SMALL, do, keys_of, put
 

@@ -21,7 +21,7 @@ from backstay.store.durable import DurableStore, checkpoint, open_store, snapsho
 from backstay.store.durable.checkpoint import _old_segments, adopt, plan_checkpoint, run_checkpoint
 from backstay.store.durable.checkpoint_child import build_database
 from backstay.store.durable.disk import StoreDisk
-from backstay.values import MemberId
+from backstay.text.values import MemberId
 from tests.support.storing import SMALL, do, ignore, keys_of, put
 
 

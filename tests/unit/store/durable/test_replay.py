@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from backstay import errors, native
+from backstay import errors
 from backstay.errors import BackstayError, FormatError
 from backstay.formats import schema
 from backstay.formats.bbolt import Buffer
@@ -31,10 +31,11 @@ from backstay.formats.requests import (
     encode_request,
 )
 from backstay.formats.schema import AlarmType
+from backstay.runtime import native
 from backstay.store.apply import apply_entry
 from backstay.store.durable import open_store
-from backstay.store.durable import replay as replaying
-from backstay.store.durable.replay import (
+from backstay.store.durable import wal_replay as replaying
+from backstay.store.durable.wal_replay import (
     bodies,
     consistent_index,
     copied,
@@ -141,7 +142,7 @@ import os, sys
 from pathlib import Path
 from backstay.errors import BackstayError
 from backstay.formats import wal
-from backstay.store.durable import replay
+from backstay.store.durable import wal_replay as replay
 
 segment = sorted(Path(sys.argv[1]).glob("*.wal"))[0]
 used = len(segment.read_bytes().rstrip(bytes(1)))

@@ -10,9 +10,9 @@ from backstay.formats.requests import Message
 from backstay.store.apply.permissions import Login
 from backstay.store.engine import Engine, EngineOptions, Outcome
 from backstay.store.engine.engine import NOBODY
-from backstay.store.refusals import Refusal, Refused
+from backstay.store.request_errors import Refusal, Refused
 from backstay.store.tokens import TokenProvider
-from backstay.values import ClusterId, MemberId
+from backstay.text.values import ClusterId, MemberId
 from tests.unit.store.building import empty
 
 

@@ -30,13 +30,13 @@ from backstay.formats.requests import (
     decode_request,
 )
 from backstay.formats.schema import AlarmType, Lease
-from backstay.store import refusals
-from backstay.store.answers import LeaseAnswer, RangeAnswer, TxnAnswer
+from backstay.store import request_errors
 from backstay.store.apply import apply_request
 from backstay.store.apply.permissions import Login
 from backstay.store.engine import Engine
+from backstay.store.responses import LeaseAnswer, RangeAnswer, TxnAnswer
 from backstay.store.tokens import SimpleTokens
-from backstay.values import LeaseId, MemberId, Revision
+from backstay.text.values import LeaseId, MemberId, Revision
 from tests.unit.store.building import empty, observable
 from tests.unit.store.engine.engines import HandClock, engine, refusal, refused, run
 
@@ -102,8 +102,8 @@ def test_the_short_update_is_the_transaction_that_it_stands_for() -> None:
         if succeeded:
             assert entry is not None and decode_request(entry).body == txn
     assert observable(short.state) == observable(long.state)
-    assert refusal(lambda: short.update(b"", 0, b"")) == refusals.KEY_NOT_PROVIDED
-    assert refusal(lambda: short.put(b"", b"")) == refusals.KEY_NOT_PROVIDED
+    assert refusal(lambda: short.update(b"", 0, b"")) == request_errors.KEY_NOT_PROVIDED
+    assert refusal(lambda: short.put(b"", b"")) == request_errors.KEY_NOT_PROVIDED
 
 
 def test_the_short_put_takes_a_key_from_its_lease() -> None:
@@ -116,8 +116,8 @@ def test_the_short_put_takes_a_key_from_its_lease() -> None:
 
 def test_a_request_that_is_too_large_changes_nothing() -> None:
     store = engine()
-    assert refused(store, Put(b"a", bytes(1_572_864))) == refusals.REQUEST_TOO_LARGE
-    assert refusal(lambda: store.put(b"a", bytes(1_572_864))) == refusals.REQUEST_TOO_LARGE
+    assert refused(store, Put(b"a", bytes(1_572_864))) == request_errors.REQUEST_TOO_LARGE
+    assert refusal(lambda: store.put(b"a", bytes(1_572_864))) == request_errors.REQUEST_TOO_LARGE
     assert store.state.revision == 1
 
 
@@ -125,7 +125,7 @@ def test_a_name_that_no_database_of_etcd_takes_is_refused() -> None:
     """etcd ends of it, and no checkpoint of ours was made any more."""
     store = engine()
     for kind in (UserAdd, RoleAdd):
-        assert refused(store, kind("x" * 32_769)) == refusals.REQUEST_TOO_LARGE
+        assert refused(store, kind("x" * 32_769)) == request_errors.REQUEST_TOO_LARGE
         run(store, kind("x" * 32_768))
 
 
@@ -141,21 +141,21 @@ def test_a_page_may_be_as_long_as_a_number_can_say() -> None:
 
 def test_a_missing_lease_is_named_before_a_missing_key() -> None:
     put = Put(b"a", lease=7, ignore_value=True)
-    assert refused(engine(), put) == refusals.LEASE_NOT_FOUND
-    assert refused(engine(), Txn((), (Operation(put=put),))) == refusals.LEASE_NOT_FOUND
+    assert refused(engine(), put) == request_errors.LEASE_NOT_FOUND
+    assert refused(engine(), Txn((), (Operation(put=put),))) == request_errors.LEASE_NOT_FOUND
 
 
 def test_a_full_store_raises_its_alarm_once_and_still_deletes() -> None:
     store = engine(quota_bytes=1000)
     run(store, Put(b"a", b"1"))
     store.size = 999
-    assert refusal(lambda: store.put(b"a", b"2")) == refusals.NO_SPACE
-    assert refused(store, LeaseGrant(60)) == refusals.NO_SPACE
+    assert refusal(lambda: store.put(b"a", b"2")) == request_errors.NO_SPACE
+    assert refused(store, LeaseGrant(60)) == request_errors.NO_SPACE
     raised = [decode_request(entry).body for entry in store.take_raised()]
     assert raised == [Alarm(AlarmAction.ACTIVATE, MemberId(0xABC), AlarmType.NOSPACE)]
     run(store, DeleteRange(b"a"))
     store.size = 0
-    assert refused(store, Put(b"a", b"2")) == refusals.NO_SPACE
+    assert refused(store, Put(b"a", b"2")) == request_errors.NO_SPACE
     run(store, Alarm(AlarmAction.DEACTIVATE, MemberId(0xABC), AlarmType.NOSPACE), Put(b"a", b"2"))
 
 
@@ -163,7 +163,7 @@ def test_a_corrupt_store_is_still_read() -> None:
     store = engine()
     run(store, Put(b"a", b"1"), Alarm(AlarmAction.ACTIVATE, MemberId(1), AlarmType.CORRUPT), Range(b"a"), Txn())
     for body in (Put(b"a", b"2"), DeleteRange(b"a"), Compaction(1), LeaseGrant(60)):
-        assert refused(store, body) == refusals.CORRUPT
+        assert refused(store, body) == request_errors.CORRUPT
 
 
 def test_a_lease_ends_when_its_time_is_over_and_not_before() -> None:
@@ -238,7 +238,7 @@ def test_history_that_is_compacted_leaves_memory_and_the_rest_reads_the_same() -
     assert store.execute(Range(b"\0", b"\0", revision=95)).answer == before
     assert store.hash_kv(0) == hashed
     assert store.hash_kv(-7) == HashKV(EMPTY_HASH, Revision(-7), Revision(95))
-    assert refused(store, Range(b"a", revision=94)) == refusals.COMPACTED
+    assert refused(store, Range(b"a", revision=94)) == request_errors.COMPACTED
 
 
 def test_a_key_written_while_its_history_is_dropped_stays_in_order_once() -> None:
@@ -261,18 +261,18 @@ def _secured(tokens: SimpleTokens) -> Engine:
 def test_the_caller_is_identified_by_token_or_certificate() -> None:
     clock = HandClock()
     store = _secured(SimpleTokens(clock, random.Random(1)))
-    assert refused(store, Range(b"a")) == refusals.USER_EMPTY
-    assert refusal(lambda: store.get(b"a")) == refusals.USER_EMPTY
-    assert refusal(lambda: store.put(b"a", b"1")) == refusals.USER_EMPTY
+    assert refused(store, Range(b"a")) == request_errors.USER_EMPTY
+    assert refusal(lambda: store.get(b"a")) == request_errors.USER_EMPTY
+    assert refusal(lambda: store.put(b"a", b"1")) == request_errors.USER_EMPTY
     root = store.identify(store.log_in("root", store.password_hash("root")))
     store.execute(Put(b"a", b"1"), root)
     alice = store.identify(None, "alice")
     assert alice.username == "alice"
-    assert refused(store, Range(b"a"), alice) == refusals.PERMISSION_DENIED
-    assert refused(store, Compaction(2), alice) == refusals.PERMISSION_DENIED
-    assert refused(store, LeaseGrant(60)) == refusals.USER_EMPTY
-    assert refusal(lambda: store.identify("nonsense")) == refusals.INVALID_TOKEN
-    assert refusal(lambda: store.password_hash("nobody")) == refusals.AUTH_FAILED
+    assert refused(store, Range(b"a"), alice) == request_errors.PERMISSION_DENIED
+    assert refused(store, Compaction(2), alice) == request_errors.PERMISSION_DENIED
+    assert refused(store, LeaseGrant(60)) == request_errors.USER_EMPTY
+    assert refusal(lambda: store.identify("nonsense")) == request_errors.INVALID_TOKEN
+    assert refusal(lambda: store.password_hash("nobody")) == request_errors.AUTH_FAILED
 
 
 def test_a_changed_password_ends_the_users_tokens() -> None:
@@ -280,4 +280,4 @@ def test_a_changed_password_ends_the_users_tokens() -> None:
     token = store.log_in("alice", store.password_hash("alice"))
     root = Login("root", store.state.access.revision)
     store.execute(requests.UserChangePassword("alice", "b"), root)
-    assert refusal(lambda: store.identify(token)) == refusals.INVALID_TOKEN
+    assert refusal(lambda: store.identify(token)) == request_errors.INVALID_TOKEN

@@ -8,9 +8,9 @@ import pytest
 
 from backstay.formats.mvcc import KeyValue
 from backstay.formats.requests import DeleteRange, Put
-from backstay.store.watching import WatchBatch, Watcher, WatchEvent, WatchSpec, WatchStream
-from backstay.store.watching.hub import JOINED_BYTES, Delivery, joined
-from backstay.values import Revision
+from backstay.store.watch import WatchBatch, Watcher, WatchEvent, WatchSpec, WatchStream
+from backstay.store.watch.hub import JOINED_BYTES, Delivery, joined
+from backstay.text.values import Revision
 from tests.unit.store.engine.engines import engine, run
 
 

@@ -12,7 +12,7 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
 
 from backstay.store.tokens import SimpleTokens
-from backstay.store.tokens.signed import SignedTokens
+from backstay.store.tokens.jwt import SignedTokens
 from tests.unit.store.engine.engines import HandClock
 
 DATA = Path(__file__).resolve().parents[3] / "data" / "tokens"

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from backstay.formats.requests import Compare, DeleteRange, Message, Operation, Put, Range, Txn
-from backstay.store import refusals
+from backstay.store import request_errors
 from backstay.store.engine.validation import check_shape, is_read_only
-from backstay.store.refusals import Refusal, Refused
+from backstay.store.request_errors import Refusal, Refused
 
 
 def put(key: bytes) -> Operation:
@@ -33,17 +33,17 @@ def refusal_of(body: Message, limit: int = 128) -> Refusal | None:
 @pytest.mark.parametrize(
     ("body", "expected"),
     [
-        (Range(), refusals.KEY_NOT_PROVIDED),
-        (Range(b"", b"\0"), refusals.KEY_NOT_PROVIDED),
-        (Put(), refusals.KEY_NOT_PROVIDED),
-        (DeleteRange(), refusals.KEY_NOT_PROVIDED),
-        (Range(b"a", sort_order=3), refusals.INVALID_SORT),
-        (Range(b"a", sort_target=5), refusals.INVALID_SORT),
-        (Put(b"a", b"1", ignore_value=True), refusals.VALUE_PROVIDED),
-        (Put(b"a", lease=7, ignore_lease=True), refusals.LEASE_PROVIDED),
-        (Txn((Compare(),)), refusals.KEY_NOT_PROVIDED),
-        (Txn((), (), (put(b""),)), refusals.KEY_NOT_PROVIDED),
-        (Txn((), (Operation(),)), refusals.KEY_NOT_FOUND),
+        (Range(), request_errors.KEY_NOT_PROVIDED),
+        (Range(b"", b"\0"), request_errors.KEY_NOT_PROVIDED),
+        (Put(), request_errors.KEY_NOT_PROVIDED),
+        (DeleteRange(), request_errors.KEY_NOT_PROVIDED),
+        (Range(b"a", sort_order=3), request_errors.INVALID_SORT),
+        (Range(b"a", sort_target=5), request_errors.INVALID_SORT),
+        (Put(b"a", b"1", ignore_value=True), request_errors.VALUE_PROVIDED),
+        (Put(b"a", lease=7, ignore_lease=True), request_errors.LEASE_PROVIDED),
+        (Txn((Compare(),)), request_errors.KEY_NOT_PROVIDED),
+        (Txn((), (), (put(b""),)), request_errors.KEY_NOT_PROVIDED),
+        (Txn((), (Operation(),)), request_errors.KEY_NOT_FOUND),
         (Put(b"a", ignore_value=True, ignore_lease=True), None),
         (Txn(), None),
     ],
@@ -72,7 +72,7 @@ def test_a_malformed_request_is_refused_in_etcds_words(body: Message, expected: 
     ],
 )
 def test_keys_written_twice_are_found_where_etcd_finds_them(branch: tuple[Operation, ...], collides: bool) -> None:
-    expected = refusals.DUPLICATE_KEY if collides else None
+    expected = request_errors.DUPLICATE_KEY if collides else None
     assert refusal_of(Txn((), branch)) == expected
     assert refusal_of(Txn((), (), branch)) == expected
 
@@ -87,9 +87,9 @@ def test_a_nested_transaction_gets_the_operation_budget_that_its_parent_left() -
         return Txn((), (nested(reads * inner), *(reads * (outer - 1))))
 
     assert refusal_of(pair(64, 64)) is None
-    assert refusal_of(pair(64, 65)) == refusals.TOO_MANY_OPERATIONS
+    assert refusal_of(pair(64, 65)) == request_errors.TOO_MANY_OPERATIONS
     assert refusal_of(pair(1, 127)) is None
-    assert refusal_of(pair(1, 128)) == refusals.TOO_MANY_OPERATIONS
+    assert refusal_of(pair(1, 128)) == request_errors.TOO_MANY_OPERATIONS
 
 
 def test_a_transaction_of_ranges_is_a_read_unless_one_is_nested() -> None:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import random
 
-from backstay.store.ranges import KeyRange
-from backstay.store.watching import Watcher, WatchSpec, WatchStream
-from backstay.store.watching.watcher_index import WatcherIndex, is_prefix
+from backstay.store.key_ranges import KeyRange
+from backstay.store.watch import Watcher, WatchSpec, WatchStream
+from backstay.store.watch.watcher_index import WatcherIndex, is_prefix
 
 STARTS = (b"a", b"ab", b"abc", b"abcd", b"b", b"\xff", b"a\xff", b"")
 ENDS = (b"", b"", b"\0", b"b", b"ac", b"abd", b"abce", b"a\xff\0", b"c")

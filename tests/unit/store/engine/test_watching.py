@@ -8,10 +8,10 @@ import pytest
 
 from backstay.formats.mvcc import KeyValue
 from backstay.formats.requests import Compaction, DeleteRange, LeaseGrant, LeaseRevoke, Operation, Put, Txn
-from backstay.store import refusals
+from backstay.store import request_errors
 from backstay.store.engine import Engine
-from backstay.store.watching import WatchBatch, WatchEvent, WatchSpec, hub
-from backstay.values import Revision
+from backstay.store.watch import WatchBatch, WatchEvent, WatchSpec, hub
+from backstay.text.values import Revision
 from tests.unit.store.engine.engines import HandClock, engine, run
 
 EVERYTHING = WatchSpec(b"\0", b"\0")
@@ -85,7 +85,7 @@ def test_an_invalid_watch_is_refused_in_the_response() -> None:
     store = engine()
     stream = store.hub.open_stream()
     assert store.watch(stream, WatchSpec(b"b", b"a")).refusal == "mvcc: watcher range is empty"
-    assert store.watch(stream, WatchSpec(b"b", b"a", start_revision=-1)).refusal == refusals.COMPACTED.text
+    assert store.watch(stream, WatchSpec(b"b", b"a", start_revision=-1)).refusal == request_errors.COMPACTED.text
     assert store.watch(stream, WatchSpec(b"a", watch_id=-4)).watch_id == -4
     assert store.watch(stream, WatchSpec(b"a", watch_id=-4)).watch_id == -1
     assert store.watch(stream, WatchSpec(b"a")).watch_id == 0

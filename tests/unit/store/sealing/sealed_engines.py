@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import random
 
+from backstay.store.encryption import Sealing
+from backstay.store.encryption.key_file import new_key_file, read_key_file
 from backstay.store.engine import Engine, EngineOptions
-from backstay.store.sealing import Sealing
-from backstay.store.sealing.key_file import new_key_file, read_key_file
-from backstay.values import ClusterId, MemberId
+from backstay.text.values import ClusterId, MemberId
 from tests.unit.store.building import empty
 from tests.unit.store.engine.engines import HandClock, PlainHashes
 

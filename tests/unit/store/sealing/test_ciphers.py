@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from backstay import native
-from backstay.store.sealing.ciphers import PythonCipher, ValueCipher, new_cipher
+from backstay.runtime import native
+from backstay.store.encryption.ciphers import PythonCipher, ValueCipher, new_cipher
 
 FORMS = {"aesgcm": (b"", b""), "kms": (b"i" * 32, b"\x12\x01k")}
 

@@ -7,8 +7,8 @@ import tarfile
 from pathlib import Path
 
 from backstay.store.durable import StoreOptions, open_store
-from backstay.store.durable.resealing import seal_at_start
-from backstay.store.sealing.key_file import read_key_file
+from backstay.store.durable.reencryption import seal_at_start
+from backstay.store.encryption.key_file import read_key_file
 
 GOLDEN = Path(__file__).parents[3] / "data" / "sealing"
 FORMAT = Path(__file__).parents[4] / "docs" / "formats" / "sealing.md"

@@ -8,7 +8,7 @@ import pytest
 
 from backstay import errors
 from backstay.errors import BackstayError
-from backstay.store.sealing.key_file import new_key_file, read_key_file
+from backstay.store.encryption.key_file import new_key_file, read_key_file
 
 ONE, TWO = bytes(range(32)), b"2" * 32
 

@@ -12,14 +12,14 @@ import pytest
 from backstay import errors
 from backstay.errors import BackstayError
 from backstay.formats import requests
+from backstay.formats.encryption_metadata import label_of
 from backstay.formats.mvcc import KeyValue
-from backstay.formats.sealing_note import label_of
 from backstay.store.durable import DurableStore, StoreOptions, checkpoint, open_store
 from backstay.store.durable.checkpoint_child import build_database
-from backstay.store.durable.resealing import seal_at_start
-from backstay.store.ranges import key_range
-from backstay.store.refusals import Refused
-from backstay.store.sealing import Sealing
+from backstay.store.durable.reencryption import seal_at_start
+from backstay.store.encryption import Sealing
+from backstay.store.key_ranges import key_range
+from backstay.store.request_errors import Refused
 from tests.support.power_loss import OPTIONS, RecordedDisk, images
 from tests.support.sampling import Sample
 from tests.support.storing import SMALL, do, put

@@ -11,13 +11,13 @@ from backstay.formats import requests
 from backstay.formats.mvcc import Record
 from backstay.formats.raft import EntryType, LogEntry
 from backstay.formats.requests import CompareResult, CompareTarget, Message, SortOrder, SortTarget, decode_request
-from backstay.store import refusals
+from backstay.store import request_errors
 from backstay.store.apply import apply_entry
 from backstay.store.engine import Engine
-from backstay.store.reading import read_encoded
-from backstay.store.refusals import Refused
+from backstay.store.range_request import read_encoded
+from backstay.store.request_errors import Refused
 from backstay.store.state import StoreState
-from backstay.store.watching import WatchSpec
+from backstay.store.watch import WatchSpec
 from tests.model.random_requests import random_request
 from tests.support.sampling import few
 from tests.unit.store.building import empty
@@ -113,7 +113,7 @@ def test_fast_calls_seal_and_open_too() -> None:
 def test_a_value_that_an_api_server_has_sealed_with_the_same_key_is_refused() -> None:
     store = engine(keys())
     stolen = store.state.sealing and store.state.sealing.seal(b"a", b"one")
-    assert refusal(lambda: store.put(b"a", stolen or b"")) == refusals.SEALED_WITH_OUR_KEY
+    assert refusal(lambda: store.put(b"a", stolen or b"")) == request_errors.SEALED_WITH_OUR_KEY
     foreign = b"k8s:enc:aescbc:v1:key1:..."
     store.put(b"a", foreign)
     assert (item := store.get(b"a")[1]) and item.value == foreign

@@ -7,13 +7,13 @@ from __future__ import annotations
 
 from datetime import UTC, datetime, timedelta
 
-from backstay.cluster.certificates.issuing import is_issued_by, is_key_of
+from backstay.cluster.certificates.generate import is_issued_by, is_key_of
 from backstay.cluster.certificates.layout import AUTHORITY
 from backstay.lab.cluster.certificates import read_pair
 from backstay.lab.cluster.control_plane import PKI
-from backstay.lab.cluster.restored import why_no_etcd, why_not_state_of
+from backstay.lab.cluster.restore_check import why_no_etcd, why_not_state_of
 from backstay.lab.cluster.scene import Scene
-from backstay.lab.lab import Fact, once
+from backstay.lab.definition import Fact, once
 from backstay.lab.labs.certificates.state import EXPIRED
 
 _LEFT = timedelta(days=30)

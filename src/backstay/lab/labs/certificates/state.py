@@ -9,7 +9,7 @@ from backstay.lab.cluster import control_plane
 from backstay.lab.cluster.certificates import YEAR, renew
 from backstay.lab.cluster.control_plane import PKI
 from backstay.lab.cluster.scene import Scene
-from backstay.lab.reading import values_of
+from backstay.lab.store_files import values_of
 
 EXPIRED = (SERVER, API_SERVER)
 

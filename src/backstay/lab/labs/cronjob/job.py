@@ -19,7 +19,7 @@ from typing import Any
 import yaml
 
 from backstay.lab.cluster.scene import Scene
-from backstay.lab.isolation import marks
+from backstay.lab.isolation import process_marks
 from backstay.lab.shell import FOREIGN
 
 MANIFEST, LOG, REQUEST = "cronjob/cronjob.yaml", "cronjob/jobs.log", "job-request"
@@ -120,8 +120,8 @@ def _environment(scene: Scene, port: int | None) -> dict[str, str]:
     kept = {name: text for name, text in os.environ.items() if not name.startswith(FOREIGN)}
     own = {
         "PATH": f"{scene.place.behind / 'bin'}{os.pathsep}{os.environ.get('PATH', os.defpath)}",
-        marks.INSIDE: str(scene.place.behind),
-        marks.PROCESS: scene.settings.mark,
+        process_marks.INSIDE: str(scene.place.behind),
+        process_marks.PROCESS: scene.settings.mark,
         "BACKSTAY_HOST_ROOT": str(scene.host),
         "BACKSTAY_CONFIG": str(scene.place.behind / "backstay.toml"),
     }

@@ -13,11 +13,11 @@ import time
 from pathlib import Path
 
 from backstay.lab.cluster.scene import Scene
-from backstay.lab.lab import Fact, once
+from backstay.lab.definition import Fact, once
 from backstay.lab.labs.cronjob.job import LOG, run_job
 from backstay.lab.labs.cronjob.schedule import NONE_LEFT
 from backstay.lab.labs.cronjob.state import MARKER
-from backstay.lab.reading import problem_of, value_in
+from backstay.lab.store_files import problem_of, value_in
 
 _OLD_SECONDS = 40 * 86_400
 _PATIENCE_SECONDS = 6.0

@@ -13,9 +13,9 @@ from pathlib import Path
 from backstay.lab.cluster.scene import Scene
 from backstay.lab.cluster.settings import read_settings
 from backstay.lab.labs.cronjob.job import REQUEST, note, run_job
-from backstay.lab.notes.attempt import now, read_attempt
-from backstay.lab.notes.place import LabDirectory
-from backstay.lab.reading import problem_of
+from backstay.lab.state.attempt import now, read_attempt
+from backstay.lab.state.directories import LabDirectory
+from backstay.lab.store_files import problem_of
 
 FIRST_SECONDS, EVERY_SECONDS = 300.0, 60.0
 NONE_LEFT = "none-left"

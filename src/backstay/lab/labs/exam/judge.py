@@ -7,11 +7,11 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from backstay.lab.cluster.restored import why_not_on, why_not_state_of
+from backstay.lab.cluster.restore_check import why_not_on, why_not_state_of
 from backstay.lab.cluster.scene import Scene
-from backstay.lab.lab import Fact, Unsolvable, once
+from backstay.lab.definition import Fact, Unsolvable, once
 from backstay.lab.labs.exam.state import MARKER
-from backstay.lab.reading import is_untouched, problem_of, value_in
+from backstay.lab.store_files import is_untouched, problem_of, value_in
 
 SAVED, PREVIOUS = "opt/snapshot.db", "opt/previous.db"
 WANTED, OLD = "var/lib/etcd-restore", "var/lib/etcd"

@@ -8,7 +8,7 @@ import time
 
 from backstay.lab.cluster import control_plane
 from backstay.lab.cluster.scene import Scene
-from backstay.lab.reading import values_of
+from backstay.lab.store_files import values_of
 
 MARKER = "/registry/configmaps/default/exam-marker"
 

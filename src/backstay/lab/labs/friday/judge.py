@@ -6,11 +6,11 @@ Each condition is a function. It returns "" if the condition holds, otherwise on
 from __future__ import annotations
 
 from backstay.lab.cluster.control_plane import DATA
-from backstay.lab.cluster.restored import why_no_answer, why_no_etcd
+from backstay.lab.cluster.restore_check import why_no_answer, why_no_etcd
 from backstay.lab.cluster.scene import Scene
-from backstay.lab.lab import Fact, Unsolvable, once
+from backstay.lab.definition import Fact, Unsolvable, once
 from backstay.lab.labs.friday.state import BACKUP, DISK, DUMP, ORDERS, free_share, has_disk, head_of
-from backstay.lab.reading import problem_of
+from backstay.lab.store_files import problem_of
 
 _WANTED_SHARE = 0.1
 

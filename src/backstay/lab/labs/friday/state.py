@@ -13,10 +13,10 @@ from pathlib import Path
 from backstay.errors import BackstayError
 from backstay.lab.cluster import control_plane
 from backstay.lab.cluster.control_plane import DATA, config_map
-from backstay.lab.cluster.running import wait_for
+from backstay.lab.cluster.launcher import wait_for
 from backstay.lab.cluster.scene import Scene
 from backstay.lab.cluster.settings import ETCD
-from backstay.lab.isolation import marks
+from backstay.lab.isolation import process_marks
 
 DISK_MEBIBYTES = 512
 DISK, DUMP = "var/lib", "var/lib/crash-dump.core"
@@ -52,7 +52,7 @@ def harm(scene: Scene) -> None:
     _write_until_refused(scene)
     container = scene.running("etcd")
     if container is not None:
-        marks.signal_marked(container.pid, scene.settings.mark, signal.SIGKILL)
+        process_marks.signal_marked(container.pid, scene.settings.mark, signal.SIGKILL)
     database = scene.path(DATA) / "member/snap/db"
     with database.open("r+b") as file:  # pages that exist already, because a full disk has no space for new ones
         for page in range(2, 12):

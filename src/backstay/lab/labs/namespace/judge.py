@@ -6,10 +6,10 @@ Each condition is a function. It returns "" if the condition holds, otherwise on
 from __future__ import annotations
 
 from backstay.kube.compare import Change
-from backstay.kube.exporting.lost import lost
+from backstay.kube.export.lost import lost
 from backstay.kube.objects import open_objects
 from backstay.lab.cluster.scene import Scene
-from backstay.lab.lab import Fact, Unsolvable
+from backstay.lab.definition import Fact, Unsolvable
 from backstay.lab.labs.namespace.state import BACKUP, NEWER
 from backstay.sources import open_direct
 from backstay.sources.live import LiveSource

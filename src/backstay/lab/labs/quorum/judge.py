@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from backstay.errors import BackstayError
 from backstay.lab.cluster.scene import Scene
-from backstay.lab.lab import Fact, once
+from backstay.lab.definition import Fact, once
 from backstay.lab.labs.quorum.state import NUMBERS, ORDERS, PREFIX, client_port, hosts
 
 _END = PREFIX[:-1] + b"0"

@@ -6,10 +6,10 @@ from functools import partial
 
 from backstay.errors import BackstayError
 from backstay.lab.cluster import control_plane
+from backstay.lab.cluster.launcher import wait_for
 from backstay.lab.cluster.manifests import DATA, static_pod
-from backstay.lab.cluster.running import wait_for
 from backstay.lab.cluster.scene import Scene
-from backstay.lab.notes.place import remove
+from backstay.lab.state.directories import remove
 
 NUMBERS = (1, 2, 3)
 ORDERS = 40

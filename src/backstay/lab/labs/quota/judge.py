@@ -6,9 +6,9 @@ Each condition is a function. It returns "" if the condition holds, otherwise on
 from __future__ import annotations
 
 from backstay.etcd.messages.results import MemberStatus
-from backstay.lab.cluster.restored import lasting
+from backstay.lab.cluster.restore_check import lasting
 from backstay.lab.cluster.scene import Scene
-from backstay.lab.lab import Fact, once
+from backstay.lab.definition import Fact, once
 from backstay.lab.labs.quota.state import QUOTA_BYTES, STORM
 
 _HALF = QUOTA_BYTES // 2

@@ -7,12 +7,12 @@ from __future__ import annotations
 
 import hashlib
 
-from backstay.lab.cluster.restored import lasting, why_no_etcd, why_not_state_of
+from backstay.lab.cluster.restore_check import lasting, why_no_etcd, why_not_state_of
 from backstay.lab.cluster.scene import Scene
 from backstay.lab.cluster.supervisor import OPEN_DOOR
-from backstay.lab.lab import Fact, Unsolvable, once
+from backstay.lab.definition import Fact, Unsolvable, once
 from backstay.lab.labs.ransom.state import BINDING, ORDERS
-from backstay.lab.reading import value_in
+from backstay.lab.store_files import value_in
 
 
 def answer(scene: Scene, word: str) -> str:

@@ -13,7 +13,7 @@ from backstay.lab.cluster import control_plane
 from backstay.lab.cluster.control_plane import config_map
 from backstay.lab.cluster.scene import Scene
 from backstay.lab.cluster.supervisor import OPEN_DOOR
-from backstay.lab.reading import values_of
+from backstay.lab.store_files import values_of
 
 BINDING = "/registry/clusterrolebindings/system:node-metrics"
 ORDERS = "/registry/configmaps/default/orders-friday"

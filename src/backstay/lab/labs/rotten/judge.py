@@ -5,13 +5,13 @@ Each condition is a function. It returns "" if the condition holds, otherwise on
 
 from __future__ import annotations
 
+from backstay.errors.suggest import suggest
 from backstay.lab.cluster.control_plane import DATA
-from backstay.lab.cluster.restored import lasting, why_not_on, why_not_state_of
+from backstay.lab.cluster.restore_check import lasting, why_not_on, why_not_state_of
 from backstay.lab.cluster.scene import Scene
-from backstay.lab.lab import Fact, Unsolvable, once
+from backstay.lab.definition import Fact, Unsolvable, once
 from backstay.lab.labs.rotten.state import FILES, MONDAY, WHOLE, WRONG_NAME, digest
-from backstay.lab.reading import value_in
-from backstay.suggest import suggest
+from backstay.lab.store_files import value_in
 
 _CONFIG = "/registry/configmaps/production/app-config"
 

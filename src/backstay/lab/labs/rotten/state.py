@@ -9,8 +9,8 @@ import time
 from backstay.lab.cluster import control_plane
 from backstay.lab.cluster.control_plane import config_map
 from backstay.lab.cluster.scene import Scene
-from backstay.lab.notes.place import remove
-from backstay.lab.reading import values_of
+from backstay.lab.state.directories import remove
+from backstay.lab.store_files import values_of
 
 MONDAY, HALF, CHANGED, WHOLE = "backup/monday.db", "backup/18.db", "backup/12.db", "backup/06.db"
 FILES = {MONDAY: 72.0, WHOLE: 12.0, CHANGED: 6.0, HALF: 0.5}

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from backstay.lab.lab import Lab, Words
+from backstay.lab.definition import Lab, Words
 from backstay.lab.labs.secrets import judge, state
 
 

@@ -11,9 +11,9 @@ from pathlib import Path
 from backstay.errors import BackstayError
 from backstay.kube.encryption import read_configuration
 from backstay.kube.envelope import ENCRYPTED_MAGIC
-from backstay.lab.cluster.restored import why_no_etcd
+from backstay.lab.cluster.restore_check import why_no_etcd
 from backstay.lab.cluster.scene import Scene
-from backstay.lab.lab import Fact, Unsolvable, once
+from backstay.lab.definition import Fact, Unsolvable, once
 from backstay.lab.labs.secrets.state import KEYS, PASSWORDS
 
 _FLAG = "--encryption-provider-config="

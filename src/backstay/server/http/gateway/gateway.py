@@ -17,18 +17,18 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from http import HTTPStatus
 
-from backstay.server.calls import hot_calls
+from backstay.server.calls import range_put_codec
+from backstay.server.calls.call_counters import Traffic
 from backstay.server.calls.contract import Reply, Status, StreamId, Token
 from backstay.server.calls.inbox import Inbox
 from backstay.server.calls.methods import CLIENT_STREAMS, STREAMS, Op
-from backstay.server.calls.outgoing import Outgoing
-from backstay.server.calls.statuses import INVALID_ARGUMENT, RESOURCE_EXHAUSTED, UNIMPLEMENTED
-from backstay.server.calls.traffic import Traffic
-from backstay.server.http.exchange import JSON, Exchange, Request, Response, TooLarge
-from backstay.server.http.gateway import mapping
+from backstay.server.calls.send_queue import Outgoing
+from backstay.server.calls.status_codes import INVALID_ARGUMENT, RESOURCE_EXHAUSTED, UNIMPLEMENTED
+from backstay.server.http.gateway import protojson
 from backstay.server.http.gateway.json_scan import JsonError
-from backstay.server.http.gateway.mapping import MappingError
 from backstay.server.http.gateway.paths import PREFIX, ROUTES, Route
+from backstay.server.http.gateway.protojson import MappingError
+from backstay.server.http.messages import JSON, Exchange, Request, Response, TooLarge
 from backstay.server.identity import MemberIdentity
 
 STATUSES = (
@@ -127,7 +127,7 @@ class Gateway:
 
         conn, token = exchange.request.conn, token_of(exchange.request)
         call = None
-        hot = hot_calls.decode(op, body, conn, token)
+        hot = range_put_codec.decode(op, body, conn, token)
         if hot is not None:
             self._inbox.put(hot, len(body), deliver)
         else:
@@ -138,7 +138,7 @@ class Gateway:
             if call is not None:
                 self._inbox.abandon(call)
             raise
-        return hot_calls.encode_reply(self._identity, reply)
+        return range_put_codec.encode_reply(self._identity, reply)
 
     # --- streams ---
 
@@ -225,16 +225,16 @@ class Gateway:
 def _asked(route: Route, body: bytes) -> bytes:
     """Convert a request from JSON to protobuf. Raises `JsonError` and `MappingError`."""
     message = route.request()
-    mapping.decode(body, message)
+    protojson.decode(body, message)
     return message.SerializeToString()
 
 
 def _answer(route: Route, reply: bytes) -> bytes:
-    return mapping.encode(route.response.FromString(reply)).encode()
+    return protojson.encode(route.response.FromString(reply)).encode()
 
 
 def _line(route: Route, reply: bytes) -> bytes:
-    return f'{{"result":{mapping.encode_compact(route.response.FromString(reply))}}}\n'.encode()
+    return f'{{"result":{protojson.encode_compact(route.response.FromString(reply))}}}\n'.encode()
 
 
 def token_of(request: Request) -> Token:
@@ -254,11 +254,11 @@ def _http_status(status: Status) -> int:
 
 
 def _error(status: Status) -> bytes:
-    return f'{{"code":{status[0]}, "message":{mapping.quoted(status[1])}}}'.encode()
+    return f'{{"code":{status[0]}, "message":{protojson.quoted(status[1])}}}'.encode()
 
 
 def _error_line(status: Status) -> bytes:
-    return f'{{"error":{{"code":{status[0]},"message":{mapping.quoted(status[1])}}}}}\n'.encode()
+    return f'{{"error":{{"code":{status[0]},"message":{protojson.quoted(status[1])}}}}}\n'.encode()
 
 
 # --- streams of JSON ---

@@ -2,8 +2,8 @@
 
     {"key": "YQ=="}  ->  Node(OBJECT, at 0, [(Node(STRING, at 1, "key"), Node(STRING, at 8, "YQ=="))])
 
-Python's `json` cannot be used: clients of etcd see Go's messages, and `mapping` reports line and column. Numbers stay text, because
-it depends on the field whether 1.0 is allowed.
+Python's `json` cannot be used: clients of etcd see Go's messages, and `protojson` reports line and column. Numbers stay text,
+because it depends on the field whether 1.0 is allowed.
 """
 
 from __future__ import annotations

@@ -1,0 +1,11 @@
+"""Makes, verifies and deletes backups automatically, as the configuration promises.
+
+    scheduler    makes backups when they are due
+    maintainer   verifies them, merges runs, and deletes old points
+    status       compares the result with the promise
+    destination  the interface of one place for copies; `repository_destination` and `plain_destination` implement it
+    journal      the state of a host between runs
+    metrics      exports everything to Prometheus
+
+Clock, entropy, stores and the source are parameters, so a test can run ninety days within seconds.
+"""

@@ -1,0 +1,88 @@
+"""Parses `alert` of backstay.toml: who is told when backups fail.
+
+    ops@example.org                              a mail; several addresses have commas between them
+    ops@example.org?smtp=mail.example.org:587    a mail through that server
+    https://hooks.example.org/services/T0/B1     a web hook: a POST with JSON that Slack, Mattermost, Teams and Discord show
+    /usr/local/bin/page-somebody --urgent        a command, which gets the text on its standard input
+
+An address may contain a secret, so messages name only its host.
+"""
+
+from __future__ import annotations
+
+import re
+import shlex
+from urllib.parse import parse_qs, urlsplit
+
+from backstay.runtime.quick_dataclass import dataclass
+
+VARIABLE = "BACKSTAY_ALERT"
+"""This variable replaces the setting. Use it for an address that other users of the host must not read."""
+_ADDRESS = r"[^@\s/?:,<>]+@[^@\s/?:,<>]+"
+_MAIL = re.compile(rf"(?:mailto:)?(?P<address>{_ADDRESS}(?:\s*,\s*{_ADDRESS})*)(?:\?(?P<options>.*))?")
+_SERVER = re.compile(r"[^\s:/]+(?::[0-9]{1,5})?")
+_HEARTBEATS = re.compile(
+    r"//hc-ping\.com/|/api/push/|//cronitor\.link/|/api/v1/heartbeat/|//heartbeat\.uptimerobot\.com/"
+)
+"""Addresses of Healthchecks, Uptime Kuma, Cronitor, Better Stack and UptimeRobot that expect a message after each good backup."""
+
+
+@dataclass(frozen=True, slots=True)
+class Receiver:
+    """The parsed setting: exactly one of `mail`, `hook` and `command` is set. `server` is a mail server, `HOST:PORT`."""
+
+    mail: str = ""
+    hook: str = ""
+    command: tuple[str, ...] = ()
+    server: str = ""
+
+    def __str__(self) -> str:
+        return self.mail or urlsplit(self.hook).hostname or " ".join(self.command[:1])
+
+
+def read_receiver(text: str) -> Receiver:
+    """Parse the setting. Raises `ValueError` with the reason."""
+    text = text.strip()
+    if text.startswith(("http://", "https://")):
+        parts = urlsplit(text)
+        if not parts.hostname or parts.username is not None:
+            raise ValueError("a web hook must be like https://hooks.example.org/PATH, without a user name")
+        if _HEARTBEATS.search(text):
+            raise ValueError(
+                "this address expects a message after each good backup, but an alert is sent after a failure"
+            )
+        return Receiver(hook=text)
+    if text.startswith("/"):
+        return Receiver(command=tuple(shlex.split(text)))
+    found = _MAIL.fullmatch(text)
+    if found is None:
+        raise ValueError("the value is neither a mail address, nor https://..., nor the absolute path of a program")
+    options = parse_qs(found["options"] or "")
+    if options.keys() - {"smtp"} or not all(_SERVER.fullmatch(server) for server in options.get("smtp", [])):
+        raise ValueError("only `?smtp=HOST:PORT` can follow a mail address")
+    return Receiver(mail=found["address"], server=options.get("smtp", [""])[0])
+
+
+_WHOLE_PATH = "write the whole path of the program, such as /usr/local/bin/page-somebody"
+
+
+def meant_receiver(text: str) -> str:
+    """What to write instead of a setting that `read_receiver` has refused."""
+    text = text.strip()
+    if _HEARTBEATS.search(text):
+        return "let a timer call this address as long as `backstay status` ends with 0, and write a mail address here"
+    if "$" in text:
+        return f"put the address into the variable {VARIABLE}, and remove `alert`"
+    if text.startswith(("smtp:", "smtps:")) or "?" in text:
+        return (
+            'write "ops@example.org?smtp=mail.example.org:587", and set BACKSTAY_SMTP_USER and BACKSTAY_SMTP_PASSWORD'
+        )
+    if re.match(r"[\w./~-]+\s", text) and "<" not in text:
+        return _WHOLE_PATH
+    if "://" in text:
+        return "write the https:// address that the chat shows for its web hook"
+    if re.match(r"[\w-]+(?:\.[\w-]+)+/", text):
+        return "write https:// before the address"
+    if "@" not in text and re.search(r"[\s/.]", text):
+        return _WHOLE_PATH
+    return 'write an address such as "ops@example.org"'

@@ -1,0 +1,186 @@
+"""The interface of one place for copies of a cluster: a repository, a folder of plain files, or a simulation in tests.
+
+with copy.open() as place:      raises the errors of the storage, before the cluster is read
+    place.newest(now)           the time of the newest point; if it is recent enough, the agent skips the place
+    place.store(source, taken)  make a point; it is complete when this returns
+    place.care(now, last)       verify points, and mark those that the policy no longer keeps
+    place.state(now)            the newest point and its verification, for `status`
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from contextlib import AbstractContextManager
+from dataclasses import field, replace
+from datetime import datetime, timedelta
+from typing import Protocol, TypeVar
+
+from backstay.errors.findings import Finding, Severity, declare
+from backstay.policy.three_two_one import CopyStorage
+from backstay.runtime.quick_dataclass import dataclass
+
+Source = TypeVar("Source", contravariant=True)
+
+POINTS_DISPUTED = declare(
+    "points-disputed",
+    Severity.WARNING,
+    "Backups are marked for deletion, or listed as deleted, although the retention rules keep them. These "
+    "backups still exist, and scheduled runs do not delete them.",
+    "`backstay list REPO` shows which host marked the backups; keep them with `backstay retention undelete REPO "
+    "--all --reason TEXT`; if no administrator marked them, revoke that host with `backstay revoke REPO HOST "
+    "--root-key KIT`",
+)
+POINTS_VANISHED = declare(
+    "points-vanished",
+    Severity.WARNING,
+    "The repository has far fewer backups than when backstay last ran on this host.",
+    "if nobody has shortened the retention, somebody may be deleting backups: run `backstay list REPO --expired` "
+    "and `backstay check REPO` at once",
+)
+LARGEST_LOSS = 0.2
+"""The largest share of points that may disappear between two runs without a finding."""
+
+
+@dataclass(frozen=True, slots=True)
+class Stored:
+    """A new point. `bytes` is the number of bytes that were sent; `note` explains why a full backup was made."""
+
+    point: str
+    bytes: int
+    note: str = ""
+    findings: tuple[Finding, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class Verified:
+    """A successful verification: which point reached which level, when, with which programs, and how long it took."""
+
+    point: str
+    level: str
+    time: datetime
+    engine: str
+    seconds: float | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Care:
+    """The result of verifying and marking the points of one copy.
+
+    `waiting_since` is when the point with the oldest verification was last verified, or made if it was never verified.
+    """
+
+    verified: int = 0
+    removed: int = 0
+    findings: tuple[Finding, ...] = ()
+    levels: Mapping[str, datetime] = field(default_factory=dict)
+    """The time at which a point last reached each level."""
+    waiting_since: datetime | None = None
+    rebuilt_seconds: float | None = None
+    points: int | None = None
+    """How many points the copy lists."""
+    disputed: int = 0
+    """How many points are marked or listed as deleted, although the policy keeps them."""
+
+
+def compared(care: Care, before: int | None) -> Care:
+    """Add a finding if far fewer points are listed than `before`."""
+    if care.points is None or before is None or before - care.points <= LARGEST_LOSS * before:
+        return care
+    found = POINTS_VANISHED.at("points", f"backups at the last run: {before}; backups now: {care.points}")
+    return replace(care, findings=(*care.findings, found))
+
+
+@dataclass(frozen=True, slots=True)
+class CopyState:
+    """The state of a copy.
+
+    `newest` is the time of the newest point, `point` its id or name. `verified` is the highest level of the last point that was
+    verified, `rebuilt` the last complete rebuild. `failed` is set if the last verification of a point did not reach the level
+    that was tried.
+    """
+
+    point: str
+    newest: datetime | None
+    verified: Verified | None
+    rebuilt: Verified | None
+    failed: Verified | None = None
+    points: int | None = None
+    disputed: int = 0
+    """How many points are marked or listed as deleted, although the policy keeps them."""
+    name_conflict: str = ""
+    """The two clusters that are backed up to this copy under one name; empty if there is only one."""
+    archived: datetime | None = None
+    """The archive in this copy restores every change up to this time; None without an archive."""
+    archive_gap: str = ""
+    """Why newer changes in this copy cannot be restored; empty if nothing prevents that."""
+    archive_problem: str = ""
+    """The problem of the archive that this host writes to this copy; empty if it has none."""
+    oldest: datetime | None = None
+    """The time of the oldest point, if it is known."""
+    store_keys: tuple[str, ...] = ()
+    """The names of the keys with which `backstay serve` encrypted the values in the newest point, if they are known."""
+    listed: tuple[tuple[str, datetime, str], ...] = ()
+    """The id, the time and the highest level of each point, oldest first, if they were read anyway."""
+
+
+@dataclass(frozen=True, slots=True)
+class MaintenanceResult:
+    """What a maintainer did at one copy: verified points, merged runs, and deleted points."""
+
+    care: Care
+    merged: int
+    swept: int
+    freed_bytes: int
+    findings: tuple[Finding, ...] = ()
+
+
+class OpenCopy(Protocol[Source]):
+    """An open place. Its methods raise the errors of the storage."""
+
+    def newest(self, now: datetime) -> datetime | None:
+        """The time of the cluster's newest point. Points with a time in the future count only if there are no others."""
+        ...
+
+    def store(self, source: Source, taken: datetime) -> Stored:
+        """Make a point of `source`, which was read at `taken`."""
+        ...
+
+    def care(self, now: datetime, last: datetime | None) -> Care:
+        """Verify points to the highest level possible on this host, and mark old ones.
+
+        `last` is the time of the previous call.
+        """
+        ...
+
+    def state(self, now: datetime) -> CopyState:
+        """Read the state of the copy."""
+        ...
+
+
+class Copy(Protocol[Source]):
+    """A configured place. It is not opened yet."""
+
+    @property
+    def name(self) -> str:
+        """The name of the copy in the configuration."""
+        ...
+
+    @property
+    def place(self) -> CopyStorage:
+        """The site of the copy and its kind of storage, for the 3-2-1 rule."""
+        ...
+
+    def open(self) -> AbstractContextManager[OpenCopy[Source]]:
+        """Open the place. Raises the errors of the storage."""
+        ...
+
+
+class OpenMaintainableCopy(Protocol):
+    """An open place that a maintainer can maintain."""
+
+    def maintain(self, now: datetime, *, rebuild: bool, within: timedelta) -> MaintenanceResult:
+        """Verify points, so that no verification is older than `within`; merge runs, and delete old points.
+
+        With `rebuild`, rebuild the newest point.
+        """
+        ...

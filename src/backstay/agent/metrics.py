@@ -1,0 +1,169 @@
+"""Gauges for Prometheus, computed from the remembered state, so that all hosts export the same values (docs/reference/metrics.md).
+
+Most values are times. A query subtracts them from the present time, so an age grows even if backstay has stopped. A metric of
+success is computed from successes alone, so that no failure can change it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
+from dataclasses import dataclass
+from datetime import datetime
+
+from backstay.agent.journal import RunMemory
+from backstay.agent.objectives import Promised
+from backstay.agent.scheduler import plans_of
+from backstay.agent.status import is_current
+from backstay.backup.archive.status_files import ArchiveReport
+from backstay.policy.three_two_one import CopyStorage, missing
+
+
+@dataclass(frozen=True, slots=True)
+class Metric:
+    """One metric: its name, what it means, and its labels."""
+
+    name: str
+    help: str
+    labels: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Sample:
+    """One value. `labels` has the values for the labels of the metric, in the same order."""
+
+    metric: Metric
+    labels: tuple[str, ...]
+    value: float
+
+
+AGENT, MAINTAINER = "agent", "maintainer"
+_CLUSTER, _COPY = ("cluster",), ("cluster", "copy")
+
+RPO_PROMISED = Metric(
+    "backstay_promised_rpo_seconds", "The RPO of the tier: the writes of at most this time may be lost.", _CLUSTER
+)
+RTO_PROMISED = Metric(
+    "backstay_promised_rto_seconds", "The RTO of the tier: a restore may take at most this time.", _CLUSTER
+)
+INTERVAL = Metric("backstay_run_interval_seconds", "The time between two runs while nothing fails.", _CLUSTER)
+LAST_RUN = Metric(
+    "backstay_last_run_timestamp_seconds", "When `run` last started, whether it succeeded or not.", ("cluster", "role")
+)
+NEXT_RUN = Metric("backstay_next_run_timestamp_seconds", "When the next point is due.", _CLUSTER)
+SOURCE_UP = Metric("backstay_source_up", "1 if the last attempt to read the cluster succeeded, else 0.", _CLUSTER)
+LAST_SUCCESS = Metric(
+    "backstay_last_success_timestamp_seconds",
+    "The time of the newest point of a copy.",
+    _COPY,
+)
+COPY_UP = Metric("backstay_copy_up", "1 if the last attempt to store a point at a copy succeeded, else 0.", _COPY)
+COPY_FAILURES = Metric("backstay_copy_failures", "Failed runs of a copy since its last point.", _COPY)
+COPIES_MISSING = Metric(
+    "backstay_copies_missing", "How many requirements of the 3-2-1 rule the up-to-date copies do not meet.", _CLUSTER
+)
+LAST_VERIFIED = Metric(
+    "backstay_last_verified_timestamp_seconds",
+    "When points of a copy last reached a level.",
+    ("cluster", "copy", "level"),
+)
+WAITING = Metric(
+    "backstay_oldest_unverified_timestamp_seconds",
+    "When the longest wait of a point for its verification began.",
+    _COPY,
+)
+RTO_MEASURED = Metric("backstay_measured_rto_seconds", "How long the last proven restore of a copy took.", _COPY)
+POINTS = Metric("backstay_points", "How many points of a copy can be listed.", _COPY)
+DISPUTED = Metric(
+    "backstay_points_disputed",
+    "Points of a copy that somebody has marked for deletion or listed as deleted, although the tier keeps them.",
+    _COPY,
+)
+MAINTAINED = Metric(
+    "backstay_maintenance_last_success_timestamp_seconds", "When a maintainer last succeeded at every copy.", _CLUSTER
+)
+ARCHIVED = Metric(
+    "backstay_archive_timestamp_seconds", "The archive of a copy has every change up to this time.", _COPY
+)
+ARCHIVE_WAITING = Metric(
+    "backstay_archive_waiting_bytes", "Bytes that the archive could not send to a copy yet.", _COPY
+)
+ARCHIVE_HOLES = Metric(
+    "backstay_archive_holes", "How often the archive of a copy could not continue, and needed a new backup.", _COPY
+)
+
+METRICS = (
+    RPO_PROMISED, RTO_PROMISED, INTERVAL, LAST_RUN, NEXT_RUN, SOURCE_UP, LAST_SUCCESS, COPY_UP, COPY_FAILURES,
+    COPIES_MISSING, LAST_VERIFIED, WAITING, RTO_MEASURED, POINTS, DISPUTED,
+    MAINTAINED, ARCHIVED, ARCHIVE_WAITING, ARCHIVE_HOLES,
+)  # fmt: skip
+
+
+def samples(
+    promised: Promised,
+    storages: Mapping[str, CopyStorage],
+    memory: RunMemory,
+    now: datetime,
+    role: str,
+    archives: Mapping[str, ArchiveReport] | None = None,
+) -> Iterator[Sample]:
+    """All samples at `now`. An unknown value has no sample. `storages` and `archives` have the copies by name."""
+    cluster = (promised.cluster,)
+    yield Sample(RPO_PROMISED, cluster, promised.rpo.total_seconds())
+    yield Sample(RTO_PROMISED, cluster, promised.rto.total_seconds())
+    yield Sample(INTERVAL, cluster, promised.interval.total_seconds())
+    yield Sample(LAST_RUN, (*cluster, role), now.timestamp())
+    copies = {name: memory.of(name) for name in storages}
+    good = {name: run.started for name, copy in copies.items() if (run := copy.last_good) is not None}
+    # The host of a maintainer may have no data about runs. Then it exports no metrics about them.
+    if any(copy.runs for copy in copies.values()):
+        plans = plans_of(promised, copies, now)
+        yield Sample(NEXT_RUN, cluster, min(plan.start for plan in plans.values()).timestamp())
+        yield Sample(SOURCE_UP, cluster, float(not memory.source_problem))
+        newest = max(good.values(), default=None)
+        current = [
+            storages[name] for name in storages if is_current(good.get(name), newest, promised.interval_of(name))
+        ]
+        yield Sample(COPIES_MISSING, cluster, float(len(missing(promised.site, current))))
+    for name, copy in copies.items():
+        labels = (promised.cluster, name)
+        if name in good:
+            yield Sample(LAST_SUCCESS, labels, good[name].timestamp())
+        if copy.runs:
+            yield Sample(COPY_UP, labels, float(not copy.problem))
+            yield Sample(COPY_FAILURES, labels, float(copy.failures))
+        for level, time in sorted(copy.levels.items()):
+            yield Sample(LAST_VERIFIED, (*labels, level), time.timestamp())
+        if copy.waiting_since is not None:
+            yield Sample(WAITING, labels, copy.waiting_since.timestamp())
+        if copy.rebuilt_seconds is not None:
+            yield Sample(RTO_MEASURED, labels, copy.rebuilt_seconds)
+        if copy.points is not None:
+            yield Sample(POINTS, labels, float(copy.points))
+            yield Sample(DISPUTED, labels, float(copy.disputed))
+    for name, report in (archives or {}).items():
+        labels = (promised.cluster, name)
+        if report.until is not None:
+            yield Sample(ARCHIVED, labels, report.until.timestamp())
+        yield Sample(ARCHIVE_WAITING, labels, float(report.waiting_bytes))
+        yield Sample(ARCHIVE_HOLES, labels, float(report.holes))
+    if memory.maintained is not None:
+        yield Sample(MAINTAINED, cluster, memory.maintained.timestamp())
+
+
+def exposition(found: Iterable[Sample], *, without: Set[str] = frozenset()) -> str:
+    """The samples in Prometheus' text format, except the series in `without`, which another file already has."""
+    by_metric: dict[Metric, list[Sample]] = {}
+    for sample in found:
+        if f"{sample.metric.name}{_labels(sample.metric.labels, sample.labels)}" in without:
+            continue
+        by_metric.setdefault(sample.metric, []).append(sample)
+    lines: list[str] = []
+    for metric, own in by_metric.items():
+        lines += [f"# HELP {metric.name} {metric.help}", f"# TYPE {metric.name} gauge"]
+        lines += [f"{metric.name}{_labels(metric.labels, measured.labels)} {measured.value!r}" for measured in own]
+    return "\n".join(lines) + "\n" if lines else ""
+
+
+def _labels(names: Sequence[str], values: Sequence[str]) -> str:
+    escaped = (value.replace("\\", r"\\").replace('"', r"\"").replace("\n", r"\n") for value in values)
+    return "{" + ",".join(f'{name}="{value}"' for name, value in zip(names, escaped, strict=True)) + "}"

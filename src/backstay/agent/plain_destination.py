@@ -1,0 +1,160 @@
+"""A copy as plain files, as `snapshot rotate` writes them: dated, compressed and encrypted, with a `.json` beside each.
+
+They can be restored with age, zstd and etcdutl alone. Backups are deleted after the time that the tier promises, but never the last
+good one. Several clusters may share a place; the `.json` names the cluster of each backup.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, contextmanager
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+from typing import TYPE_CHECKING
+
+from backstay.agent.destination import Care, CopyState, MaintenanceResult, Stored, Verified
+from backstay.durable import Disk
+from backstay.errors.findings import Severity, declare
+from backstay.policy.plain_retention import Retention, Whose
+from backstay.policy.three_two_one import CopyStorage
+from backstay.rotate.cleanup import clean
+from backstay.rotate.compress_encrypt import Sealing
+from backstay.rotate.destination import Destination, examine, flaw_of_bytes, origin_at
+from backstay.rotate.file_names import PREFIX, free_time, parse_name, record_name
+from backstay.rotate.origin import Origin
+from backstay.rotate.upload import bring, pack
+from backstay.telemetry import SilentProgress
+
+if TYPE_CHECKING:  # only a run that reads a running cluster loads it
+    from backstay.backup.live_snapshot import ReadCluster
+
+INTACT = "intact"
+ENGINE = "backstay, by the SHA-256 in its .json"
+_LOOKED_AT = 100
+"""How many records are read at most to find a recent backup of another host."""
+
+PLAIN_COPY_BAD = declare(
+    "plain-copy-bad",
+    Severity.ERROR,
+    "A backup file is damaged: its size or SHA-256 differs from the values in the .json file beside it.",
+    "restore another backup instead; find out what changed the file, then delete the file yourself",
+)
+
+
+@dataclass(frozen=True, slots=True)
+class PlainCopy:
+    """A configured copy. `opened` opens its place; `cluster` is the name of the cluster in `backstay.toml`."""
+
+    name: str
+    place: CopyStorage
+    keep: timedelta
+    sealing: Sealing
+    within: timedelta
+    opened: Callable[[], AbstractContextManager[Destination]]
+    disk: Disk
+    cluster: str
+
+    @contextmanager
+    def open(self) -> Iterator[OpenPlainCopy]:
+        """Open the place. Raises the errors of the storage."""
+        with self.opened() as destination:
+            yield OpenPlainCopy(self, destination)
+
+    open_for_maintenance = open
+
+
+class OpenPlainCopy:
+    """An open place with plain files."""
+
+    def __init__(self, copy: PlainCopy, destination: Destination) -> None:
+        self._copy, self._place = copy, destination
+        self._names = [blob.name for blob in destination.store.list(PREFIX)]
+        self._cluster = Origin(name=copy.cluster)
+        self._arrived = ""
+
+    def newest(self, now: datetime) -> datetime | None:
+        """The time of the newest backup.
+
+        Backups that may belong to another cluster do not count; otherwise, this cluster might get no backup.
+        """
+        return next((saved for _, saved, whose in self._whole(now, _LOOKED_AT) if whose is Whose.OWN), None)
+
+    def store(self, source: ReadCluster, taken: datetime) -> Stored:
+        copy = self._copy
+        parcel = pack(
+            source.saved, source.scratch / f"sealed-{copy.name}", free_time(taken, self._names), copy.sealing,
+            disk=copy.disk, progress=SilentProgress(), cluster_name=copy.cluster,
+        )  # fmt: skip
+        self._cluster = parcel.cluster
+        bring(self._place, parcel, taken, Retention(copy.keep))
+        self._arrived = parcel.record.file
+        return Stored(parcel.record.file, parcel.record.size)
+
+    def care(self, now: datetime, last: datetime | None) -> Care:
+        """Read some backups back and compare their SHA-256, and delete old backups."""
+        care = self._read_back(now, last)
+        cleanup = clean(self._place, now, Retention(self._copy.keep), self._cluster, arrived=self._arrived)
+        if cleanup.failure is not None:
+            raise cleanup.failure
+        return replace(care, removed=len(cleanup.removed))
+
+    def maintain(self, now: datetime, *, rebuild: bool, within: timedelta) -> MaintenanceResult:
+        """Read backups back, as `care` does. Nothing more is verified, because maintenance does not decrypt plain files."""
+        return MaintenanceResult(self._read_back(now, None), 0, 0, 0)
+
+    def state(self, now: datetime) -> CopyState:
+        newest: tuple[str, datetime] | None = None
+        for name, saved, whose in self._whole(now):
+            if whose is Whose.OWN:
+                newest = name, saved
+                break
+            if whose is Whose.UNKNOWN and newest is None:
+                newest = name, saved  # made by an earlier release, which did not record the cluster
+        if newest is None:
+            return CopyState("", None, None, None)
+        name, saved = newest
+        # Each backup is read back when it is made, so the time in its name is that of a verification.
+        return CopyState(name, saved, Verified(name, INTACT, saved, ENGINE), None)
+
+    def _whole(self, now: datetime, at_most: int | None = None) -> Iterator[tuple[str, datetime, Whose]]:
+        """The backups with a record, newest first, and whether they belong to this cluster. Backups from the future come last."""
+        there = set(self._names)
+        parsed = [
+            plain_name for plain_name in map(parse_name, there) if plain_name is not None and not plain_name.is_record
+        ]
+        found = [
+            (plain_name.backup, plain_name.saved) for plain_name in parsed if record_name(plain_name.backup) in there
+        ]
+        for name, saved in sorted(found, key=lambda backup: (backup[1] <= now, *reversed(backup)), reverse=True)[
+            :at_most
+        ]:
+            yield name, saved, self._cluster.whose(origin_at(self._place, name))
+
+    def _read_back(self, now: datetime, last: datetime | None) -> Care:
+        every = examine(self._place, self._cluster).backups
+        held = {
+            held_backup.file.name: held_backup for held_backup in every if held_backup.file.whose is not Whose.ANOTHER
+        }
+        half = self._copy.within / 2
+        since = last if last is not None and last <= now else now - min(timedelta(days=1), half)
+        # The time of the last reading is not stored. So a backup is read again each time its age has grown by half of
+        # the promised time.
+        chosen = [
+            held_backup
+            for held_backup in held.values()
+            if held_backup.record is not None
+            and (now - held_backup.file.saved) // half > max((since - held_backup.file.saved) // half, 0)
+        ]
+        # A backup without a record is still arriving, or another program made it.
+        flaws = {
+            name: held_backup.flaw for name, held_backup in held.items() if held_backup.flaw and held_backup.has_record
+        }
+        for backup in chosen:
+            assert backup.record is not None
+            if flaw := flaw_of_bytes(self._place.store, backup.record):
+                flaws[backup.file.name] = flaw
+        # Another agent may have removed a backup meanwhile; that is not damage.
+        there = {blob.name for blob in self._place.store.list(PREFIX)} if flaws else frozenset()
+        found = [PLAIN_COPY_BAD.at(name, flaw) for name, flaw in flaws.items() if {name, record_name(name)} <= there]
+        levels = {INTACT: now} if chosen and not found else {}
+        return Care(len(chosen), findings=tuple(found), levels=levels)

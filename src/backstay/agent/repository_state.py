@@ -1,0 +1,117 @@
+"""Computes the state of a repository for `status`: its newest point, and the results of verification."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import datetime
+
+from backstay import errors
+from backstay.agent.destination import CopyState, Verified
+from backstay.repository import object_names
+from backstay.repository.lineage.catalogue import BROKEN, is_authorized, read_manifest
+from backstay.repository.lineage.manifest import BACKUP, Manifest
+from backstay.repository.notes.verification_results import DRILLED, Fact, PointFact, rank
+from backstay.repository.repository import Repository
+from backstay.runtime.quick_dataclass import dataclass
+from backstay.snapshot.verify import Level
+
+
+def copy_state_of(heads: Heads, facts: Sequence[Fact], now: datetime) -> CopyState:
+    """The state of a repository, computed from its newest points and the recorded verifications."""
+    own = [(fact, point) for fact in facts for point in fact.points if point.lineage in heads.lineages]
+    order = {head.lineage: number for number, head in enumerate(heads.newest)}
+
+    def newest_of(candidates: Sequence[tuple[Fact, PointFact]]) -> Verified | None:
+        if not candidates:
+            return None
+        position = max((order[fact.lineage], fact.sequence) for _, fact in candidates)
+        about = [
+            (fact, point_fact)
+            for fact, point_fact in candidates
+            if (order[point_fact.lineage], point_fact.sequence) == position
+        ]
+        return _verified(*max(about, key=lambda both: (rank(both[1].level), both[0].time)))
+
+    good = [(fact, point_fact) for fact, point_fact in own if rank(point_fact.level) >= rank(str(Level.INTACT))]
+    restored = [(fact, point_fact) for fact, point_fact in own if rank(point_fact.level) >= rank(str(Level.REBUILT))]
+    last_tried: dict[str, tuple[Fact, PointFact]] = {point_fact.point: (fact, point_fact) for fact, point_fact in own}
+    bad = [
+        both for both in last_tried.values() if rank(both[1].level) < rank(both[1].wanted) and both[1].wanted != DRILLED
+    ]
+    return CopyState(
+        heads.newest[-1].id if heads.newest else "",
+        newest_time(heads, now),
+        newest_of(good),
+        _verified(*max(restored, key=lambda both: both[0].time)) if restored else None,
+        newest_of(bad),
+    )
+
+
+def _verified(fact: Fact, point: PointFact) -> Verified:
+    seconds = None if point.milliseconds is None else point.milliseconds / 1000
+    return Verified(point.point, point.level, fact.time, fact.engine, seconds)
+
+
+def newest_time(heads: Heads, now: datetime) -> datetime | None:
+    """The time of the newest point. Points with a time in the future count only if there are no others."""
+    times = [manifest.time for manifest in heads.newest]
+    return max((time for time in times if time <= now), default=max(times, default=None))
+
+
+# --- the newest backups ---
+#
+# Finds the newest backup of each lineage without reading all manifests.
+#
+# An agent uses this to decide whether a backup is due. The chain of older manifests is not checked here, but by verification.
+
+
+_LOOKED_AT = 1000
+"""How many manifests of a lineage to read at most. The newest ones may belong to maintenance, and not to a backup."""
+
+_NO_HEAD = (*BROKEN, errors.ObjectMissing)
+
+
+@dataclass(frozen=True, slots=True)
+class Heads:
+    """The newest backup of each lineage, oldest first."""
+
+    newest: tuple[Manifest, ...]
+
+    @classmethod
+    def of(cls, points: Sequence[Manifest]) -> Heads:
+        """Select the heads from `points`, which are sorted from old to new."""
+        last = {point.lineage: point for point in points}
+        return cls(tuple(sorted(last.values(), key=lambda manifest: manifest.time)))
+
+    @property
+    def lineages(self) -> frozenset[str]:
+        """The ids of the lineages."""
+        return frozenset(manifest.lineage for manifest in self.newest)
+
+
+def read_heads(repository: Repository, cluster: str = "") -> Heads:
+    """Read the heads of `cluster`, or of all clusters.
+
+    Damaged manifests are skipped. Raises `REPOSITORY_NEWER`, and the store's own errors.
+    """
+    numbers: dict[str, list[int]] = {}
+    for blob in repository.store.list(object_names.MANIFESTS):
+        if position := object_names.parse_manifest_name(blob.name):
+            numbers.setdefault(position[0], []).append(position[1])
+    found = []
+    for lineage, own in sorted(numbers.items()):
+        head = _newest_point(repository, lineage, sorted(own, reverse=True)[:_LOOKED_AT])
+        if head is not None and cluster in ("", head.cluster):
+            found.append(head)
+    return Heads(tuple(sorted(found, key=lambda manifest: manifest.time)))
+
+
+def _newest_point(repository: Repository, lineage: str, newest_first: Sequence[int]) -> Manifest | None:
+    for sequence in newest_first:
+        try:
+            manifest = read_manifest(repository, lineage, sequence, None)
+        except _NO_HEAD:
+            continue  # verification reports damage; it must not prevent a new backup
+        if manifest.kind == BACKUP and is_authorized(repository, manifest):
+            return manifest
+    return None

@@ -1,0 +1,50 @@
+"""Restores the cluster that a run has just read, from a backup in a temporary repository: for `run --test`.
+
+An agent cannot read its own repositories, because it has no identity. So this repository has new keys, and is deleted with the
+snapshot.
+"""
+
+from __future__ import annotations
+
+import random
+
+from backstay.agent.repository_destination import Tools
+from backstay.backup import create as backing_up
+from backstay.backup.create import BackupOptions
+from backstay.backup.host_state import WriterState
+from backstay.backup.init import InitOptions, found
+from backstay.backup.live_snapshot import ReadCluster
+from backstay.blobs.local import LocalStore
+from backstay.crypto.key_slots import identity_of
+from backstay.durable import LocalDisk
+from backstay.repository.points.reader import PointReader
+from backstay.repository.repository import open_repository
+from backstay.restore.restore import RestoredPoint, plan_restore, restore
+from backstay.snapshot.opened import open_file
+from backstay.telemetry import SilentProgress
+
+_NAME = "test"
+
+
+def restore_as_test(source: ReadCluster, tools: Tools) -> RestoredPoint:
+    """Back up `source`, verify the backup, and restore it to a file. Raises the errors of all these steps."""
+    directory, operator, disk = source.scratch / _NAME, identity_of(tools.entropy(32)), LocalDisk()
+    (directory / "repository").mkdir(parents=True)
+    store = LocalStore(directory / "repository")
+    made = found(
+        store, InitOptions(_NAME, ((_NAME, operator.public),)),
+        clock=tools.clock, entropy=tools.entropy, random_source=random.Random(),
+    )  # fmt: skip
+    repository = open_repository(store, (operator,))
+    with open_file(source.path) as opened:
+        report = backing_up.run(
+            repository, opened, BackupOptions(_NAME, source.described),
+            WriterState(directory / "state", repository.id, disk, made.writer),
+            clock=tools.clock, entropy=tools.entropy, spill=source.scratch, progress=SilentProgress(),
+            proven=source.saved.hash_kv, computing=source.computing,
+        )  # fmt: skip
+    point = PointReader(repository, report.point.manifest)
+    return restore(
+        point, plan_restore(point, directory / "restored.db"),
+        disk=disk, clock=tools.clock, entropy=tools.entropy, progress=SilentProgress(),
+    )  # fmt: skip

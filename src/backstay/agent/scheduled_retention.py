@@ -1,0 +1,152 @@
+"""Retention in scheduled runs: an agent marks expired backups; a maintainer merges runs and sweeps old marked backups.
+
+If a plan looks like a mistake, the guards stop it, and a finding asks a person to check it. The guard against many deletions
+does not stop a run, because many backups expire at once after a pause. Instead, each run marks at most a fifth of all backups,
+the oldest first.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from datetime import datetime
+from functools import partial
+from pathlib import Path
+
+from backstay import errors
+from backstay.backup.host_state import WriterState
+from backstay.crypto.object_encryption import EpochKey
+from backstay.crypto.signatures import SigningKey
+from backstay.errors.findings import Finding, Severity, declare
+from backstay.policy.retention.policy import Policy
+from backstay.repository.lineage.catalogue import Catalogue, readable_facts
+from backstay.repository.notes.verification_results import Fact
+from backstay.repository.repository import Entropy, Repository
+from backstay.repository.retention.holds import read_holds
+from backstay.repository.retention.pins import pinned_points
+from backstay.retention import merge as merging
+from backstay.retention import sweep as sweeping
+from backstay.retention.mark import apply
+from backstay.retention.plan import make_plan
+from backstay.runtime.clock import Clock
+from backstay.runtime.quick_dataclass import dataclass
+from backstay.telemetry import Progress
+
+RETENTION_WAITS = declare(
+    "retention-waits",
+    Severity.WARNING,
+    "backstay did not mark old backups for deletion, because a safety check found signs of a mistake or an attack.",
+    "read the output of `backstay retention plan REPO`; if these backups may be deleted, run `backstay retention "
+    "apply REPO --plan HASH` with the hash from that output, and with --allow CHECK for each safety check that failed",
+)
+HEAD_LEVEL = "intact"
+"""The level that the newest point needs before older ones are marked. An agent has no identity, so it cannot verify more."""
+_BUSY = (errors.LeaseHeld, errors.RetentionChanged)
+"""These errors mean that another host is doing the same work. The next run tries again."""
+
+
+@dataclass(frozen=True, slots=True)
+class Done:
+    """The number of changes, the freed bytes, and the problems."""
+
+    count: int = 0
+    freed_bytes: int = 0
+    findings: tuple[Finding, ...] = ()
+
+
+def mark(
+    repository: Repository,
+    catalogue: Catalogue,
+    facts: Sequence[Fact],
+    policy: Policy,
+    key: SigningKey,
+    *,
+    cluster: str,
+    now: datetime,
+    copied: Collection[str] | None = None,
+) -> Done:
+    """Mark the points of `cluster` that `policy` no longer keeps, and drop the history of old ones.
+
+    If `copied` is given, only these points are changed.
+    """
+
+    # This host can decrypt only the points of today, so the plan does not have the number of keys in older points.
+    plan = make_plan(
+        repository,
+        catalogue,
+        facts,
+        read_holds(repository),
+        policy,
+        now=now,
+        readable=partial(readable_facts, repository),
+        cluster=cluster,
+        pinned=pinned_points(repository.store, now),
+        head_level=HEAD_LEVEL,
+        gradual=True,
+        copied=copied,
+    )
+    if plan.refused:
+        waits = (
+            f"backups that were not marked: {len(plan.decision.drop) + len(plan.fading)}; safety checks: "
+            f"{', '.join(guard.value for guard in plan.refused)}"
+        )
+        return Done(findings=(RETENTION_WAITS.at(repository.store.location, waits),))
+    if not plan.decision.drop and not plan.fading:
+        return Done()
+    try:
+        return Done(len(apply(repository, plan, key, now=now).points))
+    except _BUSY:
+        return Done()
+
+
+def merge(
+    repository: Repository,
+    key: SigningKey,
+    *,
+    cluster: str,
+    clock: Clock,
+    entropy: Entropy,
+    spill: Path,
+    progress: Progress,
+    epoch: EpochKey | None = None,
+    state: WriterState,
+) -> Done:
+    """Merge the runs between kept points, and remember which merged runs are proven."""
+    try:
+        merged = merging.merge(
+            repository,
+            key,
+            clock=clock,
+            entropy=entropy,
+            spill=spill,
+            progress=progress,
+            cluster=cluster,
+            epoch=epoch,
+            proven=state.proven_merges(),
+        )
+        state.remember_merges(merged.merges.rows)
+    except _BUSY:
+        return Done()
+    return Done(merged.replaced, findings=merged.merges.findings)
+
+
+def sweep(
+    repository: Repository,
+    policy: Policy,
+    key: SigningKey,
+    *,
+    cluster: str,
+    clock: Clock,
+    progress: Progress,
+    state: WriterState,
+    copied: Collection[str] | None = None,
+) -> Done:
+    """Delete points that were marked long enough ago. `policy` is checked again, because any agent can mark points."""
+    try:
+        swept = sweeping.sweep(
+            repository, key, clock=clock, progress=progress, policy=policy, cluster=cluster,
+            copied=copied, proven=state.proven_merges(),
+        )  # fmt: skip
+        state.remember_merges(swept.merges.rows)
+    except _BUSY:
+        return Done()
+    return Done(swept.removed, swept.freed_bytes, swept.merges.findings)

@@ -1,0 +1,340 @@
+"""One run of the agent: it reads the cluster once and makes every backup that is due. It needs no identity.
+
+    decide    find the copies that are due; a place is asked for its newest backup if this host has no record of it
+    reach     ask the due places first: if none needs a backup, or none answers, the cluster is not read
+    read      read the source once, and close the connection to it before anything is sent
+    store     make one backup at every place, independently
+    care      every few hours, verify backups and mark old ones
+
+A failed place is tried again soon. While other places have a fresh backup, it is tried less often, because each try
+reads the cluster. If a place fails, the report has its error, and the run continues.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import AbstractContextManager
+from dataclasses import replace
+from datetime import datetime, timedelta
+from typing import Generic, TypeVar
+
+from backstay import errors
+from backstay.agent.destination import Care, Copy, Stored, compared
+from backstay.agent.journal import CopyMemory, RunMemory
+from backstay.agent.objectives import LEAST_PATIENCE, Promised
+from backstay.errors import ExitStatus
+from backstay.errors.findings import Finding, Severity, worst
+from backstay.policy.schedule import NextRun, Run, Why, exposure, next_run
+from backstay.runtime.clock import Clock
+from backstay.runtime.quick_dataclass import dataclass
+from backstay.runtime.workers import Workers, unexpected
+
+Source = TypeVar("Source")
+_JOINS_EARLY = 10
+"""A copy that is due within a tenth of its interval gets its backup now, together with the others."""
+_SAME_POINT = 20
+"""If the newest backup is later than this host's own by more than a twentieth of the interval, another host made it."""
+_ROUNDS_WITHOUT_OWN = 4
+"""If other hosts make the backups, a host still makes one itself after four times `care_every`."""
+_SEVERE = (ExitStatus.TAMPERED, ExitStatus.VERIFICATION_FAILED)
+"""Errors of one copy that decide the exit status, although other copies succeeded."""
+
+
+@dataclass(frozen=True, slots=True)
+class CopyOutcome:
+    """The result of one copy in this run: its point, or the failure that prevented it.
+
+    `seconds` is the time from the start of reading until the point existed. It does not include waiting for other
+    copies.
+    """
+
+    name: str
+    stored: Stored | None = None
+    failure: errors.BackstayError | None = None
+    care: Care | None = None
+    care_failure: errors.BackstayError | None = None
+    seconds: float = 0.0
+
+    @property
+    def findings(self) -> tuple[Finding, ...]:
+        """The findings about the new point, and about the older points that were verified."""
+        return (*(self.stored.findings if self.stored else ()), *(self.care.findings if self.care else ()))
+
+
+@dataclass(frozen=True, slots=True)
+class AgentReport:
+    """The result of a run. `due` has the reason for each copy that was due. `next_start` is when the next run is due.
+
+    `copies` are all copies of the cluster, including those that were not due.
+    """
+
+    cluster: str
+    started: datetime
+    seconds: float
+    due: Mapping[str, Why]
+    source_failure: errors.BackstayError | None
+    outcomes: tuple[CopyOutcome, ...]
+    next_start: datetime
+    memory: RunMemory
+    copies: tuple[str, ...]
+
+    @property
+    def exit_status(self) -> ExitStatus:
+        """The status of the worst failure; 3 if some copies have their point and others do not."""
+        if self.source_failure is not None:
+            return self.source_failure.kind.exit_status
+        failures = [outcome.failure for outcome in self.outcomes if outcome.failure is not None]
+        others = [outcome.care_failure for outcome in self.outcomes if outcome.care_failure is not None]
+        statuses = [failure.kind.exit_status for failure in (*failures, *others)]
+        severity = worst(found for outcome in self.outcomes for found in outcome.findings)
+        if severity is Severity.ERROR:
+            statuses.append(ExitStatus.VERIFICATION_FAILED)
+        for loud in _SEVERE:
+            if loud in statuses:
+                return loud
+        if failures and len(failures) == len(self.copies):
+            return failures[0].kind.exit_status
+        return ExitStatus.WARNINGS if statuses or severity is Severity.WARNING else ExitStatus.OK
+
+
+@dataclass(frozen=True, slots=True)
+class AgentPlan:
+    """The plan of a run at `now`.
+
+    `serve` has the copies that would get a point, each with the reason. `patience` is the longest time to wait for them.
+    """
+
+    now: datetime
+    plans: Mapping[str, NextRun]
+    serve: Mapping[str, Why]
+    unreachable: Mapping[str, errors.BackstayError]
+    memory: RunMemory
+    patience: timedelta
+
+    @property
+    def next_start(self) -> datetime:
+        """When the next run is due."""
+        return min((plan.start for plan in self.plans.values()), default=self.now)
+
+
+class Agent(Generic[Source]):
+    """Makes the backups of one cluster. `open_source` reads the cluster once; its block ends when all copies are done."""
+
+    def __init__(
+        self,
+        promised: Promised,
+        copies: Sequence[Copy[Source]],
+        open_source: Callable[[], AbstractContextManager[Source]],
+        *,
+        clock: Clock,
+        workers: Workers,
+    ) -> None:
+        self._promised = promised
+        self._copies = {copy.name: copy for copy in copies}
+        self._open_source = open_source
+        self._clock, self._workers = clock, workers
+
+    def plan(self, memory: RunMemory) -> AgentPlan:
+        """Find the copies that are due now. Changes nothing. If `memory` has no run for a place, the place is asked."""
+        now = self._clock.now()
+        memory, unreachable = self._ask_unknown_copies(memory, now)
+        return self._decide(memory, now, unreachable)
+
+    def run(self, memory: RunMemory, *, at_once: bool = False) -> AgentReport:
+        """Make every backup that is due. With `at_once`, every place gets a backup now and verifies its new ones."""
+        began = self._clock.monotonic()
+        plan = self.plan(memory)
+        outcomes: dict[str, CopyOutcome] = {}
+        if at_once:
+            unverified = {name: replace(plan.memory.of(name), cared=None) for name in self._copies}
+            serve = dict.fromkeys(self._copies, Why.REQUESTED)
+            plan = replace(plan, serve=serve, memory=replace(plan.memory, copies={**plan.memory.copies, **unverified}))
+        elif plan.serve:
+            plan, outcomes = self._ask_due_copies(plan)
+        memory, source_failure = plan.memory, None
+        ready = [name for name in plan.serve if name not in outcomes]
+        taken, read_from = self._clock.now(), self._clock.monotonic()
+        if ready:
+            try:
+                with self._open_source() as source:
+                    saved: dict[str, CopyOutcome] = {}
+                    jobs = {name: self._serve(name, source, taken, read_from, memory.of(name), saved) for name in ready}
+                    left = plan.patience.total_seconds() - (self._clock.monotonic() - began)
+                    done = self._workers.work(jobs, max(left, LEAST_PATIENCE.total_seconds()))
+                    outcomes |= {name: _outcome(name, result, saved.get(name)) for name, result in done.items()}
+            except errors.BackstayError as problem:
+                source_failure = problem
+            except Exception as defect:
+                source_failure = unexpected(defect)
+            memory = replace(memory, source_problem=source_failure.kind.code if source_failure is not None else "")
+        seconds = self._clock.monotonic() - read_from
+        for name in plan.serve:
+            remembered = _updated_memory(memory.of(name), outcomes.get(name), source_failure, taken, seconds)
+            memory = memory.with_copy(name, remembered)
+        following = plans_of(self._promised, {name: memory.of(name) for name in self._copies}, self._clock.now())
+        return AgentReport(
+            self._promised.cluster,
+            plan.now,
+            self._clock.monotonic() - began,
+            plan.serve,
+            source_failure,
+            tuple(outcomes[name] for name in plan.serve if name in outcomes),
+            min(planned.start for planned in following.values()),
+            memory,
+            tuple(self._copies),
+        )
+
+    def _decide(self, memory: RunMemory, now: datetime, unreachable: Mapping[str, errors.BackstayError]) -> AgentPlan:
+        promised, timeout = self._promised, self._promised.copy_timeout
+        plans = plans_of(promised, {name: memory.of(name) for name in self._copies}, now)
+        due = {name: plan.why for name, plan in plans.items() if plan.due(now)}
+        away = min((plan.start - now for name, plan in plans.items() if name not in due), default=promised.interval)
+        if any(why is not Why.RETRY for why in due.values()) or (due and away < promised.interval / _JOINS_EARLY):
+            # Copies that are due soon join this run. Otherwise the cluster would be read once more for them.
+            joining = [name for name, plan in plans.items() if name not in due and self._joins(name, plan.start - now)]
+            due = {name: due.get(name, Why.INTERVAL) for name in self._copies if name in due or name in joining}
+        elif due:
+            # Waiting for a copy that failed before must not delay the others.
+            timeout = min(timeout, away)
+        return AgentPlan(now, plans, due, unreachable, memory, timeout)
+
+    def _joins(self, name: str, away: timedelta) -> bool:
+        """Whether a copy that is due after the time `away` already gets its point in this run."""
+        interval = self._promised.interval_of(name)
+        return interval <= self._promised.interval or away < interval / _JOINS_EARLY
+
+    def _ask_due_copies(self, plan: AgentPlan) -> tuple[AgentPlan, dict[str, CopyOutcome]]:
+        """Ask the due places for their newest point.
+
+        Returns the plan without the places that another host has served, and the outcomes of places that did not answer.
+        """
+        answers = self._workers.work(
+            {name: self._ask(name, plan.now) for name in plan.serve}, self._promised.reach.total_seconds()
+        )
+        failed = {
+            name: _failed(name, result) for name, result in answers.items() if isinstance(result, errors.BackstayError)
+        }
+        memory = plan.memory
+        for name, answer in answers.items():
+            if isinstance(answer, datetime) and self._is_from_other_host(memory.of(name), name, answer, plan.now):
+                memory = memory.with_copy(name, memory.of(name).with_point_of_other_host(answer))
+        if memory is not plan.memory:
+            following = self._decide(memory, plan.now, plan.unreachable)
+            plan = replace(following, serve={name: why for name, why in following.serve.items() if name in plan.serve})
+        return plan, {name: outcome for name, outcome in failed.items() if name in plan.serve}
+
+    def _is_from_other_host(self, memory: CopyMemory, name: str, newest: datetime, now: datetime) -> bool:
+        # Points of other hosts may be false: a thief may have a key, or another cluster may have the same name. So a
+        # host relies on them only after it has made a point itself, and for a day at most.
+        if memory.own is None or not timedelta(0) <= now - memory.own < _ROUNDS_WITHOUT_OWN * self._promised.care_every:
+            return False
+        # The time in a file name is rounded to seconds, so our own point may look a little newer.
+        tolerance = self._promised.interval_of(name) / _SAME_POINT
+        return newest <= now and (memory.seen is None or newest - memory.seen > tolerance)
+
+    def _ask_unknown_copies(
+        self, memory: RunMemory, now: datetime
+    ) -> tuple[RunMemory, Mapping[str, errors.BackstayError]]:
+        """Ask the places for which `memory` has no run.
+
+        Returns the completed memory, and the errors of places that did not answer.
+        """
+        unknown = [name for name in self._copies if not memory.of(name).runs]
+        asked = self._workers.work(
+            {name: self._ask(name, now) for name in unknown}, self._promised.reach.total_seconds()
+        )
+        unreachable: dict[str, errors.BackstayError] = {}
+        for name, answer in asked.items():
+            if isinstance(answer, errors.BackstayError):
+                unreachable[name] = answer
+            elif answer is not None:
+                memory = memory.with_copy(name, memory.of(name).with_point_of_other_host(answer))
+        return memory, unreachable
+
+    def _ask(self, name: str, now: datetime) -> Callable[[], datetime | None]:
+        def ask() -> datetime | None:
+            with self._copies[name].open() as opened:
+                return opened.newest(now)
+
+        return ask
+
+    def _serve(
+        self,
+        name: str,
+        source: Source,
+        taken: datetime,
+        read_from: float,
+        memory: CopyMemory,
+        saved: dict[str, CopyOutcome],
+    ) -> Callable[[], CopyOutcome]:
+        """The work for one copy.
+
+        It adds the point to `saved` at once, because the later steps may take longer than the caller waits.
+        """
+
+        def serve() -> CopyOutcome:
+            with self._copies[name].open() as opened:
+                stored = opened.store(source, taken)
+                saved[name] = outcome = CopyOutcome(name, stored, seconds=self._clock.monotonic() - read_from)
+                if not self._is_care_due(memory, taken):
+                    return outcome
+                try:
+                    return replace(outcome, care=compared(opened.care(self._clock.now(), memory.cared), memory.points))
+                except errors.BackstayError as problem:
+                    return replace(outcome, care_failure=problem)
+
+        return serve
+
+    def _is_care_due(self, memory: CopyMemory, now: datetime) -> bool:
+        # If `cared` is in the future, the clock was wrong when it was stored.
+        return memory.cared is None or memory.cared > now or now - memory.cared >= self._promised.care_every
+
+
+def plans_of(promised: Promised, copies: Mapping[str, CopyMemory], now: datetime) -> Mapping[str, NextRun]:
+    """The time at which each copy is due."""
+    lost = [exposure(copy.runs, now) for copy in copies.values()]
+    is_fresh = any(age is not None and age <= promised.interval for age in lost)
+    timing = promised.timing
+    if is_fresh:
+        timing = replace(timing, longest_retry=min(promised.catch_up, promised.interval))
+    return {
+        name: next_run(promised.every_of(name), promised.rpo_of(name), copy.runs, now, timing)
+        for name, copy in copies.items()
+    }
+
+
+def _failed(name: str, problem: errors.BackstayError) -> CopyOutcome:
+    return CopyOutcome(name, failure=problem)
+
+
+def _outcome(name: str, result: CopyOutcome | errors.BackstayError, saved: CopyOutcome | None) -> CopyOutcome:
+    if not isinstance(result, errors.BackstayError):
+        return result
+    return _failed(name, result) if saved is None else replace(saved, care_failure=result)
+
+
+def _updated_memory(
+    memory: CopyMemory,
+    outcome: CopyOutcome | None,
+    source_failure: errors.BackstayError | None,
+    taken: datetime,
+    seconds: float,
+) -> CopyMemory:
+    problem = source_failure if outcome is None else outcome.failure
+    # The duration comes from a monotonic clock, because the system clock may have been set meanwhile.
+    ended = taken + timedelta(seconds=outcome.seconds if outcome is not None and problem is None else seconds)
+    memory = memory.after(Run(taken, ended, good=problem is None), "" if problem is None else problem.kind.code)
+    if problem is None:
+        memory = replace(memory, own=taken)
+    if outcome is None or outcome.care is None:
+        return memory
+    care = outcome.care
+    return replace(
+        memory,
+        cared=taken,
+        levels={**memory.levels, **care.levels},
+        waiting_since=care.waiting_since,
+        points=care.points,
+        disputed=care.disputed,
+        rebuilt_seconds=care.rebuilt_seconds if care.rebuilt_seconds is not None else memory.rebuilt_seconds,
+    )

@@ -1,0 +1,349 @@
+"""Compares the backups of a cluster with the promise of its tier.
+
+`backstay status` reads the state of each place, so it works on any host, even one that never made a backup. Each broken promise
+is a finding, and the worst finding decides the exit status. A level of verification always comes with its date and the programs
+that reached it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from datetime import datetime, timedelta
+
+from backstay import errors
+from backstay.agent.destination import POINTS_DISPUTED, CopyState, Verified
+from backstay.agent.objectives import Promised
+from backstay.errors import ExitStatus
+from backstay.errors.findings import Finding, Severity, declare
+from backstay.policy.schedule import Run
+from backstay.policy.three_two_one import CopyStorage, missing
+from backstay.repository.points.name_conflicts import NAME_SHARED
+from backstay.runtime.quick_dataclass import dataclass
+from backstay.text.values import span_text
+
+RPO_BREACHED = declare(
+    "rpo-breached",
+    Severity.ERROR,
+    "The newest backup is too old: if the cluster were lost now, more changes would be lost than the tier in "
+    "backstay.toml allows.",
+    "run `backstay run --once --cluster NAME` on a host that can connect to the cluster: the command makes a "
+    "backup, or prints the error",
+)
+RTO_BREACHED = declare(
+    "rto-breached",
+    Severity.ERROR,
+    "The last tested restore took longer than the tier of the cluster in backstay.toml allows.",
+    "test a restore on a faster machine or from a closer storage, or choose a tier in backstay.toml that allows more time",
+)
+RTO_UNMEASURED = declare(
+    "rto-unmeasured",
+    Severity.WARNING,
+    "No restore of this cluster was ever tested, so nobody knows how long a restore takes. With a built-in tier, "
+    "this finding is only a note during the first month.",
+    "test a restore with `backstay verify REPO --level rebuilt --identity FILE`, or regularly with `backstay run "
+    "--once --cluster NAME --identity FILE`",
+)
+NOTHING_SAVED = declare(
+    "nothing-saved",
+    Severity.ERROR,
+    "No storage that could be read has a backup of this cluster.",
+    "run `backstay run --once --cluster NAME` on a host that can connect to the cluster: the command makes a "
+    "backup, or prints the error",
+)
+COPY_BEHIND = declare(
+    "copy-behind",
+    Severity.WARNING,
+    "One storage does not have the newest backups, which another storage has.",
+    "run `backstay run --once --cluster NAME` on a host that can connect to the cluster: the command sends a new "
+    "backup to the storage, or prints the error",
+)
+COPY_UNREACHABLE = declare(
+    "copy-unreachable",
+    Severity.WARNING,
+    "The backups in one storage could not be read.",
+    "check the location of the storage in backstay.toml, the credentials and the network",
+)
+COPY_TAMPERED = declare(
+    "copy-tampered",
+    Severity.ERROR,
+    "The backups in one storage were damaged, or changed by somebody else: a signature or a hash is wrong, or "
+    "backups that existed before are missing.",
+    "do not restore from this storage; find out who can write to this storage",
+)
+COPIES_MISSING = declare(
+    "copies-missing",
+    Severity.WARNING,
+    "The up-to-date copies do not meet the 3-2-1 rule. If at least two copies are up to date, this finding is "
+    "only a note.",
+    "add the missing copies to backstay.toml; if they are already in the file, run `backstay run --once --cluster NAME`, "
+    "which brings them up to date or prints the error",
+)
+VERIFICATION_OLD = declare(
+    "verification-old",
+    Severity.WARNING,
+    "The last verification of the backups in one storage is longer ago than the tier in backstay.toml allows.",
+    "run `backstay verify REPO --all`; then search the log of `backstay run` for the reason why the backups were "
+    "not verified",
+)
+VERIFICATION_FAILED = declare(
+    "verification-failed",
+    Severity.ERROR,
+    "A backup failed its last verification, so it may not be possible to restore this backup.",
+    "run `backstay verify REPO --all` to see the reason; until then, restore only other backups",
+)
+
+ATTEMPT_FAILED = declare(
+    "attempt-failed",
+    Severity.NOTE,
+    "The last attempt of this host to make a backup failed. The exit status changes only when the newest backup becomes too old.",
+    "run `backstay run --once --cluster NAME`, which prints the error when the next attempt is due",
+)
+
+ARCHIVE_BEHIND = declare(
+    "archive-behind",
+    Severity.WARNING,
+    "The archive of changes in one storage has received nothing for minutes. If the cluster were lost now, the "
+    "newest changes could be lost too.",
+    "on the host that makes the backups, look at the service that runs `backstay run` or `backstay archive`: "
+    "start the service if it has stopped, otherwise read its log",
+)
+ARCHIVE_FAILING = declare(
+    "archive-failing",
+    Severity.WARNING,
+    "The archive of changes cannot read etcd, or cannot store what it has read. If the cluster were lost now, the newest "
+    "changes could be lost too.",
+    "solve the problem that this finding names; the archive tries again by itself, and continues without a gap if etcd still has "
+    "the changes",
+)
+ARCHIVE_GAP = declare(
+    "archive-gap",
+    Severity.WARNING,
+    "A file of the archive is missing, damaged or forged. The changes after it cannot be restored until the next backup.",
+    "run `backstay backup REPO` on the host that keeps the archive: if it still has the changes, the new backup contains them",
+)
+_ARCHIVE_PAUSE = timedelta(minutes=2)
+
+_STATUSES = (
+    (COPY_TAMPERED.code, ExitStatus.TAMPERED),
+    (VERIFICATION_FAILED.code, ExitStatus.VERIFICATION_FAILED),
+    (RPO_BREACHED.code, ExitStatus.NOT_RESTORABLE),
+    (RTO_BREACHED.code, ExitStatus.NOT_RESTORABLE),
+    (NOTHING_SAVED.code, ExitStatus.NOT_RESTORABLE),
+)
+"""The exit status of each finding, the worst first."""
+ENOUGH_COPIES = 2
+"""With this many up-to-date copies, no single failure loses the backups."""
+
+
+@dataclass(frozen=True, slots=True)
+class FailedAttempts:
+    """The runs of this host that have failed since its last success. `time` and the error `code` are those of the last run."""
+
+    count: int
+    time: datetime
+    code: str
+
+
+@dataclass(frozen=True, slots=True)
+class CopyStatus:
+    """One copy: its state, or the error if it could not be read. `location` comes from the configuration."""
+
+    name: str
+    form: str
+    location: str
+    place: CopyStorage
+    state: CopyState | None
+    failure: errors.BackstayError | None = None
+    attempts: FailedAttempts | None = None
+    """None if the last run of this host succeeded, or if the copy has received a backup since then."""
+    runs: tuple[Run, ...] = ()
+    """The last runs of this host, the newest first."""
+
+
+@dataclass(frozen=True, slots=True)
+class ClusterStatus:
+    """One cluster. `promised` is None without a configuration. `next_start` is when the next run is due."""
+
+    cluster: str
+    now: datetime
+    promised: Promised | None
+    copies: tuple[CopyStatus, ...]
+    next_start: datetime | None
+    missing: tuple[str, ...]
+    findings: tuple[Finding, ...]
+    is_running: bool = False
+    """Whether a run on this host is making a backup now."""
+
+    @property
+    def newest(self) -> datetime | None:
+        """The time of the newest point of all copies."""
+        return _newest(self.copies)
+
+    @property
+    def archived(self) -> datetime | None:
+        """The archive of some copy restores every change up to this time; None without an archive."""
+        return max((copy.state.archived for copy in self.copies if copy.state and copy.state.archived), default=None)
+
+    @property
+    def lost_now(self) -> timedelta | None:
+        """The time since the newest backup or archived change, whose writes a lost cluster would cost; None without a backup."""
+        if self.newest is None:
+            return None
+        return self.now - (self.newest if self.archived is None else max(self.newest, min(self.archived, self.now)))
+
+    @property
+    def rebuilt(self) -> Verified | None:
+        """The newest complete rebuild of a backup, with its duration."""
+        found = [
+            copy.state.rebuilt for copy in self.copies if copy.state is not None and copy.state.rebuilt is not None
+        ]
+        return max(found, key=lambda verified: verified.time, default=None)
+
+    @property
+    def exit_status(self) -> ExitStatus:
+        """The status of the worst finding."""
+        codes = {finding.code for finding in self.findings}
+        if self.copies and all(copy.state is None for copy in self.copies) and COPY_TAMPERED.code not in codes:
+            return ExitStatus.STORAGE
+        for code, status in _STATUSES:
+            if code in codes:
+                return status
+        return (
+            ExitStatus.WARNINGS if any(finding.severity > Severity.NOTE for finding in self.findings) else ExitStatus.OK
+        )
+
+
+def judge(
+    cluster: str,
+    promised: Promised | None,
+    copies: Sequence[CopyStatus],
+    now: datetime,
+    next_start: datetime | None = None,
+) -> ClusterStatus:
+    """Compare the state of `copies` with the promise."""
+    found: list[Finding] = []
+    newest = _newest(copies)
+    for copy in copies:
+        found += _of_copy(copy, promised, newest, now)
+        found += [_of_attempts(copy.name, copy.attempts)] if copy.attempts is not None else []
+    if newest is None and any(copy_status.state is not None for copy_status in copies):
+        found.append(
+            NOTHING_SAVED.at(
+                cluster, f"storages that could be read: {sum(copy_status.state is not None for copy_status in copies)}"
+            )
+        )
+    wanted: tuple[str, ...] = ()
+    if promised is not None:
+        status = ClusterStatus(cluster, now, promised, tuple(copies), next_start, (), ())
+        found += _of_promise(status, promised)
+        wanted = missing_now(promised, copies)
+        if wanted:
+            is_safe = sum(_keeps_up(copy_status, promised, newest) for copy_status in copies) >= ENOUGH_COPIES
+            found.append(_graded(COPIES_MISSING.at(cluster, "; ".join(wanted)), is_advice=is_safe))
+    return ClusterStatus(cluster, now, promised, tuple(copies), next_start, wanted, tuple(found))
+
+
+def _of_attempts(name: str, attempts: FailedAttempts) -> Finding:
+    kind = errors.catalogue().get(attempts.code)
+    evidence = f"the last attempt failed at {attempts.time:%Y-%m-%d %H:%M} UTC with the error {attempts.code}"
+    if attempts.count > 1:
+        evidence = f"{evidence}; at least {attempts.count} attempts in a row have failed"
+    return ATTEMPT_FAILED.at(
+        name, evidence, remedy="" if kind is None else f"{kind.meaning} Next step: {kind.next_step}"
+    )
+
+
+def _graded(finding: Finding, *, is_advice: bool) -> Finding:
+    """The finding, as a note if it is only advice. A note does not change the exit status."""
+    return replace(finding, severity=Severity.NOTE) if is_advice else finding
+
+
+def missing_now(promised: Promised, copies: Sequence[CopyStatus]) -> tuple[str, ...]:
+    """The requirements of the 3-2-1 rule that the reachable, up-to-date copies do not meet."""
+    newest = _newest(copies)
+    return missing(promised.site, [copy.place for copy in copies if _keeps_up(copy, promised, newest)])
+
+
+def _newest(copies: Sequence[CopyStatus]) -> datetime | None:
+    times = [copy.state.newest for copy in copies if copy.state is not None and copy.state.newest is not None]
+    return max(times, default=None)
+
+
+def _keeps_up(copy: CopyStatus, promised: Promised, newest: datetime | None) -> bool:
+    return is_current(copy.state.newest if copy.state is not None else None, newest, promised.interval_of(copy.name))
+
+
+def is_current(own: datetime | None, newest: datetime | None, interval: timedelta) -> bool:
+    """Whether a copy is up to date: its newest point (`own`) is less than an `interval` older than the `newest` of all copies."""
+    return own is not None and newest is not None and newest - own < interval
+
+
+def _of_copy(copy: CopyStatus, promised: Promised | None, newest: datetime | None, now: datetime) -> list[Finding]:
+    if copy.failure is not None:
+        tampered = copy.failure.kind.exit_status in (ExitStatus.TAMPERED, ExitStatus.VERIFICATION_FAILED)
+        return [(COPY_TAMPERED if tampered else COPY_UNREACHABLE).at(copy.name, str(copy.failure))]
+    state, found = copy.state, list[Finding]()
+    assert state is not None
+    if state.disputed:
+        found.append(
+            POINTS_DISPUTED.at(
+                copy.name, f"backups marked or listed as deleted: {state.disputed}; other backups: {state.points}"
+            )
+        )
+    if state.name_conflict:
+        found.append(NAME_SHARED.at(copy.name, state.name_conflict))
+    if state.failed is not None:
+        found.append(
+            VERIFICATION_FAILED.at(
+                copy.name,
+                f"highest verification level that the backup {state.failed.point} passed: {state.failed.level}",
+            )
+        )
+    if state.archive_gap:
+        found.append(ARCHIVE_GAP.at(copy.name, state.archive_gap))
+    if promised is None or newest is None:
+        return found
+    if not _keeps_up(copy, promised, newest):
+        since = (
+            "there is no backup"
+            if state.newest is None
+            else f"the newest backup is {span_text(newest - state.newest)} older than in another storage"
+        )
+        found.append(COPY_BEHIND.at(copy.name, since))
+    if promised.has_archive and copy.form == "repository":
+        if state.archive_problem:
+            found.append(ARCHIVE_FAILING.at(copy.name, state.archive_problem))
+        elif state.archived is None:
+            found.append(ARCHIVE_BEHIND.at(copy.name, "no changes were ever archived"))
+        elif now - state.archived > _ARCHIVE_PAUSE:
+            found.append(
+                ARCHIVE_BEHIND.at(copy.name, f"the newest archived second was {span_text(now - state.archived)} ago")
+            )
+    if state.newest is not None and (state.verified is None or now - state.verified.time > promised.verified_within):
+        last = "never verified" if state.verified is None else f"last verified on {state.verified.time:%Y-%m-%d}"
+        found.append(VERIFICATION_OLD.at(copy.name, last))
+    return found
+
+
+def _of_promise(status: ClusterStatus, promised: Promised) -> list[Finding]:
+    found: list[Finding] = []
+    lost, rebuilt = status.lost_now, status.rebuilt
+    # The tier promises backups, so a fresh archive does not excuse missing ones.
+    if lost is not None and status.newest is not None and (age := status.now - status.newest) > promised.rpo:
+        what = f"the writes of {span_text(lost)} would be lost"
+        if lost <= promised.rpo:
+            what = f"only the archive has the writes of the last {span_text(age)}"
+        found.append(RPO_BREACHED.at(status.cluster, f"{what}; the tier allows {span_text(promised.rpo)}"))
+    if rebuilt is None or rebuilt.seconds is None:
+        if status.newest is not None:
+            states = [copy.state for copy in status.copies if copy.state is not None]
+            first = min((state.oldest for state in states if state.oldest is not None), default=None)
+            is_new = first is not None and status.now - first <= promised.verified_within
+            unmeasured = RTO_UNMEASURED.at(status.cluster, "no backup was ever restored as a test")
+            found.append(_graded(unmeasured, is_advice=is_new and not promised.is_own_tier))
+    elif rebuilt.seconds > promised.rto.total_seconds():
+        took = span_text(timedelta(seconds=rebuilt.seconds))
+        evidence = f"{rebuilt.point} took {took} on {rebuilt.time:%Y-%m-%d}, the tier allows {span_text(promised.rto)}"
+        found.append(RTO_BREACHED.at(status.cluster, evidence))
+    return found

@@ -1,0 +1,199 @@
+"""Keeps one archive up to date for as long as its process runs. Used by `backstay archive` and `backstay run`.
+
+Every hour the repository is opened again, so that the follower learns of changed credentials. The watch stands meanwhile. If
+the repository cannot be opened, the follower continues with the one that is open, and the spool keeps what cannot be sent.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, contextmanager, nullcontext
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+
+from backstay import errors
+from backstay.backup.archive.base_backup import make_base
+from backstay.backup.archive.batch_writer import Cutter
+from backstay.backup.archive.daily_backup import DailyBackups
+from backstay.backup.archive.follower import Follower, FollowerStatus, Pace
+from backstay.backup.archive.member_reader import Members
+from backstay.backup.archive.root_backup import archive_directory, newest_root
+from backstay.backup.archive.spool import MOST_BYTES, Spool
+from backstay.backup.archive.trust import refresh_trust
+from backstay.backup.archive.uploader import Sender
+from backstay.backup.create import trusted_key
+from backstay.backup.host_state import WriterState, lock_file
+from backstay.durable import translated
+from backstay.etcd.connection_options import ConnectionOptions
+from backstay.repository.repository import Entropy, Repository
+from backstay.runtime.clock import Clock
+from backstay.runtime.quick_dataclass import dataclass
+
+_RENEWED_AFTER = 3600.0
+_ASKED_AGAIN_AFTER = 300.0
+"""Seconds until the next attempt to open the repository, if one has failed."""
+
+
+@dataclass(frozen=True, slots=True)
+class ArchiveJob:
+    """One cluster, and the repository for its archive. `opened` opens it, and `state_of` returns the state of this host."""
+
+    cluster: str
+    opened: Callable[[], AbstractContextManager[Repository]]
+    state_of: Callable[[Repository], WriterState]
+    options: ConnectionOptions
+    scratch: Path
+    pace: Pace | None = None
+
+
+def keep_archive(
+    job: ArchiveJob,
+    is_stopped: Callable[[], bool],
+    *,
+    clock: Clock,
+    entropy: Entropy,
+    report: Callable[[FollowerStatus], None],
+    backed_up: Callable[[str], None],
+    began: Callable[[str], None] | None = None,
+) -> None:
+    """Follow the cluster until `is_stopped`.
+
+    `report` is called with each status, and `backed_up` with the id of each backup that was needed because the archive could not
+    continue. If `began` is given, it gets the first backup of an archive instead.
+
+    Raises the errors of opening the repository for the first time, and of the key and the state of this host.
+    """
+    pace = job.pace or Pace()
+    with Members(job.options, clock, pace) as members:
+        while not is_stopped():
+            with job.opened() as repository:
+                backups = _Backups(job, repository, job.state_of(repository), clock, entropy, backed_up, began)
+                _follow(backups, members, pace, is_stopped, report)
+
+
+@dataclass(frozen=True, slots=True)
+class _Backups:
+    """Makes and reports the backups of one archive."""
+
+    job: ArchiveJob
+    repository: Repository
+    state: WriterState
+    clock: Clock
+    entropy: Entropy
+    backed_up: Callable[[str], None]
+    began: Callable[[str], None] | None
+
+    def make_base(self, differs: str) -> None:
+        """Make a backup while the follower waits for it."""
+        is_first = newest_root(archive_directory(self.state.directory, self.job.cluster)) is None
+        (self.began if is_first and self.began else self.backed_up)(self._make(differs, waits_for_archive=False))
+
+    def make_beside(self, follower: Follower) -> None:
+        """Make a backup that takes over the batches of the running `follower`."""
+        is_needed = follower.has_lost_batch()
+        if is_needed:
+            self.state.end_epoch()  # the lost file may be a slot of today's key, which the last backup needs too
+        made = self._make("", waits_for_archive=True, is_full=is_needed)
+        if is_needed:
+            self.backed_up(made)
+
+    def _make(self, differs: str, *, waits_for_archive: bool, is_full: bool = False) -> str:
+        refresh_trust(self.repository)
+        made = make_base(
+            self.repository, self.state, self.job.cluster, self.job.options, clock=self.clock, entropy=self.entropy,
+            scratch=self.job.scratch, differs=differs, waits_for_archive=waits_for_archive, is_full=is_full,
+        )  # fmt: skip
+        return made.point.manifest.id
+
+
+def _follow(
+    backups: _Backups,
+    members: Members,
+    pace: Pace,
+    is_stopped: Callable[[], bool],
+    report: Callable[[FollowerStatus], None],
+) -> None:
+    """Follow the cluster until `is_stopped`, or until it is time to open the repository again."""
+    job, repository, state = backups.job, backups.repository, backups.state
+    state.pin(repository.description.root)
+    trusted_key(repository, state)
+    renewal = _Renewal(job, backups.clock, is_stopped)
+    with (
+        opened_follower(
+            repository, state, job.cluster, members, backups.make_base,
+            clock=backups.clock, entropy=backups.entropy, spill=job.scratch, pace=pace,
+        ) as follower,
+        DailyBackups(follower.wants_backup, partial(backups.make_beside, follower), pace) as daily,
+    ):  # fmt: skip
+        follower.run(
+            # `daily.close` waits for a running backup, and meanwhile nobody would follow the cluster.
+            lambda: (is_stopped() or not daily.is_working) and renewal.is_due(),
+            lambda status: report(replace(status, problem=status.problem or daily.problem)),
+        )
+
+
+class _Renewal:
+    """Decides when to open the repository again."""
+
+    def __init__(self, job: ArchiveJob, clock: Clock, is_stopped: Callable[[], bool]) -> None:
+        self._job, self._clock, self._is_stopped = job, clock, is_stopped
+        self._at = clock.monotonic() + _RENEWED_AFTER
+
+    def is_due(self) -> bool:
+        """Whether the archive is stopped, or an hour has passed and the repository can be opened."""
+        if self._is_stopped():
+            return True
+        if self._clock.monotonic() < self._at:
+            return False
+        with contextlib.suppress(errors.BackstayError), self._job.opened():
+            return True
+        self._at = self._clock.monotonic() + _ASKED_AGAIN_AFTER
+        return False
+
+
+# --- setup ---
+#
+# Opens the follower of one cluster, with its spool and its sender. Only one follower of a cluster can work on a host.
+
+
+@contextmanager
+def opened_follower(
+    repository: Repository,
+    state: WriterState,
+    cluster: str,
+    options: ConnectionOptions | Members,
+    make_backup: Callable[[str], None],
+    *,
+    clock: Clock,
+    entropy: Entropy,
+    spill: Path,
+    pace: Pace | None = None,
+    most_bytes: int = MOST_BYTES,
+) -> Iterator[Follower]:
+    """The follower of `cluster`. `state` must exist. See `Follower` for `make_backup`. The spool holds at most `most_bytes`.
+
+    `options` may be open `Members`, whose watch then outlives this follower.
+
+    Raises `RUN_AT_WORK` if another process follows the cluster, and the errors of the state directory.
+    """
+    directory = archive_directory(state.directory, cluster)
+    with translated(directory):
+        directory.mkdir(mode=0o700, exist_ok=True)
+    descriptor = lock_file(directory / "lock")
+    try:
+        spool = Spool(directory, repository)
+        pace = pace or Pace()
+        with (
+            nullcontext(options) if isinstance(options, Members) else Members(options, clock, pace) as members,
+            Sender(repository, spool, retry_seconds=5 * pace.retry, check_seconds=pace.cut) as sender,
+        ):
+            cutter = Cutter(
+                repository, state, spool, sender, clock=clock, entropy=entropy, spill=spill, cut_bytes=pace.cut_bytes
+            )
+            yield Follower(members, spool, sender, cutter, make_backup, clock=clock, pace=pace, most_bytes=most_bytes)
+    finally:
+        if descriptor is not None:
+            os.close(descriptor)

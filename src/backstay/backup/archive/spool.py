@@ -1,0 +1,188 @@
+"""The spool: the batches on the disk of this host since the last backup.
+
+    STATE/<repository>/archive-<cluster>/runs/...        the batches, with the names and the bytes that they have in the repository
+    STATE/<repository>/archive-<cluster>/keys/...        copies of their key slots
+    STATE/<repository>/archive-<cluster>/epoch-<id>      the keys that open them
+    STATE/<repository>/archive-<cluster>/trust-<id>      the number of the trust document under which that key was made
+
+The next backup needs the records of the batches, but this host cannot read them from an encrypted repository. So the
+batches stay here until that backup exists. Only the owner can read the state directory. Each day has its own key. After
+this key is deleted, nobody can decrypt the batches of that day in this directory.
+
+The order of the batches follows from their notes, never from times.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+import threading
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from pathlib import Path
+from typing import NamedTuple
+
+from backstay import errors
+from backstay.blobs.local import LocalStore
+from backstay.crypto.object_encryption import HEADER_SIZE, EpochId, EpochKey, decode_header
+from backstay.durable import Disk, LocalDisk, translated, write_durable
+from backstay.repository import object_names
+from backstay.repository.archive.batches import Batch, open_batch
+from backstay.repository.repository import Repository
+from backstay.repository.run.writer import WrittenRun
+
+MOST_BYTES = 2 << 30
+
+
+class Entry(NamedTuple):
+    """The facts about one batch of the spool that stay in memory. See `Notes` for the fields."""
+
+    name: str
+    size: int
+    epoch: EpochId
+    writer: str
+    lineage: str
+    root: int
+    start: int
+    end: int
+    before: str
+
+    @property
+    def sha256(self) -> str:
+        """The hash in its name; the next batch refers to it."""
+        return self.name[-64:]
+
+
+class Spool:
+    """The batches in `directory`, which must exist. They belong to `repository`. Only the follower adds and removes batches."""
+
+    def __init__(self, directory: Path, repository: Repository, disk: Disk | None = None) -> None:
+        self.directory = directory
+        self.store = LocalStore(directory)
+        self._repository = repository
+        self._disk = disk or LocalDisk()
+        self._entries: dict[str, Entry] = {}
+        self._unreadable: list[str] = []
+        self._lock = threading.Lock()
+        self.refresh()
+
+    def refresh(self) -> None:
+        """Read the directory again. Batches that cannot be opened are left out."""
+        found, self._unreadable = list[Entry](), []
+        for blob in self.store.list(object_names.RUNS):
+            try:
+                if object_names.is_run(blob.name):
+                    found.append(self._entries.get(blob.name) or self._entry(blob.name, blob.size))
+            except errors.BackstayError:
+                self._unreadable.append(blob.name)
+        self._entries = {entry.name: entry for entry in _in_order(found)}
+
+    def entries(self) -> Sequence[Entry]:
+        """All batches, each after the one that it continues."""
+        with self._lock:
+            return list(self._entries.values())
+
+    def add(self, name: str, written: WrittenRun, epoch: EpochKey | None, trust: int) -> None:
+        """Store a batch durably. `epoch` is its key, which was made under the trust document `trust`."""
+        self.keep_key(epoch, trust)
+        entry = self._entry(name, self.store.put(name, written.content))
+        with self._lock:
+            self._entries[name] = entry
+
+    def keep_key(self, epoch: EpochKey | None, trust: int) -> None:
+        """Store the key of an epoch, which was made under the trust document `trust`."""
+        if epoch is not None:
+            for kind, text in (("trust", str(trust)), ("epoch", epoch.secret.hex())):
+                if not (path := self.directory / f"{kind}-{epoch.id}").exists():
+                    write_durable(self._disk, path, f"{text}\n".encode())
+
+    def chain(self, lineage: str, sequence: int, revision: int) -> Sequence[Entry]:
+        """The longest series of batches that continues a backup, whose number is `sequence` and whose revision is `revision`."""
+        reached: dict[str, tuple[int, int, Entry]] = {}
+        for entry in self.entries():
+            end, count, _ = reached.get(entry.before, (-1 if entry.before else revision, 0, None))
+            if (entry.lineage, entry.root, entry.start) == (lineage, sequence, end):
+                reached[entry.sha256] = (entry.end, count + 1, entry)
+        chain, last = list[Entry](), max(reached.values(), default=None)
+        while last is not None:
+            chain.append(last[2])
+            last = reached.get(last[2].before)
+        return chain[::-1]
+
+    def open(self, entry: Entry) -> Batch:
+        """Open a batch. Raises `OBJECT_MISSING`, `OBJECT_DAMAGED`, `KEY_UNAVAILABLE`."""
+        return self._open(entry.name, entry.size)
+
+    def content(self, entry: Entry) -> Iterator[bytes]:
+        """The bytes of a batch. Raises `BLOB_NOT_FOUND`."""
+        return self.store.get(entry.name)
+
+    def is_intact(self, entry: Entry) -> bool:
+        """Whether the file of a batch exists, and has the SHA-256 in its name."""
+        digest = hashlib.sha256()
+        with contextlib.suppress(errors.BackstayError):
+            for piece in self.content(entry):
+                digest.update(piece)
+        return digest.hexdigest() == entry.sha256
+
+    def key_of(self, epoch: EpochId, where: str) -> EpochKey | None:
+        """The key of an epoch. Raises `KEY_UNAVAILABLE`."""
+        if not self._repository.is_sealed:
+            return None
+        try:
+            text = (self.directory / f"epoch-{epoch}").read_text(encoding="ascii")
+            return EpochKey(epoch, bytes.fromhex(text.strip()))
+        except (OSError, ValueError) as problem:
+            raise errors.KEY_UNAVAILABLE.error(
+                "the state directory of this host has no key for archived changes that were not sent yet", where=where
+            ) from problem
+
+    def is_outdated(self, entry: Entry) -> bool:
+        """Whether the batch is signed by a key that is not trusted now, or encrypted with a key from before a change of trust."""
+        trust = self._repository.trust
+        writer = trust.writer(entry.writer)
+        if writer is None or writer.revoked is not None:
+            return True
+        try:
+            number = int((self.directory / f"trust-{entry.epoch}").read_bytes())
+        except (OSError, ValueError):
+            number = 1  # version 0.2 did not write the file
+        return self._repository.is_sealed and number < trust.number
+
+    def remove(self, batches: Collection[Entry]) -> None:
+        """Delete batches in this order, then all unreadable ones, and the keys that no other batch needs."""
+        if not batches:
+            return
+        for entry in batches:
+            with self._lock:
+                self._entries.pop(entry.name, None)
+            self.store.delete(entry.name)
+        while self._unreadable:
+            self.store.delete(self._unreadable.pop())
+        needed = {str(entry.epoch) for entry in self.entries()}
+        with translated(self.directory):
+            for path in (*self.directory.glob("epoch-*"), *self.directory.glob("trust-*")):
+                if path.name.partition("-")[2] not in needed:
+                    path.unlink(missing_ok=True)
+        for slot in self.store.list(object_names.KEYS):
+            if str(object_names.slot_epoch(slot.name)) not in needed:
+                self.store.delete(slot.name)
+
+    def _open(self, name: str, size: int) -> Batch:
+        # This host has written the batch, so it counts here even if the repository no longer trusts its key.
+        return open_batch(self._repository, name, size, store=self.store, keys=self.key_of, is_named=True)
+
+    def _entry(self, name: str, size: int) -> Entry:
+        notes = self._open(name, size).notes
+        epoch = decode_header(b"".join(self.store.get(name, length=HEADER_SIZE)), name).epoch
+        return Entry(name, size, epoch, notes.writer, notes.lineage, notes.root, notes.start, notes.end, notes.before)
+
+
+def _in_order(entries: Iterable[Entry]) -> Iterator[Entry]:
+    """Each batch after the one that it continues, and the batches of older backups first."""
+    rest = {entry.sha256: entry for entry in sorted(entries, key=lambda entry: (entry.root, entry.start, entry.end))}
+    for sha256 in list(rest):
+        path = list[Entry]()
+        while sha256 in rest:
+            path.append(rest.pop(sha256))
+            sha256 = path[-1].before
+        yield from reversed(path)

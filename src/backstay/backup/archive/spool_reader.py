@@ -1,0 +1,72 @@
+"""Gives the next backup all records since the last backup, from the archive of this host.
+
+The follower writes a batch every few seconds, so a backup waits until the batches reach the revision of its snapshot. Without a
+follower, or if that takes too long, the backup is made without these records, and the batches stay in the repository.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+
+from backstay import errors
+from backstay.backup.archive.spool import Entry, Spool
+from backstay.backup.host_state import lock_file
+from backstay.repository.archive.batches import Batch
+from backstay.repository.archive.history import Archived
+from backstay.repository.points.writer_state import WriterMemory
+from backstay.repository.repository import Repository
+from backstay.runtime.clock import Clock
+from backstay.runtime.quick_dataclass import dataclass
+
+PATIENCE_SECONDS = 20.0
+_LOOK_SECONDS = 0.5
+
+
+@dataclass(frozen=True, slots=True)
+class SpooledHistory:
+    """The archive in `directory`, which need not exist."""
+
+    directory: Path
+    repository: Repository
+    clock: Clock
+    patience_seconds: float = PATIENCE_SECONDS
+
+    def __call__(self, memory: WriterMemory, revision: int) -> Archived | None:
+        """All records after the last backup, which `memory` describes, up to `revision`; None if a record is missing."""
+        if not self.directory.is_dir():
+            return None
+        spool = Spool(self.directory, self.repository)
+        deadline = self.clock.monotonic() + self.patience_seconds
+        while True:
+            chain = spool.chain(memory.lineage, memory.sequence, memory.revision)
+            end = chain[-1].end if chain else memory.revision
+            if end >= revision:
+                return Archived(_Opened(spool, chain))
+            if self.clock.monotonic() >= deadline or not _is_followed(self.directory):
+                return None
+            self.clock.sleep(_LOOK_SECONDS)
+            spool.refresh()
+
+
+@dataclass(frozen=True, slots=True)
+class _Opened:
+    """Opens the batches of a chain one at a time, whenever it is iterated."""
+
+    spool: Spool
+    chain: Sequence[Entry]
+
+    def __iter__(self) -> Iterator[Batch]:
+        return map(self.spool.open, self.chain)
+
+
+def _is_followed(directory: Path) -> bool:
+    """Whether a follower is running."""
+    try:
+        descriptor = lock_file(directory / "lock")
+    except errors.BackstayError:
+        return True
+    if descriptor is not None:
+        os.close(descriptor)
+    return False

@@ -1,0 +1,39 @@
+"""Requests for single objects of a storage, which the sender makes for batches and for key slots."""
+
+from __future__ import annotations
+
+import contextlib
+
+from backstay import errors
+from backstay.blobs.interface import BlobStore, Content
+from backstay.repository.lineage.commit import put_run
+
+
+def size_in(store: BlobStore, name: str) -> int | None:
+    """The size of an object; None if it does not exist."""
+    try:
+        return store.stat(name).size
+    except errors.BlobNotFound:
+        return None
+
+
+def store_new(store: BlobStore, name: str, content: Content, size: int) -> int:
+    """Store an object unless it exists, and return its size in the storage. Raises `BLOB_NOT_FOUND` if the storage dropped it.
+
+    The size is checked because a storage may consider an upload complete although it timed out.
+    """
+    with contextlib.suppress(errors.BlobExists):
+        put_run(store, name, content, size)
+    return store.stat(name).size
+
+
+def store_again(store: BlobStore, name: str, content: Content, size: int, *, replaces: bool) -> None:
+    """Store an object that is missing, or that `replaces` a damaged one. Raises `OBJECT_DAMAGED`, and the errors of the storage."""
+    if replaces:
+        store.put(name, content, create_only=False)
+    if (store.stat(name).size if replaces else store_new(store, name, content, size)) != size:
+        raise errors.OBJECT_DAMAGED.error(
+            f"the file `{name}` in the storage does not have the {size} bytes that backstay sent",
+            where=store.location,
+            next_step="check the free space and the log of the storage, which may have cut the upload short",
+        )

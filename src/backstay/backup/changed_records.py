@@ -1,0 +1,112 @@
+"""The costly part of a backup: finds the records to keep, and computes the file that every restore must produce.
+
+    computing = Computing()
+    saved = save(..., beside=computing.begin)      a thread builds the file while `save` verifies the snapshot
+    computing.learn(saved.classification)          `save` has read and hashed every record already
+    computing.of(store)                            returns the result, the same for every repository
+
+The result depends on the source alone, so it is computed once for all repositories. If the thread fails, `of` builds the file
+again, and raises an error if that fails too.
+"""
+
+from __future__ import annotations
+
+import threading
+from concurrent.futures import Future, ThreadPoolExecutor
+from pathlib import Path
+from typing import NamedTuple
+
+from backstay.errors import BackstayError
+from backstay.repository.points.source import Classification, Classifier
+from backstay.runtime import native
+from backstay.runtime.closeable import Closing
+from backstay.snapshot import native_walk
+from backstay.snapshot.canonical import CanonicalFile, build_canonical
+from backstay.snapshot.opened import OpenedStore, open_file
+
+
+class Computed(NamedTuple):
+    """The facts that every repository needs about one source."""
+
+    classification: Classification
+    file: CanonicalFile
+
+
+class _LeftError(Exception):
+    """The caller no longer needs the file."""
+
+
+class Computing(Closing):
+    """Computes the result for one source, once. Use it as a context manager, which ends the thread."""
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._computed: Computed | None = None
+        self._classification: Classification | None = None
+        self._thread: ThreadPoolExecutor | None = None
+        self._building: Future[CanonicalFile] | None = None
+        self._is_left = False
+
+    def close(self) -> None:
+        """End the thread if it is still at work; idempotent."""
+        self._is_left = True
+        if self._thread is not None:
+            self._thread.shutdown()
+
+    def begin(self, path: Path) -> None:
+        """Begin to build the file from the snapshot at `path`, which must be complete but need not be proven yet."""
+        if native.absent is None:  # without the Rust extension, this thread would only slow down the others
+            self._thread = ThreadPoolExecutor(1, thread_name_prefix="backstay-building")
+            self._building = self._thread.submit(self._build, path)
+
+    def learn(self, classification: Classification | None) -> None:
+        """Take the classification from a caller that has already read the source."""
+        self._classification = classification
+
+    def of(self, store: OpenedStore) -> Computed:
+        """The result for `store`, which must be the source that `begin` got. Raises `FormatError` for damage."""
+        with self._lock:
+            if self._computed is None:
+                self._computed = compute(store, self._classification, self._built())
+                self._classification = None
+            return self._computed
+
+    def _build(self, path: Path) -> CanonicalFile:
+        with open_file(path) as store:
+            return build_canonical(
+                store.entries(), store.elements(), page_size=store.database.page_size, sink=self._go_on
+            )
+
+    def _go_on(self, _: list[bytes]) -> None:
+        if self._is_left:
+            raise _LeftError
+
+    def _built(self) -> CanonicalFile | None:
+        building, self._building = self._building, None
+        try:
+            return None if building is None else building.result()
+        except (BackstayError, OSError):
+            return None
+
+
+def compute(
+    store: OpenedStore, classification: Classification | None = None, built: CanonicalFile | None = None
+) -> Computed:
+    """Compute the result for `store`. Parts that the caller already has are not computed again.
+
+    If a compaction was running in the source, the records that it has not deleted yet are known only after all records were read.
+    Then the file is built again without them.
+    """
+    page_size = store.database.page_size
+    if classification is None and native.absent is None:
+        classification = native_walk.classified(store)
+    if classification is None:
+        classifier = Classifier(store.compact_revision)
+        built = build_canonical(store.entries(), classifier.watch(store.elements()), page_size=page_size)
+        classification = classifier.result()
+    if classification.normalised:
+        kept = (element for _, element in classification.kept(store))
+        built = build_canonical(store.entries(), kept, page_size=page_size)
+    elif built is None:
+        built = build_canonical(store.entries(), store.elements(), page_size=page_size)
+    return Computed(classification, built)

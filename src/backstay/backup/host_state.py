@@ -1,0 +1,387 @@
+"""The state of a repository on this host: files in the state directory, readable by their owner only.
+
+    STATE/<repository>/root                                     the root keys that this host has seen, one per line
+    STATE/<repository>/signing.key                              the key that signs this host's manifests
+    STATE/<repository>/signing.key.next                         a new key, which replaces signing.key when the repository trusts it
+    STATE/<repository>/epoch-<epoch>                            today's epoch key: trust number, key in hex
+    STATE/<repository>/point-<cluster>-<lineage>-<sequence>     the memory of the last point (repository.points.memory)
+    STATE/<repository>/earlier-<cluster>-<revision>             the time of an older point with a higher revision than the last
+    STATE/<repository>/companions-<cluster>-<random>            the last companions (`StoredCompanions`): digest, base, run, size
+    STATE/<repository>/seen-<lineage>-<sequence>                SHA-256 of the newest known manifest of a lineage
+    STATE/<repository>/trust-<number>                           SHA-256 of the newest trust document that a backup used
+    STATE/maintainer/<repository>/signing.key                   the key of a maintainer, if this host has one
+    STATE/<repository>/merge-<row>                              a merged run that this host has proven (see `point_states`)
+
+No file is changed in place: a new one is written completely, then older ones are removed; the newest counts. Without the directory,
+a host cannot sign backups. Without the file of the last point, its next backup is a full one.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import fcntl
+import os
+import re
+from collections.abc import Collection, Iterator
+from datetime import UTC, datetime
+from pathlib import Path
+
+from backstay import errors
+from backstay.crypto.object_encryption import EpochId, EpochKey, ObjectClass
+from backstay.crypto.signatures import SigningKey, read_signing_key
+from backstay.durable import Disk, LocalDisk, durable_file, write_durable
+from backstay.repository import object_names
+from backstay.repository.lineage.commit import require_seen
+from backstay.repository.lineage.manifest import Manifest, RunReference
+from backstay.repository.points.companions import StoredCompanions
+from backstay.repository.points.writer_state import (
+    RememberedPoint,
+    WriterMemory,
+    decode_memory,
+    decode_revision,
+    encode_memory,
+)
+from backstay.repository.repository import Entropy, Repository, new_epoch
+
+_SEEN = re.compile(rf"seen-({object_names.LINEAGE})-([0-9]{{16}})")
+_TRUST = re.compile(r"trust-([0-9]{16})")
+_EPOCH = re.compile(r"epoch-([0-9]{8})-([0-9a-f]{16})")
+_MERGE = re.compile(rf"merge-({object_names.SHA256})")
+_DIRECTORY_MODE = 0o700
+
+
+def furthest_point(state: Path, cluster: str) -> RememberedPoint | None:
+    """The point of `cluster` with the highest revision that the state directory records, or None."""
+    found: list[RememberedPoint] = []
+    with contextlib.suppress(OSError, errors.BackstayError):
+        for directory in [path for path in state.iterdir() if re.fullmatch(object_names.REPOSITORY, path.name)]:
+            found += WriterState(state, directory.name, LocalDisk()).remembered(cluster)
+    return max(found, default=None)
+
+
+class WriterState:
+    """The state directory of one repository. `key` is used if the directory has no signing key."""
+
+    def __init__(self, directory: Path, repository: str, disk: Disk, key: SigningKey | None = None) -> None:
+        self._directory = directory / repository
+        self._disk = disk
+        self._key = key
+
+    @property
+    def directory(self) -> Path:
+        """Where the files are."""
+        return self._directory
+
+    def found(self, key: SigningKey, roots: tuple[str, ...]) -> None:
+        """Store the signing key and the root keys of a repository. Raises `TARGET_EXISTS`, and the errors of writing."""
+        self._make()
+        write_durable(self._disk, self._directory / "signing.key", f"{key.as_text()}\n".encode())
+        self.pin(roots)
+
+    def prepare(self, key: SigningKey) -> None:
+        """Store the successor of this host's key. `settle` replaces the key when the repository trusts the successor."""
+        self._make()
+        self._remove(self._next)
+        write_durable(self._disk, self._next, f"{key.as_text()}\n".encode())
+
+    def settle(self, repository: Repository) -> None:
+        """Replace this host's key by its successor if the repository trusts the successor. Finishes an interrupted change too."""
+        data = self._read(self._next)
+        if data is None:
+            return
+        key = read_signing_key(data.decode("utf-8", "replace"), str(self._next))
+        if repository.trust.writer(key.public) is None:
+            return
+        try:
+            with contextlib.suppress(FileNotFoundError):  # a running archive has just done the same
+                os.replace(self._next, self._directory / "signing.key")
+            self._disk.sync_directory(self._directory)
+        except OSError as problem:
+            raise self._unusable(self._next, problem) from problem
+
+    @property
+    def _next(self) -> Path:
+        return self._directory / "signing.key.next"
+
+    def pin(self, roots: tuple[str, ...]) -> None:
+        """Store the root keys of a repository at its first use."""
+        self._make()
+        self._note(self._directory / "root", "".join(f"{root}\n" for root in roots))
+
+    def roots(self) -> tuple[str, ...]:
+        """The stored root keys; empty if there are none."""
+        data = self._read(self._directory / "root")
+        return tuple(data.decode().split()) if data is not None else ()
+
+    @property
+    def maintainer(self) -> WriterState:
+        """The directory of a maintainer's key. It is separate, so that an agent on the same host can be denied access."""
+        return WriterState(self._directory.parent / "maintainer", self._directory.name, self._disk)
+
+    def has_signing_key(self) -> bool:
+        """Whether this host may sign backups."""
+        return self._key is not None or (self._directory / "signing.key").exists()
+
+    def maintaining_key(self) -> SigningKey:
+        """The key that signs maintenance: the maintainer's key if it exists, else this host's key. Raises `SIGNING_KEY_INVALID`."""
+        own = self.maintainer
+        return own.signing_key() if own.has_signing_key() else self.signing_key()
+
+    def signing_key(self) -> SigningKey:
+        """The key of this host. Raises `SIGNING_KEY_INVALID`."""
+        path = self._directory / "signing.key"
+        data = self._read(path)
+        if data is None and self._key is not None:
+            return self._key
+        if data is None:
+            raise errors.SIGNING_KEY_INVALID.error(
+                "this host has no key to sign backups with",
+                where=str(path),
+                why="the file does not exist",
+                next_step="if this host made backups before, specify its state directory with --state-dir; if not, create a key: "
+                "`backstay admit REPO --root-key KIT`, with the recovery kit as KIT",
+            )
+        return read_signing_key(data.decode("utf-8", "replace"), str(path))
+
+    def epoch(self, repository: Repository, now: datetime, entropy: Entropy) -> EpochKey | None:
+        """The key of today, which is stored until the day ends. A change of the repository's trust starts a new key."""
+        if not repository.is_sealed:
+            return None
+        today, number = int(f"{now.astimezone(UTC):%Y%m%d}"), repository.trust.number
+        found: EpochKey | None = None
+        for path, trust, key in self._epochs():
+            if key is not None and key.id.day == today and trust == number and found is None:
+                found = key
+            else:  # remove the outdated key, so that the host can no longer decrypt its earlier backups
+                self._remove(path)
+        if found is None:
+            found = new_epoch(now, entropy)
+            content = f"{number} {found.secret.hex()}\n".encode()
+            self._make()
+            write_durable(self._disk, self._directory / f"epoch-{found.id}", content)
+        return found
+
+    def end_epoch(self) -> None:
+        """Remove the key of today, so that the next backup or batch gets a new one."""
+        for path in self._files(_EPOCH):
+            self._remove(path)
+
+    def lend_epochs(self, repository: Repository) -> None:
+        """Let `repository` decrypt the descriptions of the backups that this host has made today."""
+        for _, _, key in self._epochs():
+            if key is not None:
+                repository.add_key(key)
+
+    def _epochs(self) -> Iterator[tuple[Path, int, EpochKey | None]]:
+        """Each file with a key: its path, the number of the trust document, and the key; None if the file is damaged."""
+        for path in self._files(_EPOCH):
+            match = _EPOCH.fullmatch(path.name)
+            assert match is not None
+            try:
+                trust, secret = (self._read(path) or b"").decode().split()
+                yield path, int(trust), EpochKey(EpochId(int(match[1]), bytes.fromhex(match[2])), bytes.fromhex(secret))
+            except ValueError:
+                yield path, 0, None
+
+    def memory(self, cluster: str) -> WriterMemory | None:
+        """The memory of the last point of a cluster, or None. Raises `STATE_UNUSABLE`."""
+        paths = self._points(cluster)
+        if not paths:
+            return None
+        try:
+            with paths[-1].open("rb") as file:
+                return decode_memory(file, str(paths[-1]))
+        except FileNotFoundError:
+            return None
+        except OSError as problem:
+            raise self._unusable(paths[-1], problem) from problem
+
+    def remembered(self, cluster: str) -> Iterator[RememberedPoint]:
+        """The last point and older ones with a higher revision, without their records. Unreadable files are skipped."""
+        for path in self._points(cluster):
+            with contextlib.suppress(OSError, errors.BackstayError), path.open("rb") as file:
+                made = datetime.fromtimestamp(os.fstat(file.fileno()).st_mtime, UTC)
+                yield RememberedPoint(decode_revision(file, str(path)), made)
+        for path in self._files(re.compile(rf"earlier-{re.escape(cluster)}-[0-9]{{1,19}}")):
+            with contextlib.suppress(ValueError):
+                made = datetime.fromisoformat((self._read(path) or b"").decode().strip()).astimezone(UTC)
+                yield RememberedPoint(int(path.name.rpartition("-")[2]), made)
+
+    def remember(self, memory: WriterMemory) -> None:
+        """Store the memory of a committed point, and remove the memory of older points.
+
+        If a cluster started again on an emptied disk, its revisions are lower than before. Then a file `earlier-...` keeps the
+        highest older revision, so that `doctor` can report the loss.
+        """
+        self._make()
+        before = self._points(memory.cluster)
+        path = self._directory / f"point-{memory.cluster}-{memory.lineage}-{memory.sequence:016d}"
+        if path in before:
+            return
+        with durable_file(self._disk, path) as file:
+            for piece in encode_memory(memory):
+                file.write([piece])
+        furthest = max(self.remembered(memory.cluster), default=None)
+        if furthest is not None and furthest.revision > memory.revision:
+            note = self._directory / f"earlier-{memory.cluster}-{furthest.revision}"
+            self._note(note, f"{furthest.time.isoformat()}\n")
+        for old in before:
+            self._remove(old)
+
+    def companions(self, cluster: str) -> StoredCompanions | None:
+        """The companions that this host stored last. If this is None, the next backup stores them again."""
+        for path in self._files(re.compile(rf"companions-{re.escape(cluster)}-[0-9a-f]{{16}}")):
+            words = (self._read(path) or b"").decode("ascii", "replace").split()
+            if len(words) == 4 and words[3].isdigit():
+                return StoredCompanions(
+                    words[0], words[1], RunReference(ObjectClass.COMPANIONS, words[2], int(words[3]))
+                )
+        return None
+
+    def remember_companions(self, cluster: str, stored: StoredCompanions, entropy: Entropy) -> None:
+        """Remember the stored companions, and remove the older record."""
+        if self.companions(cluster) == stored:
+            return
+        self._make()
+        before = self._files(re.compile(rf"companions-{re.escape(cluster)}-[0-9a-f]{{16}}"))
+        content = f"{stored.digest} {stored.base} {stored.run.name} {stored.run.size}\n".encode()
+        write_durable(self._disk, self._directory / f"companions-{cluster}-{entropy(8).hex()}", content)
+        for old in before:
+            self._remove(old)
+
+    def proven_merges(self) -> frozenset[str]:
+        """The merged runs that this host has made or proven, as ids of their rows (`MergedRow.id` in `point_states`)."""
+        return frozenset(path.name.removeprefix("merge-") for path in self._files(_MERGE))
+
+    def remember_merges(self, rows: Collection[str]) -> None:
+        """Remember proven merged runs. They are not read again, and a sweep without an identity can rely on them."""
+        new = set(rows) - self.proven_merges()
+        if new:
+            self._make()
+        for row in sorted(new):
+            self._note(self._directory / f"merge-{row}", "")
+
+    def require_seen(self, repository: Repository) -> None:
+        """Raise `REPOSITORY_ROLLED_BACK` unless the root key, the trust and each newest manifest known to this host still exist."""
+        roots = self.roots()
+        if roots and not set(roots) & set(repository.description.root):
+            raise errors.REPOSITORY_ROLLED_BACK.error(
+                "this location now contains another repository than before",
+                where=repository.store.location,
+                why="the root key of the repository has changed",
+            )
+        self._require_trust(repository)
+        for path in self._files(_SEEN):
+            found = _SEEN.fullmatch(path.name)
+            data = self._read(path)
+            if found is not None and data is not None:
+                require_seen(repository, found[1], int(found[2]), data.decode("ascii", "replace").strip())
+
+    def _require_trust(self, repository: Repository) -> None:
+        """Raise if the newest trust document was removed.
+
+        An older one may still list a writer that has been revoked since, or a recipient that has been removed.
+        """
+        trust = repository.trust
+        for path in self._files(_TRUST):
+            number, seen = int(path.name[-16:]), (self._read(path) or b"").decode("ascii", "replace").strip()
+            if number > trust.number or (number == trust.number and seen != trust.sha256):
+                raise errors.REPOSITORY_ROLLED_BACK.error(
+                    f"`{object_names.trust(number)}`, the list of trusted hosts, was deleted or replaced since this host "
+                    "last read it",
+                    where=repository.store.location,
+                )
+
+    def see_trust(self, repository: Repository) -> None:
+        """Remember the trust document that a backup uses. Raises `REPOSITORY_ROLLED_BACK` if it is older than the last one."""
+        self._require_trust(repository)
+        self._make()
+        path = self._directory / f"trust-{repository.trust.number:016d}"
+        self._note(path, f"{repository.trust.sha256}\n")
+        for old in self._files(_TRUST):
+            if old.name < path.name:
+                self._remove(old)
+
+    def see(self, manifest: Manifest) -> None:
+        """Remember the newest manifest of a lineage."""
+        self._make()
+        path = self._directory / f"seen-{manifest.lineage}-{manifest.sequence:016d}"
+        self._note(path, f"{manifest.sha256}\n")
+        for old in self._files(_SEEN):
+            if old.name.startswith(f"seen-{manifest.lineage}-") and old.name < path.name:
+                self._remove(old)
+
+    def _note(self, path: Path, text: str) -> None:
+        """Write a small file unless it exists. An agent and a maintainer on one host may write it at the same time."""
+        if path.exists():
+            return
+        with contextlib.suppress(errors.TargetExists):
+            write_durable(self._disk, path, text.encode())
+
+    def _points(self, cluster: str) -> list[Path]:
+        pattern = re.compile(rf"point-{re.escape(cluster)}-{object_names.LINEAGE}-[0-9]{{16}}")
+        found = []
+        for path in self._files(pattern):
+            with contextlib.suppress(FileNotFoundError):  # another agent of this host has just removed it
+                # Sorted by age, not by name, because the newest may belong to another lineage.
+                found.append((path.stat().st_mtime_ns, path.name, path))
+        return [path for _, _, path in sorted(found)]
+
+    def _files(self, pattern: re.Pattern[str]) -> list[Path]:
+        try:
+            return sorted(path for path in self._directory.iterdir() if pattern.fullmatch(path.name))
+        except FileNotFoundError:
+            return []
+        except OSError as problem:
+            raise self._unusable(self._directory, problem) from problem
+
+    def _read(self, path: Path) -> bytes | None:
+        try:
+            return path.read_bytes()
+        except FileNotFoundError:
+            return None
+        except OSError as problem:
+            raise self._unusable(path, problem) from problem
+
+    def _remove(self, path: Path) -> None:
+        try:
+            path.unlink(missing_ok=True)
+            self._disk.sync_directory(path.parent)
+        except OSError as problem:
+            raise self._unusable(path, problem) from problem
+
+    def _make(self) -> None:
+        try:
+            self._directory.parent.mkdir(parents=True, exist_ok=True, mode=_DIRECTORY_MODE)
+            self._directory.mkdir(exist_ok=True, mode=_DIRECTORY_MODE)
+            os.chmod(self._directory, _DIRECTORY_MODE)
+        except OSError as problem:
+            raise self._unusable(self._directory, problem) from problem
+
+    def _unusable(self, path: Path, problem: OSError) -> errors.BackstayError:
+        return errors.STATE_UNUSABLE.error(
+            "the state directory of backstay on this host cannot be read or written",
+            where=str(path),
+            why=problem.strerror or str(problem),
+        )
+
+
+def lock_file(path: Path, *, waits: bool = False) -> int | None:
+    """Lock `path` until the returned descriptor is closed. Returns None if the file cannot be locked, so that backups continue.
+
+    Raises `RUN_AT_WORK` if another process has the lock, unless the caller `waits` for it.
+    """
+    try:
+        descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+    except OSError:
+        return None
+    try:
+        fcntl.flock(descriptor, fcntl.LOCK_EX | (0 if waits else fcntl.LOCK_NB))
+    except BlockingIOError:
+        os.close(descriptor)
+        raise errors.RUN_AT_WORK.error(
+            "another backstay process is already working on this cluster", where=str(path.parent)
+        ) from None
+    except OSError:
+        pass  # a file system without locks: then nobody can hold one
+    return descriptor

@@ -1,0 +1,303 @@
+"""Imports backup files: makes a point of each, with its original time, the oldest first.
+
+    plan      find the files and their times, and leave out those that were imported before
+    run       open, verify and commit one file after the other; a bad file is reported and skipped
+
+If a file continues the history of the previous file, only new records are stored; otherwise a new lineage begins. Imported
+points never come between existing ones: older files get a separate lineage. An import can be repeated: it skips a file if
+the cluster has a point with the same time, even a marked one. If a sweep has deleted the point, the file is imported again.
+An import does not change the state of this host. If two imports run at once, one ends with an error (`others`).
+"""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime, timedelta, tzinfo
+from enum import Enum
+from functools import partial
+from pathlib import Path
+
+from backstay import errors
+from backstay.backup.changed_records import compute
+from backstay.backup.create import examine
+from backstay.backup.import_files.scan import Candidate, FileRole, find_candidates
+from backstay.backup.import_files.timestamps import DateOrder, TimeSource, UnclearDate, dated_path
+from backstay.crypto.signatures import SigningKey
+from backstay.repository import object_names
+from backstay.repository.lineage.catalogue import Catalogue, is_authorized, read_catalogue, read_manifest
+from backstay.repository.lineage.manifest import BACKUP, FileFacts, HashFacts, Manifest
+from backstay.repository.points.draft import BackupDraft, CommittedPoint, Writer
+from backstay.repository.points.writer import back_up
+from backstay.repository.points.writer_state import WriterMemory
+from backstay.repository.repository import Entropy, Repository, new_epoch
+from backstay.runtime.clock import Clock
+from backstay.snapshot.opened import Unpacking, open_store
+from backstay.telemetry import Progress
+
+_FUTURE = timedelta(minutes=5)
+_MARKED = "retention has marked it for deletion; `backstay retention undelete` brings it back"
+
+
+class Fate(Enum):
+    """The result for one file."""
+
+    NEW = "to import"
+    IMPORTED = "imported"
+    PRESENT = "there already"
+    REFUSED = "refused"
+
+
+@dataclass(frozen=True, slots=True)
+class ImportFile:
+    """One file, with its time, its compression or encryption, and its fate. `why` has the reason."""
+
+    path: Path
+    size: int
+    time: datetime
+    time_source: TimeSource
+    packing: str
+    fate: Fate
+    why: str = ""
+    point: Manifest | None = None
+    revision: int = 0
+    new_bytes: int = 0
+    base_reason: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class ImportReport:
+    """All files, oldest first; `beside` are the other files in the folders."""
+
+    files: tuple[ImportFile, ...]
+    beside: tuple[Candidate, ...] = ()
+
+    def count(self, fate: Fate) -> int:
+        """How many files have this fate."""
+        return sum(file.fate is fate for file in self.files)
+
+
+@dataclass(frozen=True, slots=True)
+class ImportOptions:
+    """The options of an import. `zone` is for names without a time zone, `order` for dates such as 03-04-2024."""
+
+    cluster: str
+    sources: tuple[Path, ...]
+    zone: tzinfo = UTC
+    order: DateOrder | None = None
+
+
+def make_plan(repository: Repository, options: ImportOptions, *, now: datetime) -> ImportReport:
+    """Plan an import. Raises `SOURCE_NOT_FOUND`, an error for a damaged catalogue, and the store's own errors."""
+    return _planned(read_catalogue(repository).require_sound(), options, now)
+
+
+def _planned(catalogue: Catalogue, options: ImportOptions, now: datetime) -> ImportReport:
+    there = {manifest.time: _MARKED for manifest in catalogue.expired if manifest.cluster == options.cluster}
+    there |= {point.time: "" for point in catalogue.points if point.cluster == options.cluster}
+    found = find_candidates(options.sources)
+    looked_at = (
+        _looked_at(candidate, options.zone, options.order, now)
+        for candidate in found
+        if candidate.kind is not FileRole.BESIDE
+    )
+    files: list[ImportFile] = []
+    taken: set[datetime] = set()
+    for file in sorted(looked_at, key=lambda import_file: (import_file.time, import_file.path)):
+        if file.fate is not Fate.NEW:
+            files.append(file)
+            continue
+        time = file.time
+        while time in taken:  # two files have the same time
+            time += timedelta(seconds=1)
+        taken.add(time)
+        fate = Fate.PRESENT if time in there else Fate.NEW
+        files.append(replace(file, time=time, fate=fate, why=there.get(time, "")))
+    return ImportReport(tuple(files), tuple(candidate for candidate in found if candidate.kind is FileRole.BESIDE))
+
+
+def _looked_at(candidate: Candidate, zone: tzinfo, order: DateOrder | None, now: datetime) -> ImportFile:
+    changed = datetime.fromtimestamp(candidate.changed, UTC).replace(microsecond=0)
+    fate = Fate.NEW if candidate.kind is FileRole.BACKUP else Fate.REFUSED
+    file = ImportFile(candidate.path, candidate.size, changed, TimeSource.FILE, candidate.packed, fate, candidate.why)
+    try:
+        time, how = dated_path(candidate.path.absolute(), changed, zone, order=order)
+    except UnclearDate as problem:
+        if file.fate is not Fate.NEW:
+            return file
+        return replace(file, fate=Fate.REFUSED, why=f"{problem}: specify --date-order")
+    if time > now + _FUTURE and file.fate is Fate.NEW:
+        return replace(file, time=time, time_source=how, fate=Fate.REFUSED, why="its time is in the future")
+    return replace(file, time=time, time_source=how)
+
+
+def run(
+    repository: Repository,
+    options: ImportOptions,
+    key: SigningKey,
+    *,
+    unpacking: Unpacking,
+    clock: Clock,
+    entropy: Entropy,
+    progress: Progress,
+) -> ImportReport:
+    """Import the files.
+
+    Bad files are in the report. Raises the errors of `make_plan` and of committing, `SIGNING_KEY_INVALID`, and `IMPORT_OVERTAKEN`
+    if another import makes the same points at the same time.
+    """
+    now = clock.now()
+    writer = repository.trust.writer(key.public)
+    if writer is None or writer.revoked is not None:
+        raise errors.SIGNING_KEY_INVALID.error(
+            "the repository does not trust the signing key of this host",
+            where=repository.store.location,
+            why=f"its public key is {key.public}",
+        )
+    others = OtherImports(repository, options.cluster)
+    catalogue = read_catalogue(repository).require_sound()
+    planned = _planned(catalogue, options, now)
+    epoch = new_epoch(now, entropy) if repository.is_sealed and planned.count(Fate.NEW) else None
+    memory: WriterMemory | None = None
+    files: list[ImportFile] = []
+    for file in planned.files:
+        if file.fate is not Fate.NEW:
+            files.append(file)
+            continue
+        lineage = "" if memory is not None else _lineage(repository, catalogue, options.cluster, file.time)
+        own = Writer(key, epoch, file.time, entropy, unpacking.directory, progress)
+        try:
+            committed = _import(
+                repository, file, ImportDestination(options.cluster, lineage, others), memory, own, unpacking
+            )
+        except _BAD_FILE as problem:
+            files.append(replace(file, fate=Fate.REFUSED, why=str(problem)))
+            continue
+        memory = committed.memory
+        files.append(
+            replace(
+                file,
+                fate=Fate.IMPORTED,
+                point=committed.manifest,
+                revision=committed.facts.revision,
+                new_bytes=committed.new_bytes,
+                base_reason=committed.base_reason,
+            )
+        )
+    return ImportReport(tuple(files), planned.beside)
+
+
+@dataclass(frozen=True, slots=True)
+class ImportDestination:
+    """The cluster and the first lineage of the new points. `others` detects other imports."""
+
+    cluster: str
+    lineage: str
+    others: OtherImports
+
+
+_BAD_FILE = (
+    errors.BackupUnpackable,
+    errors.DecryptionFailed,
+    errors.GpgMissing,
+    errors.SourceUnsound,
+    errors.SourceUnknown,
+    errors.SourceUnreadable,
+    errors.SourceNotFound,
+    errors.DirectoryInUse,
+    errors.FormatInvalid,
+)
+
+
+def _import(
+    repository: Repository,
+    file: ImportFile,
+    destination: ImportDestination,
+    memory: WriterMemory | None,
+    writer: Writer,
+    unpacking: Unpacking,
+) -> CommittedPoint:
+    progress = writer.progress
+    with open_store(file.path, unpacking=unpacking) as store:
+        inspection, _ = examine(store, progress, classifies=True)
+        proven = inspection.hash_kv
+        if proven is None:
+            raise errors.SOURCE_UNSOUND.error(
+                "cannot compute the HashKV of the snapshot, so the file was not imported",
+                where=str(file.path),
+                next_step="run `backstay snapshot verify FILE` to see the damage, and import another snapshot",
+            )
+        progress.begin("computing the file", None)
+        classification, built = compute(store, inspection.classification)
+        draft = BackupDraft(
+            destination.cluster,
+            FileFacts(built.pages_sha256, built.size, built.page_size, built.hash),
+            HashFacts(proven.hash, proven.revision, proven.compact_revision),
+            {"kind": "import", "name": file.path.name, "time": file.time_source.value},
+            lineage=destination.lineage,
+            confirm=partial(destination.others.refuse, writer.now),
+        )
+        return back_up(repository, store, classification, draft, memory, writer)
+
+
+def _lineage(repository: Repository, catalogue: Catalogue, cluster: str, time: datetime) -> str:
+    """The newest lineage of the cluster that ends before `time`; a new one if there is none."""
+    ends = [
+        lineage.head
+        for lineage in catalogue.lineages
+        if lineage.head is not None and lineage.head.cluster == cluster and lineage.head.time < time
+    ]
+    return max(ends, key=lambda head: head.time).lineage if ends else new_lineage(repository, catalogue, cluster, time)
+
+
+# --- concurrent imports ---
+#
+# Detects another import that stores the same backups at the same time.
+#
+# Both imports may have found that the backups are missing. So each import checks again right before it commits, and once more if
+# another writer was faster. If both begin a new lineage, both choose the same id, so only one of them can create the first
+# manifest.
+
+
+_LINEAGE_DIGITS = 16
+
+
+class OtherImports:
+    """Watches for manifests that appear from now on. Create it before the catalogue is read."""
+
+    def __init__(self, repository: Repository, cluster: str) -> None:
+        self._repository, self._cluster = repository, cluster
+        self._known = self._listed()
+        self._times: set[datetime] = set()
+
+    def refuse(self, time: datetime) -> None:
+        """Raise `IMPORT_OVERTAKEN` if somebody has stored a backup of the cluster with this time."""
+        appeared = self._listed() - self._known
+        self._known |= appeared
+        for lineage, sequence in appeared:
+            with contextlib.suppress(errors.BackstayError):  # an unreadable manifest is not a backup
+                manifest = read_manifest(self._repository, lineage, sequence, None)
+                if manifest.kind == BACKUP and manifest.cluster == self._cluster:
+                    self._times |= {manifest.time} if is_authorized(self._repository, manifest) else set()
+        if time in self._times:
+            raise errors.IMPORT_OVERTAKEN.error(
+                f"another import, which runs at the same time, has already stored the backup of {time:%Y-%m-%d %H:%M:%S}",
+                where=self._repository.store.location,
+            )
+
+    def _listed(self) -> set[tuple[str, int]]:
+        positions = (
+            object_names.parse_manifest_name(manifest.name)
+            for manifest in self._repository.store.list(object_names.MANIFESTS)
+        )
+        return {position for position in positions if position is not None}
+
+
+def new_lineage(repository: Repository, catalogue: Catalogue, cluster: str, time: datetime) -> str:
+    """The id of a new lineage. Imports that read the same catalogue and begin with the same time get the same id."""
+    taken = {lineage.id for lineage in catalogue.lineages}
+    text = f"{repository.id} {cluster} {time.isoformat()}"
+    while (found := hashlib.sha256(text.encode()).hexdigest()[:_LINEAGE_DIGITS]) in taken:
+        text = found
+    return found

@@ -1,0 +1,187 @@
+"""Creates a repository: tests the storage, generates keys, and returns the secrets that the owner must keep on paper.
+
+Called by `backstay init`. At least two recipients can decrypt the backups; one of them is kept offline. The root key is
+kept offline too. It only signs the list of trusted writers and recipients.
+"""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+
+from backstay import errors
+from backstay.blobs.capability_probe import probe
+from backstay.blobs.interface import Answer, BlobStore
+from backstay.crypto.key_services import KeyServices
+from backstay.crypto.key_services.addresses import recipient_type
+from backstay.crypto.key_slots import AGE, SALT_SIZE, AgeIdentity, PassphraseRule, SlotContext, identity_of
+from backstay.crypto.object_encryption import EpochId
+from backstay.crypto.signatures import SEED_SIZE, SigningKey
+from backstay.errors.findings import Finding
+from backstay.repository.description import Encryption
+from backstay.repository.repository import Entropy, Founding, Repository, create, refuse_occupied
+from backstay.repository.retention.reserved_space import keep_room
+from backstay.repository.trust.documents import TrustedRecipient, TrustedWriter, require_label
+from backstay.runtime.clock import Clock
+
+RECOVERY_LABEL = "recovery"
+
+
+@dataclass(frozen=True, slots=True)
+class InitOptions:
+    """The owner's choices. Recipients are (label, text); the text is `age1...` or a key of a service (`crypto.key_services`).
+
+    Offline recipients must be age keys, because a service is never offline. If there is a `passphrase`, it becomes a recipient too.
+    """
+
+    writer_label: str
+    recipients: tuple[tuple[str, str], ...] = ()
+    offline_recipients: tuple[tuple[str, str], ...] = ()
+    passphrase: str = field(default="", repr=False)
+    plaintext: bool = False
+    single_writer: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Founded:
+    """A new repository and its new secrets. `recovery` is the recovery identity if one was generated."""
+
+    repository: Repository
+    writer: SigningKey
+    root: SigningKey
+    recovery: AgeIdentity | None
+    findings: tuple[Finding, ...]
+
+
+def new_recipient(label: str, public: str, *, offline: bool = False) -> TrustedRecipient:
+    """Parse a recipient, without asking its key service. Raises `RECIPIENT_INVALID`, and `USAGE` for an invalid label."""
+    require_label(label)
+    public = public.strip()
+    kind = recipient_type(public)
+    if offline and kind != AGE:
+        raise errors.RECIPIENT_INVALID.error(
+            f"`{public[:100]}` cannot be an offline recipient",
+            why="the key needs a key service, and an offline recipient must decrypt backups without any service",
+            next_step="specify an `age1...` public key as the offline recipient",
+        )
+    KeyServices({}).recipient(kind, public)
+    return TrustedRecipient(public, label, offline, None, kind)
+
+
+def require_answer(recipient: TrustedRecipient, services: KeyServices, entropy: Entropy) -> None:
+    """Let the key service of `recipient` wrap random bytes, so that a mistake shows before any backup depends on it.
+
+    Raises `KEY_SERVICE_FAILED`, `KEY_SERVICE_DENIED`.
+    """
+    if recipient.is_service:
+        services.recipient(recipient.type, recipient.public).wrap(
+            entropy(32), SlotContext("0" * 32, EpochId(0, bytes(8)))
+        )
+
+
+def planned_recipients(options: InitOptions, entropy: Entropy) -> tuple[list[TrustedRecipient], AgeIdentity | None]:
+    """The recipients of a new repository, and the recovery identity if one must be made.
+
+    Raises `RECIPIENT_INVALID`, and `USAGE` for an invalid label, including the label of this host.
+    """
+    require_label(options.writer_label)
+    if options.plaintext:
+        return [], None
+    recipients = [new_recipient(label, public) for label, public in options.recipients]
+    if options.passphrase:
+        rule = PassphraseRule(entropy(SALT_SIZE))
+        recipients.append(TrustedRecipient(rule.identity(options.passphrase).public, "passphrase", passphrase=rule))
+    recovery = None
+    if options.offline_recipients:
+        recipients += [new_recipient(label, public, offline=True) for label, public in options.offline_recipients]
+    else:
+        recovery = identity_of(entropy(32))
+        recipients.append(TrustedRecipient(recovery.public, RECOVERY_LABEL, offline=True))
+    if len({recipient.public for recipient in recipients}) < 2:
+        raise errors.RECIPIENTS_TOO_FEW.error(
+            "the repository needs a second key: only the offline recovery key could decrypt the backups",
+            next_step="create a key for daily use with --new-identity FILE, or specify an existing public key "
+            "with --recipient, or add --passphrase",
+        )
+    return recipients, recovery
+
+
+def require_usable(
+    store: BlobStore, options: InitOptions, clock: Clock, random_source: random.Random
+) -> tuple[Finding, ...]:
+    """Test whether a repository can be created in `store`, and return what else the test found.
+
+    Raises `REPOSITORY_UNSAFE`, `REPOSITORY_EXISTS`, and the errors of the storage.
+    """
+    probed = probe(store, clock, random_source)
+    if probed.features.reads_ranges is Answer.NO:
+        raise errors.REPOSITORY_UNSAFE.error(
+            "the storage returned wrong data when backstay read back a test object",
+            where=store.location,
+            why=str(probed.findings[-1]) if probed.findings else "",
+            next_step="use another storage for the repository; --single-writer does not solve this problem",
+        )
+    if probed.features.create_refuses_existing is not Answer.YES and not options.single_writer:
+        raise errors.REPOSITORY_UNSAFE.error(
+            "the storage does not prevent a program from overwriting existing objects", where=store.location
+        )
+    refuse_occupied(store)
+    return probed.findings
+
+
+def found(
+    store: BlobStore,
+    options: InitOptions,
+    *,
+    clock: Clock,
+    entropy: Entropy,
+    random_source: random.Random,
+    services: KeyServices | None = None,
+    keep: Callable[[Founded], None] = lambda _: None,
+) -> Founded:
+    """Create the repository. `keep` must store its keys durably; if that fails, the repository is not created.
+
+    Raises `RECIPIENTS_TOO_FEW`, `RECIPIENT_INVALID`, `REPOSITORY_UNSAFE`, `REPOSITORY_EXISTS`, and the errors of the storage and
+    of key services.
+    """
+    recipients, recovery = planned_recipients(options, entropy)
+    for recipient in recipients:
+        require_answer(recipient, services or KeyServices({}), entropy)
+    findings = require_usable(store, options, clock, random_source)
+    writer, root = SigningKey(entropy(SEED_SIZE)), SigningKey(entropy(SEED_SIZE))
+
+    def founded(repository: Repository) -> Founded:
+        return Founded(repository, writer, root, recovery, findings)
+
+    repository = create(
+        store,
+        Founding(
+            Encryption.PLAINTEXT if options.plaintext else Encryption.SEALED,
+            tuple(recipients),
+            (TrustedWriter(writer.public, options.writer_label),),
+            root,
+            options.single_writer,
+        ),
+        now=clock.now(),
+        entropy=entropy,
+        keep=lambda repository: keep(founded(repository)),
+    )
+    keep_room(store)
+    return founded(repository)
+
+
+def recovery_kit(founded: Founded, location: str, lines: Sequence[str] = ()) -> str:
+    """The text that is printed once, to be kept on paper: the key that opens backups, and the key that controls trust."""
+    repository = founded.repository
+    text = [
+        f"# Recovery kit of the backstay repository {repository.id}",
+        f"# at {location}, made {repository.description.created:%Y-%m-%d %H:%M} UTC",
+        "# Keep it on paper, away from the cluster. Anyone with it can read every backup.",
+        *lines,
+    ]
+    if founded.recovery is not None:
+        text += ["# Recovery identity: opens all backups (--identity THIS-FILE, or age -d -i THIS-FILE)"]
+        text += [founded.recovery.secret]
+    text += ["# Root key: admits and revokes writers and recipients", founded.root.as_text()]
+    return "\n".join(text) + "\n"

@@ -1,0 +1,227 @@
+"""Tests the features of a real blob store, because servers of the same kind differ.
+
+For example, three of five tested servers with the S3 API overwrote an existing object although the request forbade that. `init`,
+`doctor` and `snapshot rotate` call `probe`. It writes one small object under a new name and deletes it again.
+"""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Callable
+from contextlib import closing
+from dataclasses import dataclass, replace
+from datetime import timedelta
+
+from backstay import errors
+from backstay.blobs.interface import Answer, BlobStore, Features
+from backstay.errors.findings import Finding, Severity, declare
+from backstay.runtime.clock import Clock
+
+STORE_OVERWRITES = declare(
+    "store-overwrites",
+    Severity.ERROR,
+    "The storage may overwrite an existing object when backstay asks it only to create a new one.",
+    "let only one host write backups to this storage, or use a storage that supports `If-None-Match: *`",
+)
+STORE_READS_WRONG = declare(
+    "store-reads-wrong",
+    Severity.ERROR,
+    "The storage returned different bytes from those that backstay had written.",
+    "do not keep backups in this storage",
+)
+STORE_LISTS_LATE = declare(
+    "store-lists-late",
+    Severity.WARNING,
+    "The storage lists changes late: a new object is not listed yet, or a deleted object is still listed.",
+    "after each backup or deletion, wait some minutes before you rely on a list of the backups in this storage",
+)
+STORE_KEEPS_OBJECTS = declare(
+    "store-keeps-objects",
+    Severity.NOTE,
+    "These credentials cannot delete objects. So the test object stays, and old backups must be deleted with other credentials.",
+    "to protect the backups from a thief of these credentials, change nothing; "
+    "otherwise, give the credentials the permission to delete objects",
+)
+STORE_CLOCK_DIFFERS = declare(
+    "store-clock-differs",
+    Severity.WARNING,
+    "The clock of the storage and the clock of this host are more than a minute apart.",
+    "synchronize both clocks with NTP: S3 refuses all requests if the clocks differ by 15 minutes",
+)
+
+STORE_LOCK_FORGOTTEN = declare(
+    "store-lock-forgotten",
+    Severity.WARNING,
+    "The storage accepted a lock on an object, but deleted the object anyway.",
+    "do not rely on locks of this storage to protect backups from deletion",
+)
+
+CLOCK_TOLERANCE_SECONDS = 60.0
+LOCK_SECONDS = 2
+REQUESTS_UNDER_LOCK = 10
+"""The lock of the test object lasts long enough for this number of requests, each with its own connection."""
+NAME_PREFIX = "backstay-probe-"
+
+
+@dataclass(frozen=True, slots=True)
+class Probe:
+    """The measured features, and the findings."""
+
+    features: Features
+    findings: tuple[Finding, ...]
+
+
+def probe(store: BlobStore, clock: Clock, random_source: random.Random) -> Probe:
+    """Write, read, list and delete one object. Raises the error of the store if writing fails."""
+    name = f"{NAME_PREFIX}{random_source.getrandbits(64):016x}"
+    first, second = b"first " + name.encode(), b"second " + name.encode()
+    found: list[Finding] = []
+    now, begun = clock.now(), clock.monotonic()
+    store.put(name, first, create_only=True)
+    slowest = clock.monotonic() - begun
+    try:
+        refuses = _refuses(store, name, first, second, found)
+        offset = (store.stat(name).modified - now).total_seconds()
+        if abs(offset) > CLOCK_TOLERANCE_SECONDS:
+            found.append(
+                STORE_CLOCK_DIFFERS.at(
+                    store.location,
+                    f"the storage's clock is {abs(offset):.0f} seconds {'ahead of' if offset > 0 else 'behind'} this host's clock",
+                )
+            )
+        ranges = _reads_ranges(store, name, found)
+        locks = _locks(store, name, clock, offset, slowest, found)
+        listed = any(blob.name == name for blob in store.list(NAME_PREFIX))
+        if not listed:
+            found.append(STORE_LISTS_LATE.at(store.location, f"`{name}` was written but is not listed"))
+    except BaseException:
+        _attempt(lambda: store.delete(name))
+        raise
+    deletes, forgotten = _deletes(store, name, found)
+    features = replace(
+        store.features(),
+        create_refuses_existing=refuses,
+        reads_ranges=ranges,
+        lists_at_once=_answer(listed and forgotten),
+        deletes=deletes,
+        locks=locks,
+        clock_offset_seconds=offset,
+    )
+    return Probe(features, tuple(found))
+
+
+def _refuses(store: BlobStore, name: str, first: bytes, second: bytes, found: list[Finding]) -> Answer:
+    try:
+        store.put(name, second, create_only=True)
+        refused = False
+    except errors.BlobExists:
+        refused = True
+    now_there = _whole(store, name)
+    if store.features().create_refuses_existing is Answer.NO:
+        found.append(
+            STORE_OVERWRITES.at(
+                store.location,
+                "the storage does not support conditional writes: a second writer can overwrite the object of the first",
+            )
+        )
+        return Answer.NO
+    if refused and now_there == first:
+        return Answer.YES
+    if now_there not in (first, second):
+        found.append(
+            STORE_READS_WRONG.at(
+                store.location, f"backstay wrote `{name}` twice, and the storage returned neither of the two contents"
+            )
+        )
+    else:
+        outcome = (
+            "was refused, but still replaced its content" if refused else "was not refused, although the object existed"
+        )
+        found.append(STORE_OVERWRITES.at(store.location, f"the second attempt to create `{name}` {outcome}"))
+    return Answer.NO
+
+
+def _reads_ranges(store: BlobStore, name: str, found: list[Finding]) -> Answer:
+    whole = _whole(store, name)
+    try:
+        part = b"".join(store.get(name, offset=3, length=5))
+    except errors.BackstayError as error:
+        found.append(
+            STORE_READS_WRONG.at(store.location, f"the storage cannot return only a part of `{name}`: {error}")
+        )
+        return Answer.NO
+    if part == whole[3:8]:
+        return Answer.YES
+    found.append(
+        STORE_READS_WRONG.at(
+            store.location,
+            f"backstay read the whole object `{name}`, and then only a part, but got different bytes for this part",
+        )
+    )
+    return Answer.NO
+
+
+def _locks(store: BlobStore, name: str, clock: Clock, offset: float, slowest: float, found: list[Finding]) -> Answer:
+    """Whether the store refuses to delete a locked object. The store is tested only if its driver does not know the answer.
+
+    Returns after the lock has expired. The date of the lock follows the clock of the storage, which is `offset` seconds ahead of
+    ours, and leaves enough time for slow requests.
+    """
+    known = store.features().locks
+    if known is not Answer.UNKNOWN:
+        return known
+    seconds = LOCK_SECONDS + REQUESTS_UNDER_LOCK * slowest
+    until = (clock.now() + timedelta(seconds=offset + seconds + 1)).replace(microsecond=0)
+    try:
+        store.lock(name, until)
+    except (errors.LockUnsupported, errors.StorageDenied):
+        return Answer.NO
+    probed = Answer.YES
+    try:
+        store.delete(name)
+        found.append(
+            STORE_LOCK_FORGOTTEN.at(
+                store.location, f"`{name}` was locked until {until:%H:%M:%S}, but the storage deleted it earlier"
+            )
+        )
+        store.put(name, b"again", create_only=False)
+        probed = Answer.NO
+    except (errors.BlobLocked, errors.StorageDenied):
+        pass
+    clock.sleep(max(0.0, (until - clock.now()).total_seconds() - offset) + 1)
+    return probed
+
+
+def _deletes(store: BlobStore, name: str, found: list[Finding]) -> tuple[Answer, bool]:
+    try:
+        store.delete(name)
+    except errors.StorageDenied:
+        found.append(STORE_KEEPS_OBJECTS.at(store.location, f"the storage refused to delete `{name}`"))
+        return Answer.NO, True
+    forgotten = all(blob.name != name for blob in store.list(NAME_PREFIX))
+    if not forgotten:
+        found.append(STORE_LISTS_LATE.at(store.location, f"`{name}` was deleted but is still listed"))
+    return Answer.YES, forgotten
+
+
+def _whole(store: BlobStore, name: str) -> bytes:
+    """Read the object without a range, but not more than the probe has written."""
+    content = b""
+    with closing(store.get(name)) as chunks:
+        for chunk in chunks:
+            content += chunk
+            if len(content) > 4096:
+                break
+    return content
+
+
+def _answer(question: bool) -> Answer:
+    return Answer.YES if question else Answer.NO
+
+
+def _attempt(call: Callable[[], None]) -> None:
+    """Clean up after a failure, and ignore further errors."""
+    try:
+        call()
+    except errors.BackstayError:
+        return

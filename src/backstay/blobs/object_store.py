@@ -1,0 +1,287 @@
+"""The common part of the drivers that use obstore: requests, uploads in parts, listings, and errors.
+
+A blob of up to `SINGLE_REQUEST_BYTES` is uploaded with one PUT request, which is atomic and durable. The request can also be
+conditional: `mode="create"` adds `If-None-Match: *` or `x-goog-if-generation-match: 0`. The upload of a larger blob cannot be
+conditional, so `put` refuses a larger blob if `create_only` is true. If `create_only` is false, `put` uploads the blob in parts
+while it reads the content, and needs memory for `PARTS_AT_ONCE` parts. After an interrupted upload, no object has the new content;
+`s3`, `azure` and `gcs` describe what happens to the uploaded parts.
+
+obstore reads environment variables by itself. Explicit options take precedence over them, so a driver passes every option. This
+module repeats only the upload of a single part; `RetryingStore` repeats all other requests.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from datetime import datetime, timedelta
+from itertools import chain
+from typing import TYPE_CHECKING, Any, TypeAlias
+
+import obstore
+from obstore.exceptions import BaseError
+
+from backstay import errors
+from backstay.blobs.error_responses import Asked, ServiceCodes, code_of, refusal
+from backstay.blobs.interface import (
+    CHUNK_BYTES,
+    Answer,
+    Blob,
+    Bytes,
+    Chunks,
+    Content,
+    Features,
+    check_name,
+    check_range,
+    exists,
+    is_name,
+    pieces,
+    sorted_by_name,
+    unlockable,
+)
+
+if TYPE_CHECKING:
+    from obstore import ObjectMeta
+    from obstore.store import AzureStore, ClientConfig, GCSStore, RetryConfig, S3Store
+
+    Bucket: TypeAlias = AzureStore | GCSStore | S3Store
+
+SINGLE_REQUEST_BYTES = 64 << 20
+PART_BYTES = 16 << 20  # S3 and Google allow 10,000 parts, which is 156 GiB; Azure allows 50,000 parts
+PARTS_AT_ONCE = 2
+PART_ATTEMPTS = 4
+READS_AT_ONCE = 16
+"""With this number of reads at once, a connection with a delay of 30 ms is fully used, and no server is overloaded."""
+_CONNECT = timedelta(seconds=10)
+_SILENCE = timedelta(minutes=15)  # also the limit for the body of one request: 64 MiB at 0.6 Mbit/s
+_WHOLE = timedelta(hours=12)
+
+
+class ObjectBlobStore:
+    """Objects below a prefix of one bucket. A driver passes the bucket, and the terms and error codes of its service.
+
+    `patient_bucket` is the same bucket with a client that repeats requests; only parts are sent through it.
+    `synced` is `Features.synced_on_return`, which only the owner of the service can promise.
+    """
+
+    def __init__(
+        self,
+        service: ServiceCodes,
+        bucket: Bucket,
+        patient_bucket: Bucket,
+        *,
+        name: str,
+        prefix: str,
+        location: str,
+        synced: Answer,
+        has_authority: bool = False,
+    ) -> None:
+        self._has_authority = has_authority
+        self._service = service
+        self._name = name
+        self._location = location
+        self._synced = synced
+        self._above = f"{prefix}/" if prefix else ""
+        self._bucket = bucket
+        self._patient_bucket = patient_bucket
+        self._has_conditions = True  # until the server reports that it does not support conditional requests
+
+    @property
+    def location(self) -> str:
+        return self._location
+
+    def features(self) -> Features:
+        return Features(
+            create_refuses_existing=Answer.UNKNOWN if self._has_conditions else Answer.NO,
+            create_limit_bytes=SINGLE_REQUEST_BYTES,
+            synced_on_return=self._synced,
+            reads_at_once=READS_AT_ONCE,
+        )
+
+    def put(self, name: str, content: Content, *, create_only: bool = True) -> int:
+        path = self._path(name)
+        beginning, rest = _beginning(content)
+        if rest is None:
+            self._put_at_once(name, path, beginning, create_only=create_only)
+            return len(beginning)
+        if create_only:
+            why = f"for objects of more than {SINGLE_REQUEST_BYTES} bytes, this storage cannot refuse to overwrite existing objects"
+            raise errors.BLOB_TOO_LARGE.error(f"cannot create `{name}`", where=self.location, why=why)
+        return self._put_in_parts(name, path, chain((beginning,), rest))
+
+    def _put_at_once(self, name: str, path: str, content: Bytes, *, create_only: bool) -> None:
+        """Upload with one request.
+
+        If the server does not support conditional requests, first check whether the name is free. This is not atomic.
+        """
+        if create_only and not self._has_conditions and self._is_there(name):
+            raise exists(self, name)
+        conditional = create_only and self._has_conditions
+        try:
+            obstore.put(self._bucket, path, content, mode="create" if conditional else "overwrite", use_multipart=False)
+        except (BaseError, FileNotFoundError) as problem:
+            error = self._error(problem, name, writing=True)
+            if not conditional or error.kind is not errors.STORAGE_UNSUPPORTED:
+                raise error from problem
+            self._has_conditions = False
+            self._put_at_once(name, path, content, create_only=True)
+
+    def _is_there(self, name: str) -> bool:
+        try:
+            self.stat(name)
+        except errors.BlobNotFound:
+            return False
+        return True
+
+    def _put_in_parts(self, name: str, path: str, stream: Iterator[Bytes]) -> int:
+        size = 0
+
+        def counted() -> Iterator[bytes]:
+            nonlocal size
+            for piece in stream:
+                view = memoryview(piece)
+                for start in range(0, len(view), CHUNK_BYTES):
+                    part = bytes(view[start : start + CHUNK_BYTES])
+                    size += len(part)
+                    yield part
+
+        try:
+            obstore.put(
+                self._patient_bucket,
+                path,
+                counted(),
+                use_multipart=True,
+                chunk_size=PART_BYTES,
+                max_concurrency=PARTS_AT_ONCE,
+            )
+        except (BaseError, FileNotFoundError) as problem:
+            if isinstance(problem, FileNotFoundError) and problem.errno is not None:
+                raise  # the content comes from a local file, which is missing
+            raise self._error(problem, name, writing=True) from problem
+        if (found := self.stat(name).size) != size:
+            why = f"{size} bytes were sent, but the object in the storage has {found}"
+            raise errors.STORAGE_BROKEN_OFF.error(f"cannot write `{name}`", where=self.location, why=why)
+        return size
+
+    def get(self, name: str, *, offset: int = 0, length: int | None = None) -> Chunks:
+        check_range(offset, length)
+        path = self._path(name)
+        if length == 0:
+            self.stat(name)
+            return
+        whole = offset == 0 and length is None
+        wanted: Any = {"offset": offset} if length is None else (offset, offset + length)
+        try:
+            answer = obstore.get(self._bucket, path, options=None if whole else {"range": wanted})
+            first, behind = answer.range
+            missing = behind - first
+            for chunk in answer.stream(min_chunk_size=CHUNK_BYTES):
+                missing -= len(chunk)
+                yield chunk
+        except (BaseError, FileNotFoundError) as problem:
+            if code_of(str(problem)) == "InvalidRange" or "Wanted range starting at" in str(problem):
+                return  # `offset` is not before the end of the object, so there is nothing to read
+            raise self._error(problem, name) from problem
+        if missing:
+            why = f"the storage ended its answer {missing} bytes too early"
+            raise errors.STORAGE_BROKEN_OFF.error(f"cannot read `{name}`", where=self.location, why=why)
+
+    def stat(self, name: str) -> Blob:
+        try:
+            found = obstore.head(self._bucket, self._path(name))
+        except (BaseError, FileNotFoundError) as problem:
+            raise self._error(problem, name) from problem
+        return self._blob(name, found)
+
+    def list(self, prefix: str = "") -> Sequence[Blob]:
+        # The request lists a whole folder, so the loop leaves out names that do not begin with `prefix`.
+        folder = self._above + prefix[: prefix.rfind("/") + 1]
+        blobs: list[Blob] = []
+        for path, size, modified in self._objects(folder.rstrip("/")):
+            name = path.removeprefix(self._above)
+            if not path.startswith(self._above) or not name.startswith(prefix) or not is_name(name):
+                continue
+            # A "folder" from a web console is an object without content; obstore leaves out the slash at the end of its name.
+            if size or self._is_there(name):
+                blobs.append(Blob(name, size, modified))
+        return sorted_by_name(blobs)
+
+    def _objects(self, folder: str) -> Iterator[tuple[str, int, datetime]]:
+        """(path, size, time) of all objects in a folder of the bucket."""
+        try:
+            for page in obstore.list(self._bucket, folder or None):
+                for found in page:
+                    yield found["path"], found["size"], found["last_modified"]
+        except (BaseError, FileNotFoundError) as problem:
+            raise self._error(problem, "") from problem
+
+    def delete(self, name: str) -> None:
+        try:
+            obstore.delete(self._bucket, self._path(name))
+        except (BaseError, FileNotFoundError) as problem:
+            error = self._error(problem, name)
+            if error.kind is not errors.BLOB_NOT_FOUND:
+                raise error from problem
+
+    def lock(self, name: str, until: datetime) -> None:
+        raise unlockable(self)
+
+    def locked_until(self, name: str) -> datetime | None:
+        raise unlockable(self)
+
+    def close(self) -> None:
+        """Does nothing: obstore closes its connections itself."""
+
+    def _path(self, name: str) -> str:
+        return self._above + check_name(name)
+
+    @staticmethod
+    def _blob(name: str, found: ObjectMeta) -> Blob:
+        return Blob(name, found["size"], found["last_modified"])
+
+    def _error(self, problem: Exception, name: str, *, writing: bool = False) -> errors.BackstayError:
+        what = (
+            f"cannot {'write' if writing else 'read'} `{name}`"
+            if name
+            else f"cannot list the {self._service.container}"
+        )
+        asked = Asked(what, self.location, self._name, name, writing=writing, has_authority=self._has_authority)
+        return refusal(problem, self._service, asked)
+
+
+def client_options(*, allow_http: bool, authority: bytes = b"", relay: str = "") -> ClientConfig:
+    """The HTTP options for the client of every driver.
+
+    `authority` is the PEM of a private CA. `relay` is the address of a local proxy that uses TLS; the client itself then uses plain
+    HTTP.
+    """
+    options: Any = {
+        "allow_http": allow_http,
+        "connect_timeout": _CONNECT,
+        "read_timeout": _SILENCE,
+        "timeout": _WHOLE,
+        "user_agent": "backstay",
+    }
+    if authority:
+        options["root_certificate"] = authority
+    if relay:
+        options |= {"proxy_url": relay, "allow_http": True}
+    chosen: ClientConfig = options
+    return chosen
+
+
+def retry_config(attempts: int) -> RetryConfig:
+    """How often a client repeats a request by itself."""
+    return {"max_retries": attempts, "retry_timeout": timedelta(minutes=4)}
+
+
+def _beginning(content: Content) -> tuple[Bytes, Iterator[Bytes] | None]:
+    """The whole content and None, if one request is enough. Otherwise the beginning of the content, and a stream of the rest."""
+    stream = pieces(content)
+    if isinstance(content, bytes | bytearray | memoryview):
+        return (content, None) if len(content) <= SINGLE_REQUEST_BYTES else (b"", stream)
+    collected = bytearray()
+    for piece in stream:
+        if len(collected) + len(piece) > SINGLE_REQUEST_BYTES:
+            return collected, chain((piece,), stream)
+        collected += piece
+    return collected, None

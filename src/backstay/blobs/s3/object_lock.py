@@ -1,0 +1,126 @@
+"""Locks of objects in S3, with our own requests, because obstore does not support locks.
+
+    PUT /KEY?retention        <Retention><Mode>GOVERNANCE</Mode><RetainUntilDate>2026-11-25T18:30:00Z</RetainUntilDate></Retention>
+    GET /KEY?retention        returns the same XML; 404 if the object has no lock, with an error code that depends on the server
+    GET /?object-lock         whether the bucket can lock at all
+
+(Amazon S3 API reference: PutObjectRetention, GetObjectRetention, GetObjectLockConfiguration.) A bucket with locks keeps
+versions, and a DELETE without a version deletes nothing: it only hides the object behind a marker. So
+`S3BlobStore.delete` first reads the date of the lock.
+
+A user with `s3:BypassGovernanceRetention` can remove a `GOVERNANCE` lock. Nobody can remove a `COMPLIANCE`
+lock before its date.
+"""
+
+from __future__ import annotations
+
+import re
+from datetime import UTC, datetime
+
+from backstay import errors
+from backstay.blobs.s3.signed_requests import BUSY, BucketRequests, code_of, reason_of
+from backstay.https.connection import HttpResponse
+
+MODES = ("governance", "compliance")
+_NAMESPACE = "http://s3.amazonaws.com/doc/2006-03-01/"
+_DATE = re.compile(rb"<RetainUntilDate>\s*([0-9T:.Z+-]{10,40})\s*</RetainUntilDate>")
+_NONE = frozenset({"NoSuchObjectLockConfiguration"})
+"""AWS' error code for an object without a lock. Other servers send the code for a bucket that does not support locks."""
+_CANNOT = frozenset(
+    {
+        "ObjectLockConfigurationNotFoundError", "InvalidBucketObjectLockConfiguration", "NotImplemented", "MethodNotAllowed",
+        "InvalidRequest", "InvalidBucketState",
+    }
+)  # fmt: skip
+
+
+class ObjectLocks:
+    """The locks of one bucket; every request is tried once. Raises `STORAGE_*`, `LOCK_UNSUPPORTED`, `BLOB_NOT_FOUND`."""
+
+    def __init__(self, requests: BucketRequests, mode: str) -> None:
+        self._requests, self._mode = requests, mode
+        self._asked = False
+        self._refusal: errors.BackstayError | None = None
+
+    def refusal(self) -> errors.BackstayError | None:
+        """Why the bucket cannot lock objects: `LOCK_UNSUPPORTED` or `STORAGE_DENIED`. None if it can.
+
+        The answer of the bucket is kept, so later calls send no request.
+        Servers without locks answer this request in many ways. So every failure means "no locks", and all other operations still
+        work. Only a busy server is different: it raises `STORAGE_BUSY`.
+        """
+        if not self._asked:
+            self._refusal = self._find_refusal()
+            self._asked = True
+        return self._refusal
+
+    def _find_refusal(self) -> errors.BackstayError | None:
+        try:
+            answer = self._requests.ask("GET", "", "object-lock=")
+        except errors.BackstayError as problem:
+            return self._unsupported(f"it does not answer: {problem.why}")
+        if answer.status in BUSY:
+            raise self._error(answer, "")
+        if answer.status == 200 and b"<ObjectLockEnabled>Enabled<" in answer.body:
+            return None
+        if answer.status in (401, 403):
+            return self._error(answer, "")
+        return self._unsupported(
+            reason_of(answer) if answer.status != 200 else "the bucket was made without Object Lock"
+        )
+
+    def until(self, path: str) -> datetime | None:
+        """The date of the lock of the object at `path`."""
+        answer = self._requests.ask("GET", path, "retention=")
+        if answer.status == 200:
+            return self._date(answer)
+        code = code_of(answer)
+        if code in _NONE or (code in _CANNOT and self.refusal() is None):
+            return None
+        if answer.status == 405 and self.refusal() is None:  # the object was deleted, and only a delete marker is left
+            raise errors.BLOB_NOT_FOUND.error(f"the object `{path}` does not exist", where=self._requests.location)
+        raise self._error(answer, path)
+
+    def lock(self, path: str, until: datetime) -> None:
+        """Lock the object at `path`. An existing lock is never shortened.
+
+        First checks that the bucket has locks: a server that ignores `?retention` would store this request as the new content of
+        the object.
+        """
+        if (refusal := self.refusal()) is not None:
+            raise refusal
+        before = self.until(path)
+        if before is not None and before >= until:
+            return
+        body = (
+            f'<Retention xmlns="{_NAMESPACE}"><Mode>{self._mode.upper()}</Mode>'
+            f"<RetainUntilDate>{until.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}</RetainUntilDate></Retention>"
+        ).encode()
+        answer = self._requests.ask("PUT", path, "retention=", body)
+        if answer.status not in (200, 204):
+            raise self._error(answer, path)
+
+    def _date(self, answer: HttpResponse) -> datetime:
+        found = _DATE.search(answer.body)
+        try:
+            if found is not None:
+                date = datetime.fromisoformat(found[1].decode())
+                return date if date.tzinfo is not None else date.replace(tzinfo=UTC)
+        except ValueError:
+            pass
+        raise self._unsupported("the server ignores requests about locks")
+
+    def _unsupported(self, why: str) -> errors.BackstayError:
+        return errors.LOCK_UNSUPPORTED.error(
+            "this bucket does not support object lock", where=self._requests.location, why=why
+        )
+
+    def _error(self, answer: HttpResponse, path: str) -> errors.BackstayError:
+        """The declared error for an unexpected answer."""
+        code = code_of(answer)
+        if code in _CANNOT or answer.status in (405, 501):
+            return self._unsupported(reason_of(answer))
+        if code == "NoSuchKey" or (answer.status == 404 and not code):
+            return errors.BLOB_NOT_FOUND.error(f"the object `{path}` does not exist", where=self._requests.location)
+        what = f"cannot lock `{path}`" if path else "cannot find out whether the bucket supports locks"
+        return self._requests.refused(answer, what)

@@ -1,0 +1,178 @@
+"""A blob store that caches blocks on the disk of this host, for repeated reads of a remote repository.
+
+    DIR/<2 hex digits>/<SHA-256 of location, name and block number>     SHA-256 of the block (32 bytes), the block
+
+Only objects below the given prefixes are cached; their content must never change. Encrypted objects stay encrypted in the cache.
+Blocks that no longer match their SHA-256 are fetched again. The cache has a limit, is not synced, and can be deleted at any
+time. If the cache cannot be used, all blocks are read from the storage. A verification must not use a cache, because it must
+read the real storage.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+import os
+import tempfile
+from collections.abc import Iterator, Sequence
+from contextlib import closing
+from dataclasses import dataclass
+from pathlib import Path
+
+from backstay.blobs.interface import BlobStore, Chunks, check_name, check_range
+from backstay.blobs.wrappers.base import ForwardingStore
+
+BLOCK_BYTES = 256 << 10
+LIMIT_BYTES = 1 << 30
+_HASH = 32
+_AFTER_TIDYING = 0.8
+_READ_AT_ONCE = 16
+
+
+@dataclass(slots=True)
+class CacheUsage:
+    """How many blocks were read from the cache, and how many from the store."""
+
+    hits: int = 0
+    misses: int = 0
+
+
+class CachingStore(ForwardingStore):
+    """`inner`, with a cache in `directory` for objects below `prefixes`."""
+
+    def __init__(
+        self,
+        inner: BlobStore,
+        directory: Path,
+        prefixes: Sequence[str],
+        *,
+        limit_bytes: int = LIMIT_BYTES,
+        block_bytes: int = BLOCK_BYTES,
+    ) -> None:
+        super().__init__(inner)
+        self._disk = _Blocks(directory, limit_bytes)
+        self._prefixes = tuple(prefixes)
+        self._block = block_bytes
+        self.usage = CacheUsage()
+
+    def get(self, name: str, *, offset: int = 0, length: int | None = None) -> Chunks:
+        check_name(name)
+        check_range(offset, length)
+        if length is None or not name.startswith(self._prefixes):
+            yield from self._inner.get(name, offset=offset, length=length)
+            return
+        left, at = length, offset
+        number = offset // self._block
+        last = (offset + max(length, 1) - 1) // self._block
+        while left > 0 and number <= last:
+            for block in self._blocks(name, number, min(last, number + _READ_AT_ONCE - 1)):
+                begin = at - number * self._block
+                piece = block[begin : begin + left]
+                if piece:
+                    yield piece
+                left -= len(piece)
+                at += len(piece)
+                number += 1
+                if len(block) < self._block:  # the end of the object
+                    return
+
+    def _blocks(self, name: str, first: int, last: int) -> Iterator[bytes]:
+        """The blocks from `first` to `last`, or to the end of the object. Missing blocks in a row are fetched with one request."""
+        number = first
+        while number <= last:
+            kept = self._disk.read(self._key(name, number))
+            if kept is not None:
+                self.usage.hits += 1
+                yield kept
+                number += 1
+                continue
+            end = number
+            while end < last and not self._disk.has(self._key(name, end + 1)):
+                end += 1
+            for block in self._fetched(name, number, end):
+                self.usage.misses += 1
+                self._disk.write(self._key(name, number), block)
+                yield block
+                number += 1
+                if len(block) < self._block:
+                    return
+
+    def _fetched(self, name: str, first: int, last: int) -> Iterator[bytes]:
+        """Whole blocks; the last block of an object is shorter, or empty."""
+        held = bytearray()
+        wanted = last - first + 1
+        with closing(self._inner.get(name, offset=first * self._block, length=wanted * self._block)) as chunks:
+            for chunk in chunks:
+                held += chunk
+                while len(held) >= self._block and wanted:
+                    yield bytes(held[: self._block])
+                    del held[: self._block]
+                    wanted -= 1
+        if wanted:
+            yield bytes(held)
+
+    def _key(self, name: str, number: int) -> str:
+        return hashlib.sha256(f"{self.location}\n{name}\n{self._block}\n{number}".encode()).hexdigest()
+
+
+class _Blocks:
+    """The files of a cache. After an error of the disk, a block counts as missing."""
+
+    def __init__(self, directory: Path, limit: int) -> None:
+        self._directory, self._limit = directory, limit
+        self._size: int | None = None
+
+    def has(self, key: str) -> bool:
+        return self._path(key).exists()
+
+    def read(self, key: str) -> bytes | None:
+        path = self._path(key)
+        try:
+            data = path.read_bytes()
+            os.utime(path)
+        except OSError:
+            return None
+        block = data[_HASH:]
+        if hashlib.sha256(block).digest() == data[:_HASH]:
+            return block
+        with contextlib.suppress(OSError):
+            path.unlink()
+        return None
+
+    def write(self, key: str, block: bytes) -> None:
+        path = self._path(key)
+        with contextlib.suppress(OSError):
+            path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+            descriptor, temporary = tempfile.mkstemp(dir=path.parent, prefix=".")
+            try:
+                with os.fdopen(descriptor, "wb") as file:
+                    file.write(hashlib.sha256(block).digest() + block)
+                os.replace(temporary, path)
+            except BaseException:
+                with contextlib.suppress(OSError):
+                    os.unlink(temporary)
+                raise
+            self._tidy(len(block) + _HASH)
+
+    def _tidy(self, added: int) -> None:
+        """Delete the blocks that were not read for the longest time, if the cache is too large."""
+        if self._size is not None and self._size + added <= self._limit:
+            self._size += added
+            return
+        found = []
+        for path in self._directory.glob("*/*"):
+            with contextlib.suppress(OSError):
+                status = path.stat()
+                found.append((status.st_mtime, status.st_size, path))
+        self._size = sum(size for _, size, _ in found)
+        if self._size <= self._limit:
+            return
+        for _, size, path in sorted(found):
+            if self._size <= self._limit * _AFTER_TIDYING:
+                break
+            with contextlib.suppress(OSError):
+                path.unlink()
+            self._size -= size
+
+    def _path(self, key: str) -> Path:
+        return self._directory / key[:2] / key

@@ -1,0 +1,63 @@
+"""A blob store with a rate limit, so that a backup does not block the network of the cluster."""
+
+from __future__ import annotations
+
+import threading
+
+from backstay.blobs.interface import CHUNK_BYTES, BlobStore, Chunks, Content, observed
+from backstay.blobs.wrappers.base import ForwardingStore
+from backstay.runtime.clock import Clock
+
+
+class Rate:
+    """A limit in bytes per second, shared by all threads. After a pause, the bytes of one second may be sent at once."""
+
+    def __init__(self, bytes_per_second: float, clock: Clock) -> None:
+        if bytes_per_second <= 0:
+            raise ValueError("the limit for transfers must be more than 0 bytes per second")
+        self._bytes_per_second = bytes_per_second
+        self._clock = clock
+        self._lock = threading.Lock()
+        self._free_at = clock.monotonic() - 1.0  # the time from which further bytes may be sent
+
+    @property
+    def bytes_of_a_second(self) -> int:
+        """How many bytes may be sent in a second, at least one."""
+        return max(1, int(self._bytes_per_second))
+
+    def spend(self, size: int) -> None:
+        """Wait until `size` bytes may be sent."""
+        with self._lock:
+            now = self._clock.monotonic()
+            self._free_at = max(self._free_at, now - 1.0) + size / self._bytes_per_second
+            wait = self._free_at - now
+        if wait > 0:
+            self._clock.sleep(wait)
+
+
+class LimitedStore(ForwardingStore):
+    """`inner` with a limit for uploads and a limit for downloads. None means unlimited."""
+
+    def __init__(self, inner: BlobStore, *, upload: Rate | None = None, download: Rate | None = None) -> None:
+        super().__init__(inner)
+        self._upload = upload
+        self._download = download
+
+    def put(self, name: str, content: Content, *, create_only: bool = True) -> int:
+        if self._upload is not None:
+            if isinstance(content, bytes) and len(content) <= CHUNK_BYTES:  # a small object is sent at once
+                self._upload.spend(len(content))
+            else:
+                content = observed(content, self._upload.spend)
+        return super().put(name, content, create_only=create_only)
+
+    def get(self, name: str, *, offset: int = 0, length: int | None = None) -> Chunks:
+        for chunk in super().get(name, offset=offset, length=length):
+            if self._download is None:
+                yield chunk
+                continue
+            step = self._download.bytes_of_a_second  # so that a slow download shows progress
+            for start in range(0, len(chunk), step):
+                part = chunk[start : start + step]
+                self._download.spend(len(part))
+                yield part

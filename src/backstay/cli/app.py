@@ -1,0 +1,169 @@
+"""Builds the command tree, runs a command line, and catches every error.
+
+`__main__.main` calls `run`; tests call it too. This is one of the four places where every exception is caught. No
+command module may be imported here, so that `backstay --help` stays fast.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import sys
+from collections.abc import Mapping, Sequence
+
+import click
+
+import backstay
+from backstay.cli import command_groups, command_table, error_handler, exit_codes
+from backstay.cli.environment import tidy
+from backstay.cli.invocation import Invocation
+from backstay.cli.options import shared as options
+from backstay.cli.output.reporter import for_terminal
+
+NAME = "backstay"
+_DEBUG_VARIABLES = ("BACKSTAY_DEBUG", "ETCDCTL_DEBUG")
+COMPLETION_VARIABLE = "_BACKSTAY_COMPLETE"
+
+HELP = """\
+Keeps etcd standing: verified snapshots of any etcd, and restores that are proven before you need them.
+
+The options of etcdctl (--endpoints, --cacert, --cert, --key, --user, -w ...) may stand before or after a command.
+"""
+FIRST_PAGE = """\
+backstay keeps etcd standing: verified backups of any etcd, and restores that are proven before you need them.
+
+When something is wrong
+  sudo backstay doctor                             what is wrong with the etcd of this host, and the next command
+  sudo backstay recover --from backup.db --plan    how this control plane would come back
+  backstay kube lost --from backup.db              what was deleted or changed since a backup
+  backstay kube restore backup.db -n NAMESPACE     put deleted objects back into the living cluster
+
+Backups
+  backstay snapshot save backup.db                 save this host's etcd, and prove the file
+  backstay drill backup.db                         restore it into a real etcd, and compare
+  backstay restore REPO --to DIR/                  bring a backup back from a repository
+  sudo backstay config init --to DIR               set up encrypted backups, one every hour
+  backstay run --cluster NAME                      back up whenever backstay.toml requires it
+  backstay status                                  whether the backups meet that promise
+
+An etcd of your own
+  backstay serve                                   for development and tests; works with etcdctl and every client
+  backstay cluster up                              a real one, also of several members
+
+All commands: backstay --help. One of them with examples: backstay COMMAND --help.
+"""
+EPILOG = """\
+`backstay COMMAND --help` shows the options and examples of a command.
+`backstay explain CODE` explains an error or a finding.
+"""
+
+
+def build_root(
+    entries: Sequence[command_table.CommandRow] = command_table.TABLE,
+    summaries: Mapping[str, str] = command_table.GROUPS,
+) -> command_groups.LazyGroup:
+    """Build the command tree from a table of commands."""
+    version = click.Option(
+        ["--version"],
+        is_flag=True,
+        expose_value=False,
+        is_eager=True,
+        callback=_print_version,
+        help="Show the version and exit.",
+    )
+    root = command_groups.LazyGroup(
+        entries, summaries, name=NAME, help=HELP, epilog=EPILOG, params=[version, *options.shared_parameters()]
+    )
+    root.first_page = FIRST_PAGE.rstrip()
+    return root
+
+
+_interrupted_by: list[KeyboardInterrupt] = []
+"""The exception of the last Ctrl-C, which is never freed.
+
+Its stack frames refer to gRPC channels. If the frames were freed, the destructor of a channel would wait for ever for the
+interrupted call. `__main__` ends the process without calling destructors.
+"""
+
+
+def run(
+    arguments: Sequence[str],
+    environment: Mapping[str, str] | None = None,
+    root: command_groups.LazyGroup | None = None,
+) -> int:
+    """Run one command line and return its exit status. Never raises an exception."""
+    environment = tidy(os.environ if environment is None else environment)
+    root = build_root() if root is None else root
+    invocation = Invocation(environment)
+    try:
+        if COMPLETION_VARIABLE in environment:
+            return _complete(root, environment[COMPLETION_VARIABLE], invocation)
+        status = _invoke(root, list(arguments), invocation)
+        # Flush here, because an error in the flush at the interpreter's exit could not change the exit status.
+        sys.stdout.flush()
+        return status
+    except click.exceptions.Exit as left:
+        return left.exit_code
+    except BrokenPipeError:
+        _forget_standard_output()
+        return exit_codes.BROKEN_PIPE
+    except KeyboardInterrupt as caught:
+        _interrupted_by[:] = [caught]
+        return _report(caught, arguments, invocation)
+    except Exception as caught:
+        return _report(caught, arguments, invocation)
+
+
+def _invoke(root: command_groups.LazyGroup, arguments: list[str], invocation: Invocation) -> int:
+    with root.make_context(NAME, arguments, obj=invocation) as ctx:
+        result = root.invoke(ctx)
+    return result if isinstance(result, int) else 0
+
+
+def _report(caught: BaseException, arguments: Sequence[str], invocation: Invocation) -> int:
+    status = error_handler.exit_status(caught, invocation.command)
+    as_json = error_handler.wants_json(caught, arguments, invocation.environment)
+    text = error_handler.render(
+        caught,
+        status=status,
+        as_json=as_json,
+        with_details="--debug" in arguments or any(map(invocation.environment.get, _DEBUG_VARIABLES)),
+    )
+    if not as_json and not isinstance(caught, error_handler.EtcdctlFailure):
+        from backstay.cli.hints import remarks
+
+        kind = error_handler.describe(caught).kind
+        text = "\n".join((text, *(f"  note: {remark}" for remark in remarks(invocation.environment, kind))))
+    try:
+        sys.stdout.flush()
+    except (OSError, ValueError):
+        _forget_standard_output()  # The output is lost anyway; the error is more important.
+    with contextlib.suppress(OSError):  # If stderr is closed, the exit status still reports the error.
+        click.echo(text if as_json else for_terminal(text, invocation.environment), err=True)
+    return status
+
+
+def _complete(root: command_groups.LazyGroup, instruction: str, invocation: Invocation) -> int:
+    from click.shell_completion import shell_complete
+
+    try:
+        return shell_complete(root, {"obj": invocation}, NAME, COMPLETION_VARIABLE, instruction)
+    except (Exception, KeyboardInterrupt):  # any error: a message would appear inside the line that the user types
+        return 1
+
+
+def _forget_standard_output() -> None:
+    """Redirect stdout to /dev/null, so that the interpreter's last flush does not fail."""
+    try:
+        descriptor = sys.stdout.fileno()
+    except (OSError, ValueError):
+        return  # Not a real file, as in tests.
+    nowhere = os.open(os.devnull, os.O_WRONLY)
+    os.dup2(nowhere, descriptor)
+    os.close(nowhere)
+
+
+def _print_version(ctx: click.Context, param: click.Parameter, value: bool) -> None:
+    if value and not ctx.resilient_parsing:
+        click.echo(f"{NAME} {backstay.__version__}")
+        ctx.exit()

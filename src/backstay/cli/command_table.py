@@ -1,0 +1,205 @@
+"""The table of all commands, with the heading, the short help and the module of each.
+
+`command_groups.py` builds the command tree from this table and imports a command's module only when that command runs or shows
+its own help, so this module must not import other modules of backstay. The commands of `ctl` have their own table in
+`commands/ctl/command_table.py`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from enum import Enum
+
+from backstay.runtime.quick_dataclass import dataclass
+
+
+class Section(Enum):
+    """The headings in `backstay --help`, in their order. `KEY_VALUE` and all headings after it are for `backstay ctl --help`."""
+
+    BACKUPS = "Backups"
+    SNAPSHOTS = "Snapshots"
+    RUN = "Run an etcd"
+    LOOK_INSIDE = "Look inside"
+    KUBERNETES = "Look at Kubernetes objects"
+    LIVING = "Talk to a running etcd"
+    LEARN = "Learn and diagnose"
+    KEY_VALUE = "Key-value commands"
+    CLUSTER = "Cluster maintenance commands"
+    CONCURRENCY = "Concurrency commands"
+    AUTHENTICATION = "Authentication commands"
+    UTILITY = "Utility commands"
+
+
+@dataclass(frozen=True, slots=True)
+class CommandRow:
+    """One command. `path` is the text that users type after `backstay`; all words but the last are groups.
+
+    `module` is `MODULE:FUNCTION`, or only `MODULE` if its function is called `command`.
+    """
+
+    path: str
+    section: Section
+    summary: str
+    module: str
+
+
+GROUPS: dict[str, str] = {
+    "config": "Create, check and explain backstay.toml",
+    "lab": "Disasters to practise on, with a judge",
+    "deploy": "Manifests and units that start `backstay run`",
+    "hold": "Protect backups from deletion",
+    "recipient": "Manage who can read backups",
+    "retention": "Manage which backups are kept",
+    "kube": "Kubernetes objects in any source, shown as kubectl would",
+    "cluster": "A real etcd cluster on this machine",
+    "pki": "Make and show the certificates of an etcd",
+    "encryption": "Keys for the encryption at rest of the embedded store",
+    "snapshot": "Save, check and restore snapshots",
+}
+"""The summary of every group."""
+
+ALONE: dict[str, str] = {"lab": "list"}
+"""The command that a group runs if the user types only the name of the group. Other groups then show their help."""
+
+
+def _section(section: Section, *rows: tuple[str, str, str]) -> Iterator[CommandRow]:
+    for path, summary, module in rows:
+        yield CommandRow(path, section, summary, f"backstay.cli.commands.{module}")
+
+
+TABLE: tuple[CommandRow, ...] = (
+    *_section(
+        Section.BACKUPS,
+        ("init", "Create a repository for backups", "init"),
+        ("backup", "Add a backup to a repository", "backup"),
+        ("archive", "Store every change of an etcd, to restore any moment", "archive"),
+        ("list", "List the backups in a repository", "list:list_backups"),
+        ("show", "Show one backup of a repository", "show:show"),
+        ("restore", "Restore a backup as a file or as a data directory", "restore.command"),
+        ("tag", "Add a tag to a backup, so that you find it again", "tag:add_tag"),
+        ("estimate", "Estimate how much storage backups need, and the cost", "estimate"),
+        ("import", "Import dated backup files into a repository", "import_files"),
+        ("copy", "Copy a repository to another place, or update the copy", "copy"),
+        ("verify", "Verify the backups in a repository", "verify:verify_backups"),
+        ("check", "Check without a key that a repository is complete", "check:check"),
+        ("kit", "List what a restore of a cluster would lack", "kit"),
+        ("admit", "Allow this host to write to a repository", "admit:admit"),
+        ("revoke", "Stop trusting a host, from a given backup on", "revoke:revoke"),
+        ("maintainers", "Choose which hosts may delete old backups", "maintainers:maintainers"),
+        ("deploy cronjob", "Print a CronJob that backs a cluster up", "deploy.cronjob:cronjob"),
+        ("deploy systemd", "Print a systemd service and timer that back a cluster up", "deploy.systemd:systemd"),
+        ("hold add", "Protect a backup from deletion", "hold:add"),
+        ("hold list", "List the protected backups, and the reasons", "hold:list_holds"),
+        ("hold remove", "End the protection of a backup", "hold:remove"),
+        (
+            "retention apply",
+            "Mark backups for deletion; nothing is deleted yet",
+            "retention.apply:apply_plan",
+        ),
+        (
+            "retention break-lease",
+            "Take the maintenance lock from a host that hangs",
+            "retention.break_lease:take_lease",
+        ),
+        (
+            "retention merge",
+            "Merge stored files that only later backups need",
+            "retention.merge:merge_runs",
+        ),
+        ("retention plan", "Show which backups a policy keeps and deletes", "retention.plan:plan"),
+        (
+            "retention sweep",
+            "Delete backups that were marked a day ago, and leftovers",
+            "retention.sweep:sweep_marked",
+        ),
+        (
+            "retention undelete",
+            "Keep backups that were marked for deletion",
+            "retention.undelete:undelete_backups",
+        ),
+        ("run", "Back up a cluster whenever a backup is due", "run.command"),
+        ("status", "Show whether the backups meet the promised RPO and RTO", "status"),
+        ("config init", "Write a first backstay.toml, and make its repositories", "config.init"),
+        ("config check", "Find every mistake in backstay.toml", "config.check:check"),
+        ("config explain", "Show what each cluster is promised, and where copies go", "config.explain:explain"),
+        ("recipient list", "List who can read a repository's backups", "recipient:list_recipients"),
+        ("recipient test", "Prove that an identity opens the backups", "recipient_test"),
+        ("recipient add", "Let another person or service read the backups", "recipient:add"),
+        ("recipient remove", "Stop a person or service from reading new backups", "recipient:remove"),
+        ("recipient rewrap", "Apply changed recipients to older backups too", "recipient:rewrap_older"),
+        ("recipient rotate", "Change the keys of a repository at once", "recipient:rotate"),
+    ),
+    *_section(
+        Section.SNAPSHOTS,
+        ("snapshot save", "Save a verified snapshot of a running etcd", "snapshot.save"),
+        ("snapshot rotate", "Keep dated, verified backups as ordinary files", "snapshot.rotate"),
+        ("snapshot status", "Print hash, revision, keys and size, as etcd does", "snapshot.status:status"),
+        ("snapshot verify", "Verify a snapshot: can it be restored?", "snapshot.verify"),
+        ("snapshot salvage", "Rescue the readable part of a damaged database", "snapshot.salvage"),
+        ("hashkv", "Print the hash of all keys at a revision, as etcd does", "hashkv:hashkv"),
+        ("snapshot restore", "Restore a snapshot into data directories of a new cluster", "snapshot.restore"),
+        ("drill", "Restore a backup into a real etcd, and compare", "drill"),
+        ("recover", "Restore the control plane of this host from a snapshot", "recover.command"),
+    ),
+    *_section(
+        Section.RUN,
+        ("serve", "Run an etcd: the embedded store, or a backup read-only", "serve.command"),
+        ("cluster up", "Start a real etcd cluster here: new, or from existing data", "cluster.up"),
+        ("cluster status", "Show the members, the leader, and the revision of each", "cluster.members:status"),
+        ("cluster kill", "Kill a member like a power cut does, for a test", "cluster.members:kill"),
+        ("cluster empty", "Move a member's data away, as if its disk was lost", "cluster.members:empty"),
+        ("cluster down", "Stop the cluster, and optionally delete its data", "cluster.members:down"),
+        ("pki init", "Create a CA and the certificates of an etcd", "pki:init"),
+        ("pki show", "Show certificates, when they expire, and what is wrong", "pki:show"),
+        ("encryption new-key", "Make a key that encrypts the values of a store", "encryption:new_key"),
+    ),
+    *_section(
+        Section.LOOK_INSIDE,
+        ("console", "Look at backups, objects and changes in the browser", "console.command"),
+        ("keys", "List the keys of a snapshot, a directory or a running etcd", "keys:keys"),
+        ("get", "Show one key with its value", "get:get"),
+    ),
+    *_section(
+        Section.KUBERNETES,
+        ("kube get", "Show objects of any source as kubectl get does", "kube.get"),
+        ("kube tree", "Draw the hierarchy of keys with counts and bytes", "kube.tree:tree"),
+        ("kube counts", "Count objects by kind and by what they are for", "kube.counts:counts"),
+        ("kube top", "Show what fills etcd: kinds, namespaces, objects, history", "kube.top:top"),
+        ("kube search", "Find objects by text, label, field or JSONPath", "kube.search"),
+        ("kube history", "Show every stored revision of one object, and who made it", "kube.history:history"),
+        ("kube dump", "Print every object as one line of JSON", "kube.dump"),
+        ("kube diff", "Compare two states of a cluster", "kube.diff:diff"),
+        ("kube export", "Write objects as YAML that `kubectl apply` takes", "kube.export"),
+        ("kube restore", "Put deleted objects back into a running cluster", "kube.restore"),
+        ("kube lost", "List what was deleted or changed, with its volumes", "kube.lost:lost"),
+        ("kube audit", "Find what is unencrypted, orphaned, forged or outdated", "kube.audit"),
+        ("kube trace", "Follow an object, and the objects that it causes", "kube.trace:trace"),
+    ),
+    *_section(
+        Section.LIVING,
+        ("restore-keys", "Put deleted keys of a backup back into a running etcd", "restore_keys"),
+        ("defragment", "Return unused space to the disk, member by member", "defragment"),
+        ("ctl", "All of etcdctl's daily commands, without etcdctl", "ctl.command_table"),
+    ),
+    *_section(
+        Section.LEARN,
+        ("doctor", "Find out what is wrong with the etcd of this host", "doctor"),
+        ("explain", "Explain an error or a finding, and what to do", "explain.command"),
+        ("lab list", "List the labs with progress, and what to type next", "lab.commands:list_labs"),
+        ("lab start", "Make a broken cluster, and open a shell in it", "lab.start:start"),
+        ("lab check", "Check which facts are true, and what is missing", "lab.commands:check"),
+        ("lab answer", "Answer the opening question of the lab", "lab.commands:answer"),
+        ("lab hint", "Show the next of three hints", "lab.commands:hint"),
+        ("lab story", "Show the task of the lab again", "lab.commands:story"),
+        ("lab solution", "Show the commands that solve the lab, with reasons", "lab.commands:solution"),
+        ("lab reset", "Create the broken state again", "lab.start:reset"),
+        ("lab pause", "Stop the lab and its clock", "lab.commands:pause"),
+        ("lab resume", "Continue where you stopped", "lab.start:resume"),
+        ("lab clean", "Remove the directories of all labs", "lab.commands:clean"),
+        ("lab report", "Print the timeline of the lab in Markdown", "lab.commands:report"),
+        ("lab prove", "Test a lab with its reference solution", "lab.commands:prove_lab"),
+        ("quiz", "Answer questions about etcd, checked on a running one", "quiz"),
+        ("completion", "Print the completion script for a shell", "completion.command:completion"),
+        ("version", "Print the versions, and whether the Rust extension runs", "version:version"),
+    ),
+)

@@ -1,0 +1,61 @@
+"""`backstay admit`: allow this host to write to a repository."""
+
+from __future__ import annotations
+
+import os
+import socket
+from pathlib import Path
+
+import click
+
+from backstay.backup.signing_keys import plan_admission, put_key
+from backstay.cli.options.repository import RepositoryCall, repository_command, root_key_option
+from backstay.cli.options.shared import switch_option
+from backstay.errors.suggest import suggest
+from backstay.repository.trust.documents import require_label
+from backstay.resolve.repositories import read_root_key, remember_trust
+
+
+@repository_command(
+    examples="""
+    backstay admit s3://bucket/etcd --root-key recovery.txt
+    backstay admit /mnt/backups --root-key recovery.txt --writer control-plane-2
+    backstay admit /mnt/backups --root-key recovery.txt --maintainer
+    """,
+    changes=True,
+)
+@root_key_option
+@click.option(
+    "--writer", default="", metavar="LABEL", help="The name of this host in the repository; unless given, the hostname."
+)
+@switch_option(
+    "--maintainer", help="Create a separate key for maintenance; `run --identity` and `retention` sign with it."
+)
+def admit(call: RepositoryCall, *, root_key: Path, writer: str, maintainer: bool) -> None:
+    """Create a key for this host, keep it in --state-dir, and make REPO trust it. The root key is used once and not
+    stored.
+
+    Each host signs its backups with its own key, so that you can revoke one host (`backstay revoke`) and keep the
+    others. A revoked host gets a new key. After you have named maintainers with `backstay maintainers`, a key without
+    --maintainer can only add backups.
+    """
+    root = read_root_key(root_key)
+    label = require_label(writer or (socket.gethostname() or "this host") + ("-maintainer" if maintainer else ""))
+    with call.opened() as opened:
+        state = call.state(opened)
+        state = state.maintainer if maintainer else state
+        plan = plan_admission(opened, state, label, may_number=not writer, is_maintainer=maintainer, entropy=os.urandom)
+        if plan.writer.label != label:
+            call.reporting.note(
+                f"the repository has another key with the name `{label}`; if it was lost: "
+                f"`{suggest('backstay revoke REPO {} --root-key KIT', label)}`"
+            )
+        if not call.dry_run:
+            put_key(opened, state, root, plan, now=call.now(), entropy=os.urandom)
+            remember_trust(call.access, opened)
+            state.pin(opened.description.root)
+    word, admitted = "Would admit" if call.dry_run else "Admitted", plan.writer
+    call.show(
+        {"label": admitted.label, "key": None if call.dry_run else admitted.key, "changed": not call.dry_run},
+        lambda: f"{word} {admitted.label}; its key is kept in {state.directory}",
+    )

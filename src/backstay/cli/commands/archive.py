@@ -1,0 +1,219 @@
+"""`backstay archive`: store every change of a running etcd within seconds, so that any moment can be restored."""
+
+from __future__ import annotations
+
+import os
+import signal
+import sys
+import threading
+from functools import partial
+from pathlib import Path
+
+import click
+
+from backstay import errors
+from backstay.backup.archive.follower import FollowerStatus, Pace
+from backstay.backup.archive.root_backup import archive_directory, newest_root
+from backstay.backup.archive.service import ArchiveJob, keep_archive
+from backstay.backup.archive.status_files import resent_text
+from backstay.cli.commands.backup import USUAL_CLUSTER
+from backstay.cli.options.repository import RepositoryCall, repository_command
+from backstay.cli.options.shared import ask_password, chosen_file, connection_options
+from backstay.cli.output.backups import time_plain
+from backstay.cli.output.json_yaml import Plain
+from backstay.cli.output.reporter import LogFormat
+from backstay.cli.output.tables import pairs
+from backstay.config.parser import load
+from backstay.repository.lineage.manifest import require_cluster
+from backstay.resolve.clusters import host_root, reach_and_report
+from backstay.resolve.connection_options import ConnectionSettings
+from backstay.resolve.repository_names import configured_cluster, connection_to, named_cluster
+from backstay.telemetry import SilentProgress
+from backstay.text.values import size_text
+
+
+@repository_command(
+    examples="""
+    backstay archive /mnt/backups --cluster prod-1
+    # every cluster of backstay.toml whose tier has an archive
+    backstay archive
+    backstay archive s3://bucket/etcd --endpoints https://10.0.0.1:2379,https://10.0.0.2:2379
+    # then, at any time
+    backstay restore /mnt/backups --at 2026-12-24T14:07:11 --to restored.db --identity operator.key
+    """,
+    changes=True,
+)
+@connection_options
+@click.option(
+    "--cluster",
+    default="",
+    metavar="NAME",
+    help="The name of the cluster; default: the name in backstay.toml, else `etcd`.",
+)
+@click.option(
+    "--scratch",
+    type=click.Path(path_type=Path, file_okay=False),
+    metavar="DIR",
+    help="The directory for temporary snapshots.",
+)
+@click.option(
+    "--scale",
+    type=click.FloatRange(1),
+    default=1.0,
+    hidden=True,
+    help="For demonstrations: time runs this many times faster.",
+)
+@click.argument("repository", required=False, default="", metavar="[REPO]")
+def command(
+    call: RepositoryCall, *, cluster: str, scratch: Path | None, scale: float, connection: ConnectionSettings
+) -> None:
+    """Store every change of a running etcd in REPO within seconds, until the command is stopped. `restore --at` then accepts any
+    second since the first backup, except at most the last ten.
+
+    The command begins with a backup, unless this host has already made one. It only reads etcd. Keep making backups with
+    `backstay run` or `backstay backup` on the same host: after each backup, a restore has less to read. After a crash or an
+    outage, the command continues where it stopped, if etcd still has the revisions since then. Otherwise it makes a new backup.
+
+    Changes that REPO does not have yet are in --state-dir, up to 2 GiB. Without REPO, the command archives all clusters
+    in backstay.toml, or --cluster; `backstay run` does so too.
+    """
+    stopped = threading.Event()
+    if not call.location:
+        _keep_configured(call, cluster, scale, connection, scratch, stopped)
+        return
+    if cluster:
+        require_cluster(cluster)
+    configured = configured_cluster(call.access.named, cluster)
+    if configured is not None:
+        cluster, connection = configured.name, connection_to(configured, connection)
+    cluster = cluster or USUAL_CLUSTER
+    options = reach_and_report(ask_password(connection), call.reporting, root=host_root(call.environment)).options
+    if call.dry_run:
+        with call.opened() as opened:
+            root = newest_root(archive_directory(call.state(opened).directory, cluster))
+        what = "a new backup" if root is None else f"the backup {root.lineage}-{root.sequence}"
+        call.show({"cluster": cluster, "follows": what}, lambda: f"Would follow {cluster} from {what} on")
+        return
+    _stop_by_signals(stopped)
+    reports = _Reports(call, cluster)
+    job = ArchiveJob(cluster, call.opened, call.state, options, call.access.scratch(scratch), Pace().faster(scale))
+    keep_archive(
+        job, stopped.is_set, clock=call.clock, entropy=os.urandom, report=reports.status, backed_up=reports.backup,
+        began=reports.first_backup,
+    )  # fmt: skip
+    reports.finish()
+    call.show(reports.as_data(), reports.as_text)
+
+
+def _stop_by_signals(stopped: threading.Event) -> None:
+    for number in (signal.SIGTERM, signal.SIGINT):
+        signal.signal(number, lambda *_: stopped.set())
+
+
+def _keep_configured(
+    call: RepositoryCall,
+    cluster: str,
+    scale: float,
+    connection: ConnectionSettings,
+    scratch: Path | None,
+    stopped: threading.Event,
+) -> None:
+    """Archive the clusters of the configuration until the command is stopped. Raises `USAGE` if no tier has an archive."""
+    from backstay.cli.commands.run.alerts import archive_alarm
+    from backstay.cli.commands.run.archive_threads import Archives, reached_options
+    from backstay.cli.commands.run.signing_keys import signing_keys
+    from backstay.resolve.destinations import Wiring, promised_to, usual_tools
+
+    file = chosen_file(call.access.config)
+    configuration = load(file)
+    chosen = [named_cluster(configuration, cluster, file)] if cluster else list(configuration.clusters.values())
+    archived = [configured for configured in chosen if configured.tier.archive is not None]
+    if not archived:
+        raise errors.USAGE.error(
+            f"the archive is not enabled for {', '.join(configured.name for configured in chosen) or 'any cluster'}",
+            where=str(file),
+            next_step=f'in {file}, add archive = "7d" to the section [tiers.NAME] of the tier that the cluster uses',
+        )
+    names = [configured.name for configured in archived]
+    if call.dry_run:
+        call.show({"clusters": names}, lambda: f"Would follow {', '.join(names)}")
+        return
+    access = call.access.of(configuration)
+    keys = signing_keys((), access.environment)
+    wiring = Wiring(access, call.reporting, usual_tools(access, call.reporting, scratch), keys)
+    _stop_by_signals(stopped)
+    with Archives(call.reporting, call.clock, scale=scale) as archives:
+        for archived_cluster in archived:
+            copies = wiring.copies(archived_cluster, promised_to(archived_cluster, scale))
+            reached = partial(reached_options, archived_cluster, connection, access)
+            tell = archive_alarm(configuration, archived_cluster.name, access, call.reporting)
+            archives.keep(archived_cluster.name, copies, reached, access.state_directory, tell)
+        while not stopped.wait(1):
+            archives.require_trusted()
+    call.show({"clusters": names}, lambda: f"Followed {', '.join(names)}")
+
+
+class _Reports:
+    """The reports of the command, while it runs and at its end."""
+
+    def __init__(self, call: RepositoryCall, cluster: str) -> None:
+        self._call, self._cluster = call, cluster
+        self._status: FollowerStatus | None = None
+        self._reported = set[str]()
+        """The problems since the archive last worked. With several members, they alternate."""
+        is_drawn = sys.stderr.isatty() and call.reporting.log_format is LogFormat.TEXT
+        self._progress = call.reporting.watch() if is_drawn else SilentProgress()
+
+    def first_backup(self, point: str) -> None:
+        """Report the backup with which the archive begins."""
+        self._call.reporting.note(f"the archive of {self._cluster} begins with a backup, so backstay made one: {point}")
+
+    def backup(self, point: str) -> None:
+        """Report a new backup, which was needed because the archive could not continue."""
+        self._call.reporting.note(
+            f"the archive of {self._cluster} needed a new backup to continue, so backstay made one: {point}"
+        )
+
+    def status(self, status: FollowerStatus) -> None:
+        """Draw the status on a terminal. Report each new problem once, and its end."""
+        if resent := resent_text(self._status, status):
+            self._call.reporting.warn(resent, code=errors.OBJECT_MISSING.code)
+        self._status = status
+        self._progress.finish()
+        if status.known is not None:
+            waiting = f", {size_text(status.waiting_bytes)} to send" if status.waiting_bytes else ""
+            known = f"{time_plain(status.known)}, revision {status.revision}"
+            self._progress.begin(f"{self._cluster}: followed to {known}{waiting}", None)
+        if status.problem is None:
+            if self._reported:
+                self._call.reporting.note(
+                    f"the archive stores the changes of {self._cluster} again, so the last reported problem is over"
+                )
+            self._reported.clear()
+        elif str(status.problem) not in self._reported:
+            self._reported.add(str(status.problem))
+            self._call.reporting.warn(str(status.problem), code=status.problem.kind.code)
+
+    def finish(self) -> None:
+        """Remove the progress display."""
+        self._progress.finish()
+
+    def as_data(self) -> dict[str, Plain]:
+        """The last status for JSON and YAML. Scripts rely on the names of its fields."""
+        found = self._status
+        return {
+            "cluster": self._cluster,
+            "revision": None if found is None else found.revision,
+            "known": None if found is None or found.known is None else time_plain(found.known),
+            "waiting": None if found is None else found.waiting,
+            "waiting_bytes": None if found is None else found.waiting_bytes,
+        }
+
+    def as_text(self) -> str:
+        """The last status for people."""
+        found = self._status
+        if found is None:
+            return f"{self._cluster} was not followed"
+        known = "-" if found.known is None else f"{time_plain(found.known)}, revision {found.revision}"
+        waiting = f"{found.waiting} objects, {size_text(found.waiting_bytes)}"
+        return pairs([("Cluster", self._cluster), ("Followed to", known), ("Not sent yet", waiting)])

@@ -1,0 +1,226 @@
+"""`backstay cluster status`, `kill`, `empty` and `down`: show, break and stop the members of a cluster on this machine."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import click
+
+from backstay.cli.command_groups import Option
+from backstay.cli.context import Call, own_command
+from backstay.cli.options.option_groups import CommandBody, attach
+from backstay.cli.options.shared import ask_password, connection_options, switch_option
+from backstay.cli.output.tables import columns, printable
+from backstay.cluster.local import (
+    BreakReport,
+    ClusterStatus,
+    DownPlan,
+    DownReport,
+    break_member,
+    cluster_status,
+    load_cluster,
+    plan_down,
+    plan_empty,
+    plan_kill,
+    report_of,
+    take_down,
+)
+from backstay.cluster.local.down import StoppedMember
+from backstay.cluster.local.plan import DEFAULT_NAME
+from backstay.durable import LocalDisk
+from backstay.errors import ExitStatus
+from backstay.resolve.connection_options import ConnectionSettings
+from backstay.text.values import size_text
+
+
+def directory_options(function: CommandBody) -> CommandBody:
+    """Add --directory and --name; the function gets `directory` and `name`, which are None if they are not given."""
+    directory = Option(
+        ["--directory"],
+        type=click.Path(path_type=Path, file_okay=False),
+        metavar="DIR",
+        help="The directory with the data of all members; NAME.cluster unless given.",
+    )
+    name = Option(["--name"], metavar="NAME", help=f"The name of the cluster; {DEFAULT_NAME} unless given.")
+    return attach(function, [directory, name])
+
+
+def cluster_directory(directory: Path | None, name: str | None) -> Path:
+    """The directory of the cluster."""
+    return directory if directory is not None else Path(f"{name or DEFAULT_NAME}.cluster")
+
+
+@own_command(
+    examples="""
+    backstay cluster status
+    backstay cluster status --directory /var/tmp/three -o json | jq .leader
+    """
+)
+@connection_options
+@directory_options
+def status(call: Call, *, directory: Path | None, name: str | None, connection: ConnectionSettings) -> int:
+    """Show the role, revision, raft index, lag, size and health of every member.
+
+    The exit status is 0 when all members are healthy, 3 when the cluster serves without some of them, 12 when it does not serve,
+    and 7 when the store has users and you gave none. Of the connection options, only --user and --password are used.
+    """
+    cluster = load_cluster(cluster_directory(directory, name))
+    settings = ask_password(connection)
+    password = (settings.password or "") if settings.user else ""
+    status = cluster_status(cluster, call.clock, user=settings.user or "", password=password)
+    call.show(status, lambda: status_text(status))
+    if status.wants_user:
+        return ExitStatus.KEY_OR_PERMISSION
+    if not status.serves:
+        return ExitStatus.SOURCE_UNREACHABLE
+    return ExitStatus.OK if status.is_whole else ExitStatus.WARNINGS
+
+
+def status_text(status: ClusterStatus) -> str:
+    """The table of members, and the problems below it."""
+    table = columns(
+        ("MEMBER", "ROLE", "HEALTHY", "REVISION", "INDEX", "LAG", "SIZE", "VERSION", "PID", "ENDPOINT"),
+        [
+            (
+                member.name,
+                member.role,
+                "yes" if member.healthy else "NO",
+                _number(member.revision),
+                _number(member.raft_index),
+                _number(member.lag),
+                size_text(member.database_size) if member.database_size is not None else "-",
+                member.version or "-",
+                _number(member.pid),
+                member.endpoint,
+            )
+            for member in status.members
+        ],
+    )
+    notes = [f"{member.name}: {member.problem}" for member in status.members if member.problem]
+    notes += [f"alarm: {alarm}" for alarm in status.alarms]
+    if status.wants_user:
+        notes.append("the store has users: give --user root[:PASSWORD] to see more")
+    elif not status.serves:
+        notes.append("the cluster does not serve")
+    if status.next_step:
+        notes.append(f"Next: {status.next_step}")
+    return "\n\n".join(part for part in (table, "\n".join(printable(note) for note in notes)) if part)
+
+
+def _number(value: int | None) -> int | str:
+    return "-" if value is None else value
+
+
+@own_command(
+    examples="""
+    backstay cluster kill local-2
+    backstay cluster status
+    backstay cluster up
+    """,
+    changes=True,
+)
+@directory_options
+@click.argument("member", metavar="MEMBER")
+def kill(call: Call, *, member: str, directory: Path | None, name: str | None) -> None:
+    """Kill the process of MEMBER (its name or number) at once, to see how the others continue.
+
+    Only members that `backstay cluster up` started can be killed. `backstay cluster up` restarts the member on its data.
+    """
+    plan = plan_kill(load_cluster(cluster_directory(directory, name)), member)
+    report = report_of(plan) if call.dry_run else break_member(plan, call.clock, LocalDisk())
+    call.show(report, lambda: _broken_text(report, is_done=not call.dry_run))
+
+
+def _broken_text(report: BreakReport, *, is_done: bool) -> str:
+    """The change or the plan, the effect on the other members, and the next step."""
+    lines = [] if is_done else ["Plan (nothing was changed)", ""]
+    if report.pid is not None:
+        lines.append(f"{'killed' if is_done else 'would kill'} {report.member}, process {report.pid}")
+    if report.moved_to is not None:
+        lines.append(f"{'moved' if is_done else 'would move'} {report.data_directory} to {report.moved_to}")
+    if report.serves:
+        lines.append("The others are a majority: the cluster continues.")
+    elif report.has_quorum:
+        lines.append("Too few members run: the cluster does not serve until you start them.")
+    else:
+        lines.append("No majority has its data: the cluster cannot continue, and you need a restore.")
+    return "\n".join(printable(line) for line in [*lines, f"Next: {report.next_step}"])
+
+
+@own_command(
+    examples="""
+    backstay cluster empty local-3 --dry-run
+    backstay cluster empty local-3 --yes
+    # it joins again, as a new member that copies everything
+    backstay cluster up
+    """,
+    changes=True,
+    asks=True,
+)
+@directory_options
+@click.argument("member", metavar="MEMBER")
+def empty(call: Call, *, member: str, directory: Path | None, name: str | None) -> None:
+    """Kill MEMBER (its name or number) and move its data aside, as if it had a new, empty disk.
+
+    This works only for data that `backstay cluster up` created, and `cluster down --purge` deletes it later. An emptied member must
+    not just start again, because it has lost its votes. `backstay cluster up` removes it and adds it as a new member.
+    """
+    plan = plan_empty(load_cluster(cluster_directory(directory, name)), member)
+    if call.dry_run:
+        call.show(report_of(plan), lambda: _broken_text(report_of(plan), is_done=False))
+        return
+    if not call.yes:
+        click.echo(_broken_text(report_of(plan), is_done=False) + "\n", err=True)
+        call.confirm("Do this now?")
+    report = break_member(plan, call.clock, LocalDisk())
+    call.show(report, lambda: _broken_text(report, is_done=True))
+
+
+@own_command(
+    examples="""
+    backstay cluster down
+    backstay cluster down --directory /var/tmp/three --purge --dry-run
+    """,
+    changes=True,
+    asks=True,
+)
+@directory_options
+@switch_option("--purge", help="Delete the data, certificates and logs of the cluster.")
+def down(call: Call, *, directory: Path | None, name: str | None, purge: bool) -> None:
+    """Stop every member with SIGTERM and wait; `backstay cluster up` starts them again.
+
+    Only processes of the cluster get the signal, recognised by id, start time and boot. --purge deletes only files that the cluster
+    created: a data directory that you gave with --from stays.
+    """
+    plan = plan_down(load_cluster(cluster_directory(directory, name)), purge=purge)
+    if call.dry_run:
+        planned = _as_report(plan)
+        call.show(planned, lambda: f"Plan (nothing was changed)\n\n{_ended_text(planned, 'would end', 'would remove')}")
+        return
+    if plan.removes and not call.yes:
+        click.echo(f"Plan\n\n{_ended_text(_as_report(plan), 'would end', 'would remove')}\n", err=True)
+        call.confirm("Do this now?")
+    with call.progress() as progress:
+        report = take_down(plan, call.clock, progress)
+    call.show(report, lambda: _ended_text(report, "ended", "removed"))
+
+
+def _ended_text(report: DownReport, ended: str, removed: str) -> str:
+    """The stopped members, and the removed and remaining files, as a plan or as a report."""
+    lines = [
+        f"{ended} {member.name}, process {member.pid}{' (killed: it did not end by itself)' if member.was_killed else ''}"
+        for member in report.stopped
+    ]
+    lines += [f"{removed} {path}" for path in report.removed]
+    lines += [f"stays: {path}" for path in report.kept]
+    return "\n".join(printable(line) for line in lines) or f"no member of {printable(report.name)} runs"
+
+
+def _as_report(plan: DownPlan) -> DownReport:
+    return DownReport(
+        plan.cluster.name,
+        str(plan.cluster.directory),
+        tuple(StoppedMember(name, identity.pid) for name, identity in plan.processes),
+        tuple(str(path) for path in plan.removes),
+        tuple(str(path) for path in plan.kept),
+    )

@@ -1,0 +1,157 @@
+"""`backstay cluster up`: start a real etcd cluster on this machine: new, from a backup, or from the directory of a store."""
+
+from __future__ import annotations
+
+import os
+import random
+from collections.abc import Mapping
+from pathlib import Path
+
+import click
+
+from backstay.cli.commands.cluster.members import cluster_directory, directory_options
+from backstay.cli.context import Call, own_command
+from backstay.cli.options.packed_snapshots import unpacking_options
+from backstay.cli.options.shared import ask_password, connection_options, switch_option
+from backstay.cli.output.tables import bullets, columns, pairs, printable
+from backstay.cluster.etcd_binary import EtcdProgram, cached_etcds, find_etcd
+from backstay.cluster.local import UpOptions, UpPlan, UpReport, bring_up, plan_up
+from backstay.cluster.local.plan import DEFAULT_MEMBERS
+from backstay.cluster.local.up import UpTools
+from backstay.durable import LocalDisk
+from backstay.errors.suggest import suggest
+from backstay.resolve.connection_options import ConnectionSettings
+from backstay.snapshot.opened import Unpacking
+
+
+@own_command(
+    examples="""
+    backstay cluster up
+    backstay cluster up --members 3 --tls --directory /var/tmp/three
+    # a backup, served by three members
+    backstay cluster up --from backup.db --name rehearsal
+    # the directory of a stopped `backstay serve` grows to three members
+    backstay cluster up --from /var/lib/store --members 3
+    """,
+    changes=True,
+    asks=True,
+)
+@connection_options
+@directory_options
+@click.option("--members", type=int, metavar="N", help=f"The number of members; {DEFAULT_MEMBERS} unless given.")
+@click.option(
+    "--from",
+    "source",
+    type=click.Path(path_type=Path, readable=False),
+    metavar="DIR|FILE",
+    help="A snapshot to restore, or the data directory of a stopped member. "
+    "The first member continues in this directory and changes it.",
+)
+@switch_option("--tls", help="Use TLS, and demand certificates from peers and clients.")
+@click.option(
+    "--etcd",
+    type=click.Path(path_type=Path, readable=False),
+    metavar="FILE",
+    help="The etcd program to start; `etcd` in the PATH unless given.",
+)
+@unpacking_options
+def command(
+    call: Call,
+    *,
+    directory: Path | None,
+    name: str | None,
+    members: int | None,
+    source: Path | None,
+    tls: bool,
+    etcd: Path | None,
+    unpacking: Unpacking,
+    connection: ConnectionSettings,
+) -> None:
+    """Start a real etcd cluster on the loopback of this machine. It keeps running after this command.
+
+    The command waits until every member serves the same data. With a directory in --from, the first member starts on it, and the
+    others join one by one: first as learners, and as voters when they have caught up. Run the command again to restart a stopped
+    cluster, or to continue after an interruption. Of the connection options, only --user and --password are used.
+    """
+    environment = call.environment
+    cluster_dir = cluster_directory(directory, name)
+    settings = ask_password(connection)
+    user, password = settings.user or "", (settings.password or "") if settings.user else ""
+    program = _program(etcd, environment) if etcd is not None or not (cluster_dir / "cluster.json").exists() else None
+    options = UpOptions(cluster_dir, program, name, members, source, True if tls else None, user, password, unpacking)
+    progress = call.reporting.watch()
+    try:
+        plan = plan_up(options, random.SystemRandom(), progress)
+        if call.dry_run:
+            progress.finish()
+            call.show(plan, lambda: f"Plan (nothing was changed)\n\n{plan_text(plan)}")
+            return
+        if plan.changes_source and not call.yes:
+            progress.finish()
+            click.echo(f"Plan\n\n{plan_text(plan)}\n", err=True)
+            call.confirm("Do this now?")
+        tools = UpTools(LocalDisk(), call.clock, progress, os.urandom, unpacking)
+        report = bring_up(plan, tools, user=user, password=password)
+    except KeyboardInterrupt:
+        progress.finish()
+        stop = suggest("backstay cluster down --directory {}", cluster_dir)
+        call.reporting.warn(f"interrupted: run the same command again to continue, or `{stop}` to stop all members")
+        raise
+    finally:
+        progress.finish()
+    call.show(report, lambda: report_text(report))
+
+
+def _program(named: Path | None, environment: Mapping[str, str]) -> EtcdProgram | None:
+    """The named etcd program, else the first in PATH, else the newest etcd that `tools/peers` has installed for tests."""
+    cache = environment.get("BACKSTAY_PEERS")
+    base = environment.get("XDG_CACHE_HOME") or f"{environment.get('HOME') or '~'}/.cache"
+    peers = Path(cache) if cache else Path(base) / "backstay" / "peers"
+    return find_etcd(named.absolute() if named else None, environment.get("PATH", ""), cached_etcds(peers.expanduser()))
+
+
+def plan_text(plan: UpPlan) -> str:
+    """The plan for a person."""
+    cluster = plan.cluster
+    head = pairs(
+        [
+            ("Cluster", f"{cluster.name} in {cluster.directory}"),
+            ("etcd", f"{cluster.program.version}, {cluster.program.path}"),
+            ("Source", cluster.source or "none, it begins empty"),
+        ]
+    )
+    members = columns(
+        ("MEMBER", "ENDPOINT", "PEER", "DIRECTORY"),
+        [(member.name, member.client_url, member.peer_url, member.data_directory) for member in cluster.members],
+    )
+    steps = "\n".join(f"  {number}. {printable(step)}" for number, step in enumerate(plan.steps, start=1))
+    parts = [head, members, f"Steps:\n{steps}"]
+    if plan.notices:
+        parts.append("Note:\n" + bullets(plan.notices))
+    return "\n\n".join(parts)
+
+
+def report_text(report: UpReport) -> str:
+    """The running cluster, and commands to paste."""
+    cluster = report.cluster
+    count = len(cluster.members)
+    agreement = "not checked: the store has users, and you gave no --user"
+    if report.hash is not None:
+        agreement = f"{report.hash} at revision {report.revision}, the same on {count} of {count} members"
+        agreement += ", and the same as in the source" if report.is_proven else ""
+    head = pairs(
+        [
+            ("Cluster", f"{cluster.name} in {cluster.directory}"),
+            ("etcd", cluster.program.version),
+            ("HashKV", agreement),
+            ("Seconds", f"{report.seconds:.1f}"),
+        ]
+    )
+    members = columns(
+        ("MEMBER", "ENDPOINT", "DIRECTORY"),
+        [(member.name, member.client_url, member.data_directory) for member in cluster.members],
+    )
+    exports = "\n".join(suggest("export {}={}", name, value) for name, value in report.environment.items())
+    status = suggest("backstay cluster status --directory {}", cluster.directory)
+    after = f"Then: {status}\n      {suggest('backstay cluster down --directory {}', cluster.directory)}"
+    return "\n\n".join([head, members, exports, after])

@@ -1,0 +1,39 @@
+"""`backstay completion`: print the completion script for a shell."""
+
+from __future__ import annotations
+
+import re
+
+import click
+from click.shell_completion import ShellComplete, get_completion_class
+
+from backstay.cli.app import COMPLETION_VARIABLE, NAME
+from backstay.cli.context import Call, own_command
+
+SHELLS = ("bash", "zsh", "fish")
+
+
+@own_command(
+    examples="""
+    # for this session
+    source <(backstay completion bash)
+    # for all sessions
+    backstay completion bash > /etc/bash_completion.d/backstay
+    backstay completion zsh > "${fpath[1]}/_backstay"
+    backstay completion fish > ~/.config/fish/completions/backstay.fish
+    """,
+    prints=False,
+)
+@click.argument("shell", type=click.Choice(SHELLS), metavar="bash|zsh|fish")
+def completion(call: Call, *, shell: str) -> None:
+    """Print the script that adds completion of backstay's commands and options to a shell.
+
+    The examples show how to load it.
+    """
+    completion_class = get_completion_class(shell)
+    assert completion_class is not None  # click supports every shell in SHELLS
+    # Do not use the `source` method of `completion_class`: for bash, the method starts a shell only to check the version of bash.
+    root = click.Command(NAME)
+    script = ShellComplete.source(completion_class(root, {}, NAME, COMPLETION_VARIABLE))
+    # Python prints a traceback for a Ctrl-C during its own start, which would land in the middle of the typed line.
+    click.echo(re.sub(rf"({COMPLETION_VARIABLE}=.* (?:\$1|{NAME}))\)", r"\1 2>/dev/null)", script))

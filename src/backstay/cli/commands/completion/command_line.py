@@ -1,0 +1,71 @@
+"""The command line that a shell completes.
+
+Its words come from the shell's variable and not from click, which does not parse a line whose last option has no value yet.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import click
+from click.shell_completion import split_arg_string
+
+from backstay.runtime.quick_dataclass import dataclass
+
+if TYPE_CHECKING:
+    from backstay.config.model import Configuration
+
+
+@dataclass(frozen=True, slots=True)
+class Line:
+    """The parts of the line. `words` has all words; `arguments` and `options` have only what precedes the incomplete word."""
+
+    environment: Mapping[str, str]
+    words: Sequence[str]
+    arguments: Sequence[str]
+    options: Mapping[str, str]
+    incomplete: str = ""
+
+    def option(self, *names: str) -> str:
+        """The value of an option by one of its names; empty if it was not given."""
+        return next((self.options[name] for name in names if name in self.options), "")
+
+    def configuration(self) -> Configuration:
+        """The configuration that the command would read. Raises the errors of reading it."""
+        from backstay.config import find, load
+
+        return load(find(self.option("--config"), self.environment, Path()))
+
+
+def read_line(command: click.Command, ctx: click.Context, environment: Mapping[str, str], incomplete: str) -> Line:
+    """Split the line into the arguments and options of `command`."""
+    words, word_index = split_arg_string(environment.get("COMP_WORDS", "")), environment.get("COMP_CWORD", "")
+    # bash and zsh pass the position of the word that is completed. fish passes the word itself, which is always the last word.
+    end = int(word_index) if word_index.isdecimal() else len(words) - bool(incomplete)
+    before = words[1:end]
+    for part in ctx.command_path.split()[1:]:
+        before = before[before.index(part) + 1 :] if part in before else before
+    with_value = {
+        name
+        for parameter in command.params
+        if isinstance(parameter, click.Option)
+        and not parameter.is_flag
+        and parameter.metavar != ""  # a switch has an empty metavar
+        for name in parameter.opts
+    }
+    arguments: list[str] = []
+    options: dict[str, str] = {}
+    waiting = ""
+    for word in before:
+        name, equals, value = word.partition("=")
+        if waiting:
+            options[waiting], waiting = word, ""
+        elif word in with_value:
+            waiting = word
+        elif word.startswith("-") and word != "-":
+            options[name] = value if equals else "true"
+        else:
+            arguments.append(word)
+    return Line(environment, words, arguments, options, incomplete)

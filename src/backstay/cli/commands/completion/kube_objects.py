@@ -1,0 +1,90 @@
+"""Completes kinds, namespaces and names of Kubernetes objects from the source in the line, as kubectl does from its cluster."""
+
+from __future__ import annotations
+
+import itertools
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import TYPE_CHECKING
+
+from backstay.cli.commands.completion.command_line import Line
+
+if TYPE_CHECKING:
+    from backstay.kube.objects import Objects
+
+_MOST = 500
+"""The largest number of names to offer."""
+_CONNECTION = (
+    "endpoints",
+    "cacert",
+    "cert",
+    "key",
+    "user",
+    "password",
+    "insecure_skip_tls_verify",
+    "insecure_transport",
+)
+
+
+def namespaces(line: Line) -> list[str]:
+    """The namespaces in the source."""
+    from backstay.kube.objects import Choice
+
+    with _opened(line) as objects:
+        return [head.identity.name for head in objects.heads(Choice(objects.find("namespaces")))]
+
+
+def kinds_and_names(line: Line) -> list[str]:
+    """The kinds for the first word, and the names of objects for the next words. Also completes TYPE/NAME and TYPE,TYPE."""
+    words = line.arguments if line.option("--from") else line.arguments[1:]
+    kind, slash, _ = line.incomplete.partition("/")
+    if slash:
+        return [f"{kind}/{name}" for name in _names(line, kind)]
+    if words and "/" not in words[0]:
+        return _names(line, words[0])
+    before, comma, _ = line.incomplete.rpartition(",")
+    return [f"{before}{comma}{kind_name}" for kind_name in kinds(line)]
+
+
+def kinds(line: Line) -> list[str]:
+    """The kinds that the source has, or the built-in kinds if the source cannot be opened."""
+    from backstay.errors import BackstayError
+    from backstay.kube.resources import BUILT_IN
+
+    resources = BUILT_IN
+    try:
+        with _opened(line) as objects:
+            resources = tuple(objects.resources)
+    except (BackstayError, OSError):
+        pass
+    return ["all", *dict.fromkeys(resource.resource for resource in resources if not resource.is_special)]
+
+
+def _names(line: Line, kind: str) -> list[str]:
+    from backstay.kube.objects import Choice
+
+    everywhere = line.option("-A", "--all-namespaces") == "true"
+    with _opened(line) as objects:
+        resource = objects.find(kind)
+        namespace = line.option("-n", "--namespace") or "default"
+        choice = Choice(resource, namespace if resource.namespaced and not everywhere else None)
+        return [head.identity.name for head in itertools.islice(objects.heads(choice), _MOST)]
+
+
+@contextmanager
+def _opened(line: Line) -> Iterator[Objects]:
+    """The objects of the source in `line`. Raises an error if the source cannot be opened."""
+    from backstay.kube.objects import Settings, open_objects
+    from backstay.resolve.connection_options import resolve
+    from backstay.resolve.repositories import Access
+    from backstay.resolve.sources import Sources
+    from backstay.telemetry import SilentReporter
+
+    flags = {name: line.options.get(f"--{name.replace('_', '-')}") for name in _CONNECTION}
+    connection = resolve({name: (value,) for name, value in flags.items() if value}, line.environment)
+    identity = line.option("-i", "--identity")
+    access = Access.from_arguments((identity,) if identity else (), line.environment, config=line.option("--config"))
+    source = line.option("--from") or line.arguments[0]
+    sources = Sources(connection, access, at=line.option("--at"))
+    with sources.open(source, SilentReporter()) as opened, open_objects(opened, Settings()) as objects:
+        yield objects

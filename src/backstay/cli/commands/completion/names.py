@@ -1,0 +1,129 @@
+"""Completes names in the shell: files, repositories, `live`, clusters, backups, and what is in a source (`kube_objects`).
+
+Completion must be fast and silent: after an error, or after two seconds, it offers nothing, and the command itself will report the
+error.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from pathlib import Path
+
+import click
+from click.shell_completion import CompletionItem
+
+from backstay.cli import invocation
+from backstay.cli.commands.completion.command_line import Line, read_line
+
+_SECONDS = 2.0
+_WORDS = ("latest", "yesterday", "today")
+_BACKUPS_SHOWN = 50
+
+Offer = Callable[[Line], Sequence[str]]
+
+
+def offer_names(command: click.Command) -> None:
+    """Add completion to the parameters of `command` whose values are names."""
+    for parameter in command.params:
+        offer, has_paths = _offer_for(parameter)
+        if offer is not None or has_paths:
+            parameter.shell_complete = _completing(command, offer, has_paths)  # type: ignore[method-assign, assignment]  # click has no other way
+
+
+def _offer_for(parameter: click.Parameter) -> tuple[Offer | None, bool]:
+    """The function that finds the names for a parameter, and whether the value can also be a path."""
+    from backstay.cli.commands.completion import kube_objects
+
+    shown = parameter.metavar or parameter.name or ""
+    if "--cluster" in parameter.opts or "CLUSTER" in shown:
+        return _clusters, False
+    if "POINT" in shown and "REPO" not in shown:
+        return _backups, False
+    if shown in ("source", "SOURCE") or shown.startswith(("FILE|DIRECTORY|REPO", "FILE|REPO")):
+        return _sources, True
+    if shown in ("REPO", "[REPO]"):
+        return _repositories, True
+    if "--namespace" in parameter.opts:
+        return kube_objects.namespaces, False
+    if shown.startswith("A [B]"):
+        return _compared, True
+    if "TYPE" in shown or "RESOURCE" in shown or shown == "KIND":
+        return kube_objects.kinds_and_names, False
+    if shown == "NAME" and isinstance(parameter, click.Argument):
+        return kube_objects.kinds_and_names, False
+    return None, isinstance(parameter.type, click.Path) or "FILE" in shown or "DIR" in shown
+
+
+def _completing(
+    command: click.Command, offer: Offer | None, has_paths: bool
+) -> Callable[[click.Context, str], list[CompletionItem]]:
+    def complete(ctx: click.Context, incomplete: str) -> list[CompletionItem]:
+        found = _found(command, offer, ctx, incomplete) if offer is not None else []
+        if has_paths and not found:
+            return [CompletionItem(incomplete, type="file")]  # the shell completes paths itself
+        paths = _paths(incomplete) if has_paths else []
+        return [CompletionItem(word) for word in dict.fromkeys([*found, *paths])]
+
+    return complete
+
+
+def _found(command: click.Command, offer: Offer, ctx: click.Context, incomplete: str) -> list[str]:
+    from backstay.runtime.workers import ThreadedWorkers
+
+    known = ctx.find_object(invocation.Invocation)
+    line = read_line(command, ctx, {} if known is None else known.environment, incomplete)
+    names = ThreadedWorkers().work({"names": lambda: list(offer(line))}, _SECONDS)["names"]
+    return [name for name in names if name.startswith(incomplete)] if isinstance(names, list) else []
+
+
+def _paths(incomplete: str) -> list[str]:
+    """Matching files in the current directory. bash does not complete paths itself if it gets names."""
+    hidden = incomplete.startswith(".")
+    found = sorted(path for path in Path().iterdir() if path.name.startswith(incomplete))
+    return [
+        f"{path.name}/" if path.is_dir() else path.name for path in found if hidden or not path.name.startswith(".")
+    ]
+
+
+def _clusters(line: Line) -> list[str]:
+    return list(line.configuration().clusters)
+
+
+def _repositories(line: Line) -> list[str]:
+    return list(line.configuration().repositories)
+
+
+def _sources(line: Line) -> list[str]:
+    from backstay.errors import BackstayError
+    from backstay.sources.open import LIVE
+
+    try:
+        return [LIVE, *_repositories(line)]
+    except BackstayError:
+        return [LIVE]
+
+
+def _compared(line: Line) -> list[str]:
+    """The sources and kinds for the arguments of `kube diff A [B] [TYPE]...`."""
+    from backstay.cli.commands.completion import kube_objects
+
+    return [*(_sources(line) if len(line.arguments) < 2 else ()), *(kube_objects.kinds(line) if line.arguments else ())]
+
+
+def _backups(line: Line) -> list[str]:
+    from backstay.blobs.location import parse_location
+    from backstay.repository.lineage.catalogue import read_catalogue
+    from backstay.resolve.repositories import Access, opened_repository
+    from backstay.resolve.repository_names import look_up
+    from backstay.telemetry import SilentReporter
+
+    known = _repositories(line)
+    source = next(word for word in line.words if word in known or (Path(word) / "backstay.json").is_file())
+    named = look_up(source, "", line.environment, Path())
+    location = source if named is None else named.entry.location
+    if parse_location(location).scheme != "file":
+        return list(_WORDS)
+    access = Access.from_arguments((), line.environment, named=named)
+    with opened_repository(location, access, SilentReporter()) as repository:
+        points = read_catalogue(repository).points
+    return [*_WORDS, *(point.id for point in points[-_BACKUPS_SHOWN:])]

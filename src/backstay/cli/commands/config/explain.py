@@ -1,0 +1,120 @@
+"""`backstay config explain`: show what backstay.toml promises to each cluster."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import click
+
+from backstay.cli.context import Call, own_command
+from backstay.cli.options.shared import chosen_file, config_option
+from backstay.cli.output.json_yaml import Plain
+from backstay.cli.output.tables import columns, pairs
+from backstay.config.model import Cluster
+from backstay.config.objectives import Copy, Promise, promise_of
+from backstay.config.parser import load
+from backstay.resolve.repository_names import named_cluster
+from backstay.text.values import span_text
+
+
+@own_command(
+    examples="""
+    backstay config explain
+    backstay config explain production-eu
+    backstay config explain --config deploy/backstay.toml -o yaml
+    """
+)
+@config_option
+@click.argument("cluster", required=False, default="", metavar="[CLUSTER]")
+def explain(call: Call, *, cluster: str, config: str) -> None:
+    """Show the promise to CLUSTER, or to every cluster of the configuration.
+
+    A backup starts early enough to end before the promised time (RPO) has passed since the last one. `Missing` lists
+    what the 3-2-1 rule still needs: another storage system, another site, an object store, and one copy that is
+    readable without backstay.
+    """
+    path = chosen_file(config)
+    configuration = load(path)
+    chosen = [named_cluster(configuration, cluster, path)] if cluster else list(configuration.clusters.values())
+    promises = [(configured, promise_of(configured)) for configured in chosen]
+    call.show(
+        [_promise_plain(configured, promise) for configured, promise in promises],
+        lambda: (
+            "\n\n".join(_promise_text(configured, promise) for configured, promise in promises)
+            or f"{path} has no cluster"
+        ),
+    )
+
+
+def _promise_plain(cluster: Cluster, promise: Promise) -> dict[str, Plain]:
+    """A promise for JSON and YAML."""
+    tier = promise.tier
+    return {
+        "cluster": cluster.name,
+        "endpoints": list(cluster.endpoints),
+        "site": cluster.site,
+        "tier": tier.name,
+        "every": str(tier.every),
+        "keep": str(tier.keep),
+        "rto": str(tier.rto),
+        "rpo": str(tier.rpo),
+        "archive": None if tier.archive is None else str(tier.archive),
+        "interval_seconds": promise.interval.total_seconds(),
+        "copies": [
+            {
+                "name": copy.name,
+                "form": copy.form.value,
+                "location": copy.location,
+                "site": copy.site,
+                "system": copy.system,
+                "object_store": copy.object_store,
+                "every": str(copy.every or tier.every),
+                "keep": str(copy.keep or tier.keep),
+                "lock": copy.lock,
+                "requires_copy": copy.requires_copy,
+            }
+            for copy in promise.copies
+        ],
+        "missing": list(promise.missing),
+    }
+
+
+def _promise_text(cluster: Cluster, promise: Promise) -> str:
+    """A promise for people."""
+    tier = promise.tier
+    rows: list[tuple[str, object]] = [
+        ("Cluster", cluster.name),
+        ("Reached at", ", ".join(cluster.endpoints)),
+        ("Tier", tier.name),
+        ("Lost at most", f"{tier.rpo} (RPO)"),
+        ("Back within", f"{tier.rto} (RTO)"),
+        ("Runs start", _starts(promise)),
+        ("Kept", tier.keep),
+        *((("Any second", f"of the last {tier.archive}"),) if tier.archive is not None else ()),
+        *((copy.name, rules) for copy in promise.copies if (rules := _rules(copy, promise))),
+        ("Missing", "; ".join(promise.missing) or "nothing; the 3-2-1 rule is met"),
+    ]
+    copies: Sequence[Sequence[object]] = [
+        (copy.name, copy.form.value, copy.site or "-", copy.system, copy.location) for copy in promise.copies
+    ]
+    return f"{pairs(rows)}\n\n{columns(('COPY', 'FORM', 'SITE', 'SYSTEM', 'LOCATION'), copies)}"
+
+
+def _rules(copy: Copy, promise: Promise) -> str:
+    """The rules for this copy that differ from the tier of the cluster, or are not in the tier."""
+    tier, rules = promise.tier, []
+    if copy.every is not None or copy.keep is not None:
+        rules.append(f"one every {copy.every or tier.every}, kept {copy.keep or tier.keep}")
+    if copy.requires_copy:
+        rules.append("backups are deleted only if another copy has a verified one")
+    if copy.lock:
+        rules.append("objects locked against deletion as long as backups need them")
+    return "; ".join(rules)
+
+
+def _starts(promise: Promise) -> str:
+    """When runs start. The interval is shorter than the tier's `every` if a run could otherwise end after the RPO."""
+    wanted, interval = promise.tier.every, promise.interval
+    if interval == wanted.length:
+        return f"{wanted} after the last start"
+    return f"{span_text(interval)} after the last start, so that each run ends within {promise.tier.rpo}"

@@ -1,0 +1,258 @@
+"""`backstay config init`: write a first backstay.toml for the etcd of this host, and create its repositories."""
+
+from __future__ import annotations
+
+import os
+import sys
+from collections.abc import Sequence
+from dataclasses import replace
+from pathlib import Path
+
+import click
+
+from backstay import errors
+from backstay.agent.alert_receivers import read_receiver
+from backstay.blobs.location import parse_location
+from backstay.cli.commands.run.alerts import send_test
+from backstay.cli.context import Call, own_command
+from backstay.cli.options.shared import connection_options
+from backstay.cli.output.json_yaml import Plain
+from backstay.cli.output.reporter import Reporting
+from backstay.cli.output.tables import bullets, pairs
+from backstay.config.parser import read
+from backstay.config.search_path import NAME
+from backstay.config.template import ClusterSettings, text_of
+from backstay.durable import LocalDisk, write_durable
+from backstay.errors.suggest import Command, options, suggest
+from backstay.host import systemd
+from backstay.host.discovery.installation import InstallationKind
+from backstay.policy.tiers import BUILT_IN
+from backstay.resolve.clusters import Reached, host_root, reach
+from backstay.resolve.connection_options import ConnectionSettings
+from backstay.resolve.new_repository import Keys, make_repositories
+from backstay.resolve.repositories import Access
+
+PLACES = ("near", "far")
+"""The default names of the first and the second repository."""
+_CLUSTER, _TIER = "etcd", "production"
+_COMPANIONS = {
+    InstallationKind.STATIC_POD: "kubeadm",
+    InstallationKind.K3S: "k3s",
+    InstallationKind.RKE2: "rke2",
+}
+
+
+@own_command(
+    examples="""
+    sudo backstay config init
+    backstay config init --to /mnt/backups
+    backstay config init --to near=/mnt/backups --to far=s3://bucket/etcd --cluster payments --tier critical
+    backstay config init --endpoints http://127.0.0.1:2379 --to /mnt/backups --dry-run
+    """,
+    changes=True,
+)
+@connection_options
+@click.option(
+    "--to",
+    "places",
+    multiple=True,
+    metavar="[NAME=]REPO",
+    help="Where backups go: a directory, s3://..., az://..., gs://..., sftp://...; may be repeated.",
+)
+@click.option("--cluster", default="", metavar="NAME", help=f"The name of the cluster; {_CLUSTER} unless given.")
+@click.option(
+    "--tier",
+    default="",
+    metavar="|".join(BUILT_IN),
+    help=f"The tier: how often to back up, and how long to keep backups; {_TIER} unless given.",
+)
+@click.option(
+    "--keys",
+    type=click.Path(path_type=Path),
+    metavar="DIR",
+    help="The directory for the new secret keys; the directory of FILE unless given.",
+)
+@click.option(
+    "--alert",
+    default="",
+    metavar="WHO",
+    help="Who gets a message when backups fail: a mail address, a web hook https://..., or the path of a program.",
+)
+@click.argument("file", type=click.Path(path_type=Path), default=NAME, metavar="[FILE]")
+def command(
+    call: Call,
+    *,
+    file: Path,
+    places: tuple[str, ...],
+    cluster: str,
+    tier: str,
+    keys: Path | None,
+    alert: str,
+    connection: ConnectionSettings,
+) -> None:
+    """Write FILE (backstay.toml unless given) for the etcd of this host, and create the repositories in it.
+
+    On a terminal, the command asks for missing options. It does not change existing files. It writes two kinds of keys. Move both
+    away from this host, because each can open every backup. With --alert, it sends a first message as a test.
+    """
+    if not places and (file.is_dir() or ("/" in str(file) and not file.suffix)):
+        raise errors.USAGE.error(
+            f"`{file}` would be the name of the configuration file",
+            next_step=f"name a place for backups with `{suggest('--to {}', file)}`",
+        )
+    if file.exists():
+        raise errors.TARGET_EXISTS.error(
+            f"the file `{file}` already exists, and this command does not change existing files",
+            where=str(file),
+            next_step="specify another FILE, or edit the existing file and run `backstay config check`",
+        )
+    environment = call.environment
+    reached = reach(connection, root=host_root(environment))
+    for reason in reached.reasons:
+        call.reporting.note(reason)
+    if not places:
+        places, cluster, tier, alert = _asked(cluster, tier, alert)
+    repositories = _named(places)
+    directory = (keys or file.parent).absolute()
+    kept = Keys(directory / "operator.key", {name: directory / f"recovery-{name}.txt" for name in repositories})
+    settings = _cluster_settings(reached, cluster or _CLUSTER, tier or _TIER, repositories, kept.operator)
+    access = Access.from_arguments((), environment)
+    text = text_of(replace(settings, alert=alert.strip(), state_directory=access.personal_state))
+    read(text.encode()).require(str(file))
+    for path in (kept.operator, *kept.recovery.values()):
+        if path.exists():
+            raise errors.TARGET_EXISTS.error(
+                f"the key file `{path}` exists, and backstay never overwrites keys",
+                where=str(path),
+                next_step="specify another directory with --keys",
+            )
+    if not call.dry_run:
+        make_repositories(repositories, kept, access, call.reporting)
+        _tell_shared_disk(repositories, host_root(environment), call.reporting)
+        write_durable(LocalDisk(), file, text.encode(), mode=0o644)  # other users may read it: it has no secret
+        if alert.strip():
+            send_test(read_receiver(alert), cluster or _CLUSTER, environment, call.reporting)
+    call.show(
+        as_data(file, text, repositories, kept, dry_run=call.dry_run),
+        lambda: as_text(file, text, repositories, kept, next_commands(file, cluster or _CLUSTER), dry_run=call.dry_run),
+    )
+
+
+def _asked(cluster: str, tier: str, alert: str) -> tuple[tuple[str, ...], str, str, str]:
+    """Ask for places, cluster, tier and alert. Raises `USAGE` without a terminal."""
+    if not sys.stdin.isatty():
+        raise errors.USAGE.error(
+            "--to is missing",
+            why="--to names the storage for the backups, and no terminal is available to ask for it",
+            next_step="add `--to /mnt/backups`, or another storage such as `--to s3://bucket/etcd`",
+        )
+    location = click.prompt(
+        "Where do backups go (a directory, s3://bucket/prefix, sftp://user@host/directory)", err=True
+    )
+    cluster = cluster or click.prompt("What is the name of the cluster", default=_CLUSTER, err=True)
+    if not tier:
+        for built_in in BUILT_IN.values():
+            click.echo(f"  {built_in.name}: a backup every {built_in.every}, kept {built_in.keep}", err=True)
+        tier = click.prompt("Which tier", type=click.Choice(list(BUILT_IN)), default=_TIER, err=True)
+    if not alert:
+        question = (
+            "Who is told when backups fail (a mail address, https://HOOK, the path of a program; Enter for nobody)"
+        )
+        alert = click.prompt(question, default="", show_default=False, err=True)
+    return (location,), cluster, tier, alert
+
+
+def _named(locations: Sequence[str]) -> dict[str, str]:
+    """Locations by name, directories as absolute paths."""
+    found: dict[str, str] = {}
+    for number, written in enumerate(locations):
+        name, separator, location = written.partition("=")
+        if not separator or "/" in name:
+            name, location = PLACES[number] if number < len(PLACES) else f"place-{number + 1}", written
+        if name in found:
+            raise errors.USAGE.error(
+                f"two repositories have the name {name!r}",
+                where="--to",
+                next_step="give each a different name: `--to NAME=REPO`",
+            )
+        if parse_location(location).scheme == "file" and "://" not in location:
+            location = os.path.abspath(os.path.expanduser(location))
+        found[name] = location
+    return found
+
+
+def _cluster_settings(
+    reached: Reached, cluster: str, tier: str, repositories: dict[str, str], identity: Path
+) -> ClusterSettings:
+    credentials, installation = reached.options.credentials, reached.installation
+    # If etcd uses certificates, a restored etcd needs them too.
+    layout = _COMPANIONS.get(installation.kind) if installation is not None and credentials.cert else None
+    return ClusterSettings(
+        cluster,
+        [str(endpoint) for endpoint in reached.options.endpoints],
+        tier,
+        repositories,
+        str(identity),
+        cacert=_absolute(credentials.cacert),
+        cert=_absolute(credentials.cert),
+        key=_absolute(credentials.key),
+        user=credentials.user,
+        companions=() if layout is None else (layout,),
+    )
+
+
+def _absolute(path: str) -> str:
+    return os.path.abspath(path) if path else ""
+
+
+def _tell_shared_disk(repositories: dict[str, str], root: Path, reporting: Reporting) -> None:
+    """Name the directories that are on the disk of the system. Often another disk should be mounted there."""
+    directories = [
+        Path(parsed.path) for parsed in map(parse_location, repositories.values()) if parsed.scheme == "file"
+    ]
+    shared = [
+        str(path)
+        for path in directories
+        if root.exists() and path.exists() and path.stat().st_dev == root.stat().st_dev
+    ]
+    if shared:
+        reporting.note(
+            f"on the same disk as this system: {', '.join(shared)}. If this disk breaks, these backups are lost too: mount another "
+            "disk or a share there, or use a place on another machine"
+        )
+
+
+def as_data(file: Path, text: str, repositories: dict[str, str], keys: Keys, *, dry_run: bool) -> dict[str, Plain]:
+    """The result for JSON and YAML, without secrets."""
+    return {
+        "file": str(file),
+        "text": text,
+        "repositories": [{"name": name, "location": location} for name, location in repositories.items()],
+        "keys": [str(keys.operator), *map(str, keys.recovery.values())],
+        "written": not dry_run,
+    }
+
+
+def as_text(
+    file: Path, text: str, repositories: dict[str, str], keys: Keys, following: Sequence[Command], *, dry_run: bool
+) -> str:
+    """The result for people: the files, the keys to move away, and the next commands."""
+    if dry_run:
+        preview = pairs([(f"Would make {name}", location) for name, location in repositories.items()])
+        return f"{text}\n{preview}\nNothing was written."
+    rows = [("Wrote", str(file)), *((f"Made {name}", location) for name, location in repositories.items())]
+    away = [
+        f"{keys.operator} opens every backup: move it to where you restore, and keep a copy",
+        *(f"{path} is for emergencies: print it and lock it away" for path in keys.recovery.values()),
+    ]
+    commands = "\n".join(f"  {next_command}" for next_command in following)
+    return f"{pairs(rows)}\n\nThese keys must leave this host:\n{bullets(away)}\n\nNext:\n{commands}"
+
+
+def next_commands(file: Path, cluster: str) -> tuple[Command, ...]:
+    """The command that makes all backups from now on: by systemd, or by itself on a host without systemd."""
+    config = options("--config", [] if str(file) == NAME else [file])
+    if systemd.running_systemd() is None:
+        return (suggest("backstay run --cluster {}{}", cluster, config, note="makes backups as long as it runs"),)
+    note = "the first backup now, and all later ones by systemd"
+    return (suggest("sudo backstay deploy systemd --start{}", config, note=note),)

@@ -1,0 +1,1 @@
+"""`backstay console`: the command, and the site that it serves."""

@@ -1,0 +1,139 @@
+"""`backstay console`: a cluster's past in the browser."""
+
+from __future__ import annotations
+
+import asyncio
+import gc
+import signal
+from collections.abc import Mapping
+from typing import TYPE_CHECKING
+from urllib.parse import quote
+
+import click
+
+from backstay import errors
+from backstay.cli.commands.kube.options import KubeSettings, kube_options
+from backstay.cli.context import Call, own_command
+from backstay.errors.suggest import Command, suggest
+from backstay.text.values import Revision
+
+if TYPE_CHECKING:
+    from backstay.console.site import Site
+
+_PORT = 23790
+
+
+@own_command(
+    examples="""
+    backstay console /mnt/backups --identity operator.key
+    backstay console backup.db
+    backstay console live
+    backstay console --config backstay.toml
+    """
+)
+@kube_options
+@click.option(
+    "--port",
+    type=click.IntRange(0, 65535),
+    help=f"The port on 127.0.0.1. The default is {_PORT}, or a free port if another process uses {_PORT}.",
+)
+@click.option("--show-secrets", is_flag=True, help="Show the values of Secrets too.")
+@click.option("--no-browser", is_flag=True, help="Print the link, but do not open a browser.")
+@click.argument("source", required=False, default="")
+def command(
+    call: Call, *, source: str, port: int | None, show_secrets: bool, no_browser: bool, kube: KubeSettings
+) -> None:
+    """Open a cluster's past in the browser: its backups, its objects at any moment, and every change.
+
+    SOURCE is a repository, a snapshot file, a data directory or `live`. Without it, the console shows all clusters of
+    backstay.toml. The pages cannot change anything, and only this host can open them. To open them on your own computer, run the
+    printed ssh command there. Ctrl-C stops the console.
+    """
+    from backstay.cli.commands.console.options import given_options, secret_variables
+    from backstay.cli.commands.console.site import made_site
+    from backstay.console.templates import compile_templates
+    from backstay.kube.objects import Settings
+    from backstay.kube.release import Release
+
+    release = Release.parse(kube.kubernetes_version) if kube.kubernetes_version else None
+    settings = Settings(Revision(0), kube.decryption(), release, kube.prefixes)
+    site = made_site(
+        source,
+        kube.sources,
+        settings,
+        call.reporting,
+        options=given_options(),
+        keys=kube.store_keys,
+        show_secrets=show_secrets,
+    )
+    first = next(iter(site.books.values()))
+    if not first.is_repository:
+        with site.objects(first, "", 0):
+            pass  # an unreadable file causes an error now, and not later in the browser
+    environment = {**call.environment, **secret_variables(kube.sources.access)}
+    if len(site.books) == 1:  # the list of clusters needs only a few of them
+        compile_templates()
+    gc.freeze()  # otherwise the collector walks all modules and templates again and again while an index is made
+    asyncio.run(_serve(site, call, environment, port, opens=not no_browser))
+
+
+async def _serve(site: Site, call: Call, environment: Mapping[str, str], port: int | None, *, opens: bool) -> None:
+    from backstay.console.server import Console
+
+    found = 0
+
+    def address(token: str) -> str:
+        return f"http://127.0.0.1:{found}/?token={quote(token)}"
+
+    def renewed(token: str) -> None:
+        call.reporting.note(
+            f"Each link works once. The link for the next browser: {address(token)}", url=address(token)
+        )
+
+    console = Console(site, renewed, environment)
+    try:
+        try:
+            found = await console.listen(_PORT if port is None else port)
+        except errors.BackstayError:
+            if port is not None:
+                raise
+            found = await console.listen(0)
+        url = address(console.guard.token)
+        is_remote = bool(call.environment.get("SSH_CONNECTION"))
+        tunnel = _tunnel(call, found)
+        lines = [f"Open:                    {url}", f"From your own computer:  {tunnel}"]
+        call.show(
+            {"url": url, "port": found, "tunnel": str(tunnel)},
+            lambda: "\n".join(
+                [*(reversed(lines) if is_remote else lines), "The pages are read-only. Ctrl-C stops the console."]
+            ),
+        )
+        has_display = bool(call.environment.get("DISPLAY") or call.environment.get("WAYLAND_DISPLAY"))
+        if opens and has_display and not is_remote:
+            import webbrowser
+
+            await asyncio.to_thread(webbrowser.open, url)
+        console.prepare()
+        await _until_interrupted()
+    finally:
+        await console.close()
+
+
+async def _until_interrupted() -> None:
+    ended, loop = asyncio.Event(), asyncio.get_running_loop()
+    for signum in (signal.SIGINT, signal.SIGTERM):
+        loop.add_signal_handler(signum, ended.set)
+    await ended.wait()
+
+
+def _tunnel(call: Call, port: int) -> Command:
+    """The command that opens the console's port on another computer. Nobody can log in to a Pod with ssh."""
+    import getpass
+    import socket
+
+    if call.environment.get("KUBERNETES_SERVICE_HOST"):
+        return suggest("kubectl port-forward -n NAMESPACE {} {}", socket.gethostname(), port)
+    connection = call.environment.get("SSH_CONNECTION", "").split()  # its last word is the port of this host's sshd
+    option = suggest("-p {} ", connection[-1]) if connection and connection[-1] != "22" else Command("")
+    user = call.environment.get("SUDO_USER") or call.environment.get("USER") or getpass.getuser()
+    return suggest("ssh -N -L {} {}{}", f"{port}:127.0.0.1:{port}", option, f"{user}@{socket.gethostname()}")

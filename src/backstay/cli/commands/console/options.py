@@ -1,0 +1,61 @@
+"""Collects the options of `backstay console` for the commands that the console shows on its pages or starts.
+
+Secrets appear neither on a page nor in the arguments of a process: commands get them in their environment.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import click
+
+from backstay.cli.options.option_groups import TYPED
+from backstay.cli.options.shared import given_flags
+from backstay.console.responses import Options, Words
+from backstay.resolve.repositories import Access
+
+_OWN = frozenset(("source", "port", "no_browser", "show_secrets", "passphrase", "at", "cluster", "revision"))
+_REPORTING = frozenset(("output", "quiet", "log_format", "progress"))
+_REPOSITORY = frozenset(("identity", "state_dir", "config", "limit_upload", "limit_download"))
+_KUBE = frozenset(("encryption_config", "kms_keys", "kms_socket", "kubernetes_version", "prefix"))
+_SECRET_FLAGS = frozenset(("user", "password", "auth_jwt_token"))
+
+
+def given_options() -> Options:
+    """The options of the running command, without secrets."""
+    ctx = click.get_current_context()
+    given = {
+        parameter.name or "": tuple(_words(parameter, ctx.meta[TYPED].get(parameter.name or "")))
+        for parameter in ctx.command.params
+        if ctx.get_parameter_source(parameter.name or "") is click.core.ParameterSource.COMMANDLINE
+    }
+
+    def chosen(names: frozenset[str]) -> Words:
+        return tuple(word for name, words in given.items() if name in names for word in words)
+
+    flags = [
+        f"--{name.replace('_', '-')}={values[-1]}"
+        for name, values in given_flags(ctx).items()
+        if name not in _REPORTING | _SECRET_FLAGS
+    ]
+    others = frozenset(given) - _OWN - _REPOSITORY - _KUBE
+    return Options(chosen(_REPOSITORY), (*chosen(others), *flags), chosen(_KUBE))
+
+
+def secret_variables(access: Access) -> dict[str, str]:
+    """The secrets of the running command as variables for other commands."""
+    flags = given_flags(click.get_current_context())
+    found = {f"ETCDCTL_{name.upper()}": flags[name][-1] for name in _SECRET_FLAGS & flags.keys()}
+    if access.passphrase:
+        found["BACKSTAY_PASSPHRASE"] = access.passphrase
+    return found
+
+
+def _words(parameter: click.Parameter, value: object) -> Iterator[str]:
+    option = parameter.opts[0]
+    if value is True:
+        yield option
+    elif value not in (None, False):
+        for element in value if isinstance(value, tuple) else (value,):
+            if "AGE-SECRET-KEY-" not in str(element).upper():  # a key that was given instead of its file
+                yield from (option, str(element))

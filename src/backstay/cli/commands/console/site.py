@@ -1,0 +1,102 @@
+"""Makes the `Site` of the console from the options of a command: `console` serves it, `status --html` writes its first page."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from pathlib import Path
+
+from backstay import errors
+from backstay.agent.status import ClusterStatus, CopyStatus, judge
+from backstay.cli.options.shared import chosen_files
+from backstay.cli.output.reporter import Reporting
+from backstay.console.pages.backups import report
+from backstay.console.responses import Options, Words
+from backstay.console.site import Book, Site, Status, books_of
+from backstay.console.templates import filled
+from backstay.durable import LocalDisk, write_durable
+from backstay.kube.objects import Settings
+from backstay.policy.three_two_one import CopyStorage
+from backstay.resolve.connection_options import resolve
+from backstay.resolve.repositories import Access
+from backstay.resolve.sources import NO_CACHE, Sources, find_repository
+from backstay.runtime.clock import SystemClock
+
+
+def made_site(
+    source: str,
+    sources: Sources,
+    settings: Settings,
+    reporting: Reporting,
+    *,
+    options: Options = Options(),
+    keys: Sequence[Path] = (),
+    show_secrets: bool = False,
+) -> Site:
+    """The site of `source`, or of all clusters in backstay.toml if `source` is empty.
+
+    Raises the errors of opening a repository or the configuration.
+    """
+    access, cluster = sources.access, sources.cluster
+    books = books_of(source, access, cluster, options) if source else _configured(access, cluster, options)
+    status = _status_of(source, access, replace(reporting, quiet=True))
+    return Site(books, sources, settings, status=status, keys=keys, show_secrets=show_secrets)
+
+
+def write_report(target: Path, source: str, cluster: str, access: Access, reporting: Reporting, words: Words) -> None:
+    """Write the first pages of all clusters as one file. Raises `TARGET_EXISTS`."""
+    sources = Sources(resolve({}, {}), access, cluster=cluster, cache=NO_CACHE)
+    page = report(made_site(source, sources, Settings(), reporting), words)
+    write_durable(LocalDisk(), target, filled(page.template, page.values), mode=0o644)
+
+
+def _configured(access: Access, cluster: str, options: Options) -> Sequence[Book]:
+    """The clusters of backstay.toml, or of all configurations in a directory, each with its first repository."""
+    from backstay.config.model import Form
+    from backstay.config.parser import load
+
+    files = chosen_files(access.config)
+    found: dict[str, Book] = {}
+    for file in files:
+        own = options._replace(repository=_with_config(options.repository, file)) if len(files) > 1 else options
+        for configured in load(file).clusters.values():
+            repository = next((entry.name for entry in configured.repositories if entry.form is Form.REPOSITORY), None)
+            if repository is not None and cluster in ("", configured.name):
+                name = configured.name if configured.name not in found else f"{configured.name} ({file.stem})"
+                found[name] = Book(name, repository, own, configured.name, str(file), is_repository=True)
+    if not found:
+        raise errors.USAGE.error(
+            f"`{files[0]}` has no cluster {f'`{cluster}` ' if cluster else ''}with a repository",
+            next_step="specify a repository, a snapshot file or `live`",
+        )
+    return list(found.values())
+
+
+def _with_config(options: Words, file: Path) -> Words:
+    """`options`, with `file` as the value of --config. The user may have given a directory of configurations instead."""
+    index = options.index("--config") if "--config" in options else len(options)
+    return (*options[:index], *options[index + 2 :], "--config", str(file))
+
+
+def _status_of(source: str, access: Access, reporting: Reporting) -> Status:
+    """The function that compares the backups of a cluster with its promise, as `backstay status` does."""
+
+    def status(book: Book) -> ClusterStatus | None:
+        if not source:
+            from backstay.resolve.configured_status import configured_statuses
+
+            own = replace(access, config=book.config)
+            return next(iter(configured_statuses(chosen_files(own.config), book.cluster, 1.0, own, reporting)), None)
+        from backstay.cli.output.repository_status import repository_statuses
+
+        found = find_repository(source, access)
+        if found is None:
+            return None
+        try:
+            return next(iter(repository_statuses(found[0], book.cluster, found[2], reporting)), None)
+        except errors.BackstayError as problem:  # the page reports it, beside the backups that can still be read
+            storage = CopyStorage("", "", object_store=False, plain=False)
+            copy = CopyStatus(found[0], "repository", found[0], storage, None, problem)
+            return judge(book.name, None, [copy], SystemClock().now())
+
+    return status

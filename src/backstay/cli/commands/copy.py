@@ -1,0 +1,86 @@
+"""`backstay copy`: copy a repository to another place, byte for byte."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import click
+
+from backstay.cli.options.repository import RepositoryCall, repository_command
+from backstay.cli.output.json_yaml import Plain
+from backstay.cli.output.tables import pairs
+from backstay.copy.plan import CopyPlan, make_plan
+from backstay.copy.transfer import copy_repository
+from backstay.repository.lineage.catalogue import read_catalogue
+from backstay.resolve.repositories import copy_state, opened_store
+from backstay.resolve.repository_names import look_up
+from backstay.text.values import size_text
+
+
+@repository_command(
+    examples="""
+    backstay copy /mnt/backups s3://bucket/etcd
+    backstay copy s3://bucket/etcd sftp://backup@other/srv/etcd --dry-run
+    """,
+    changes=True,
+)
+@click.argument("target", metavar="TARGET")
+def command(call: RepositoryCall, *, target: str) -> None:
+    """Copy REPO to TARGET, which is an empty place or an earlier copy of the same repository.
+
+    Only missing objects are copied, and each one is verified on its way. Encrypted backups stay encrypted, and no
+    identity is needed. An interrupted copy continues where it ended. A TARGET that holds anything else is refused.
+    Run retention at REPO: its result is copied too, and `backstay retention sweep TARGET --only-declared` then frees
+    the same space in TARGET.
+    """
+    found = look_up(target, call.access.config, call.access.environment, Path())
+    with (
+        call.progress() as progress,
+        call.opened() as opened,
+        opened_store(found.entry.location if found is not None else target, call.access) as destination,
+    ):
+        if call.dry_run:
+            plan = make_plan(opened, read_catalogue(opened).require_sound(), destination)
+            progress.finish()
+            call.show(_plain(plan, changed=False), lambda: _text(plan, "Would copy"))
+            return
+        # This host records the copy before it writes the first object, so that an unfinished copy does not look like a rollback.
+        state = copy_state(call.access, opened, destination.location)
+        report = copy_repository(
+            opened, destination, progress=progress, begin=lambda: state.pin(opened.description.root)
+        )
+        # Remember the newest backups of the copy. If they are missing later, somebody has rolled the copy back.
+        for lineage in report.catalogue.lineages:
+            if lineage.head is not None:
+                state.see(lineage.head)
+    plan = report.plan
+    call.show(_plain(plan, changed=bool(plan.missing)), lambda: _text(plan, "Copied"))
+    if plan.absent:
+        call.reporting.warn(
+            f"the source repository lacks files that its backups need (missing: {len(plan.absent)}), so the copy lacks them "
+            "too; run `backstay verify REPO --all` to see which backups are damaged"
+        )
+
+
+def _plain(plan: CopyPlan, *, changed: bool) -> dict[str, Plain]:
+    return {
+        "source": plan.source,
+        "target": plan.target,
+        "objects": len(plan.missing),
+        "bytes": plan.missing_bytes,
+        "already_there": plan.present,
+        "new_points": plan.points,
+        "absent": list(plan.absent),
+        "changed": changed,
+    }
+
+
+def _text(plan: CopyPlan, word: str) -> str:
+    return pairs(
+        [
+            ("From", plan.source),
+            ("To", plan.target),
+            (word, f"{len(plan.missing)} objects, {size_text(plan.missing_bytes)}, for {plan.points} backups"),
+            ("There already", f"{plan.present} objects"),
+        ]
+    )

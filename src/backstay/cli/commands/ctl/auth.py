@@ -1,0 +1,353 @@
+"""etcd's Auth service: `backstay ctl auth`, `ctl user` and `ctl role`."""
+
+from __future__ import annotations
+
+import sys
+
+import click
+
+from backstay import errors
+from backstay.cli.commands.ctl.decorator import (
+    Ctl,
+    arguments,
+    bad_arguments,
+    ctl_command,
+    etcd_message,
+    flag,
+    say,
+    text,
+)
+from backstay.cli.options.shared import EtcdFormat
+from backstay.cli.output.etcdctl import golang
+from backstay.cli.output.etcdctl.auth import (
+    auth_status_answer,
+    done_answer,
+    names_answer,
+    revoked_sentence,
+    role_answer,
+    user_answer,
+)
+from backstay.etcd.messages import methods
+from backstay.etcd.messages.transactions import FROM_KEY, prefix_end
+from backstay.etcd.pb import auth_pb2 as auth
+from backstay.etcd.pb import rpc_pb2 as rpc
+from backstay.sources import key_text
+
+ROOT = "root"
+_ROOT_ROLE_MISSING = "etcdserver: root user does not have root role"
+
+
+@ctl_command(changes=True, examples="backstay ctl auth enable")
+@arguments("")
+def enable(*, ctl: Ctl, words: tuple[str, ...]) -> None:
+    """Switch authentication on. The user root gets the role root if it lacks it."""
+    if words:
+        bad_arguments("auth enable command does not accept any arguments")
+    with ctl.client() as client:
+        if ctl.dry_run:
+            ctl.plan("switch authentication on")
+            return
+        try:
+            client.exchange(methods.AUTH_ENABLE, rpc.AuthEnableRequest())
+        except errors.BackstayError as problem:
+            if etcd_message(problem) != _ROOT_ROLE_MISSING:
+                raise
+            client.exchange(methods.ROLE_ADD, rpc.AuthRoleAddRequest(name=ROOT))
+            client.exchange(methods.USER_GRANT_ROLE, rpc.AuthUserGrantRoleRequest(user=ROOT, role=ROOT))
+            client.exchange(methods.AUTH_ENABLE, rpc.AuthEnableRequest())
+    say("Authentication Enabled")
+
+
+@ctl_command(changes=True, examples="backstay ctl --user root auth disable")
+@arguments("")
+def disable(*, ctl: Ctl, words: tuple[str, ...]) -> None:
+    """Switch authentication off."""
+    if words:
+        bad_arguments("auth disable command does not accept any arguments")
+    with ctl.client() as client:
+        response = ctl.change(
+            client, methods.AUTH_DISABLE, rpc.AuthDisableRequest(), "switch authentication off", forms=tuple(EtcdFormat)
+        )
+    if response is not None:
+        say("Authentication Disabled")
+
+
+@ctl_command(examples="backstay ctl auth status")
+@arguments("")
+def status(*, ctl: Ctl, words: tuple[str, ...]) -> None:
+    """Print whether authentication is on, and the revision of users and roles."""
+    if words:
+        bad_arguments("auth status command does not accept any arguments")
+    with ctl.client() as client:
+        response = client.exchange(methods.AUTH_STATUS, rpc.AuthStatusRequest())
+    ctl.show(auth_status_answer(response))
+
+
+_LISTED = (EtcdFormat.SIMPLE, EtcdFormat.JSON, EtcdFormat.PROTOBUF, EtcdFormat.YAML)
+
+
+@ctl_command(
+    changes=True,
+    examples="""
+    backstay ctl user add reader
+    backstay ctl user add kube-apiserver --no-password
+    echo "$PASSWORD" | backstay ctl user add reader --interactive=false
+    """,
+)
+@arguments("NAME[:PASSWORD]")
+@flag(
+    "--interactive",
+    default=True,
+    help="Ask for the password on the terminal; otherwise it is read from standard input.",
+)
+@text("--new-user-password", help="The password; the argument then has only the name.")
+@flag("--no-password", help="Create a user that can only use a certificate.")
+def add_user(*, ctl: Ctl, words: tuple[str, ...], interactive: bool, new_user_password: str, no_password: bool) -> None:
+    """Add a user."""
+    if len(words) != 1:
+        bad_arguments("user add command requires user name as its argument")
+    (name,), password = words, new_user_password
+    if not no_password and not password:
+        name, colon, password = name.partition(":")
+        if colon and not name:
+            bad_arguments("empty user name is not allowed")
+        if not colon:
+            password = _password(name, interactive=interactive)
+    request = rpc.AuthUserAddRequest(
+        name=name, password="" if no_password else password, options=auth.UserAddOptions(no_password=no_password)
+    )
+    with ctl.client() as client:
+        response = ctl.change(client, methods.USER_ADD, request, f"add the user {name}")
+    if response is not None:
+        ctl.show(done_answer(f"User {name} created", response, is_hex=ctl.is_hex))
+
+
+@ctl_command(changes=True, examples="backstay ctl user delete reader")
+@arguments("NAME")
+def delete_user(*, ctl: Ctl, words: tuple[str, ...]) -> None:
+    """Delete a user."""
+    if len(words) != 1:
+        bad_arguments("user delete command requires user name as its argument")
+    (name,) = words
+    with ctl.client() as client:
+        request = rpc.AuthUserDeleteRequest(name=name)
+        response = ctl.change(client, methods.USER_DELETE, request, f"delete the user {name}")
+    if response is not None:
+        ctl.show(done_answer(f"User {name} deleted", response, is_hex=ctl.is_hex))
+
+
+@ctl_command(examples="backstay ctl user get reader --detail")
+@arguments("NAME")
+@flag("--detail", help="Print the permissions of the user's roles, too.")
+def get_user(*, ctl: Ctl, words: tuple[str, ...], detail: bool) -> None:
+    """Print the roles of a user."""
+    if len(words) != 1:
+        bad_arguments("user get command requires user name as its argument")
+    (name,) = words
+    with ctl.client() as client:
+        response = client.exchange(methods.USER_GET, rpc.AuthUserGetRequest(name=name))
+        if not detail:
+            ctl.show(user_answer(name, response))
+            return
+        say(f"User: {name}")
+        for role in response.roles:
+            click.echo()
+            ctl.show(
+                role_answer(
+                    role, client.exchange(methods.ROLE_GET, rpc.AuthRoleGetRequest(role=role)), is_hex=ctl.is_hex
+                )
+            )
+
+
+@ctl_command(examples="backstay ctl user list")
+@arguments("")
+def list_users(*, ctl: Ctl, words: tuple[str, ...]) -> None:
+    """List all users."""
+    if words:
+        bad_arguments("user list command requires no arguments")
+    ctl.require(*_LISTED)
+    with ctl.client() as client:
+        response = client.exchange(methods.USER_LIST, rpc.AuthUserListRequest())
+    ctl.show(names_answer(response.users, response))
+
+
+@ctl_command(
+    changes=True,
+    examples="""
+    backstay ctl user passwd reader
+    echo "$PASSWORD" | backstay ctl user passwd reader --interactive=false
+    """,
+)
+@arguments("NAME")
+@flag(
+    "--interactive",
+    default=True,
+    help="Ask for the password on the terminal; otherwise it is read from standard input.",
+)
+def change_password(*, ctl: Ctl, words: tuple[str, ...], interactive: bool) -> None:
+    """Give a user a new password."""
+    if len(words) != 1:
+        bad_arguments("user passwd command requires user name as its argument")
+    (name,) = words
+    request = rpc.AuthUserChangePasswordRequest(name=name, password=_password(name, interactive=interactive))
+    with ctl.client() as client:
+        response = ctl.change(client, methods.USER_CHANGE_PASSWORD, request, f"change the password of the user {name}")
+    if response is not None:
+        ctl.show(done_answer("Password updated", response, is_hex=ctl.is_hex))
+
+
+@ctl_command(changes=True, examples="backstay ctl user grant-role reader reading")
+@arguments("NAME ROLE")
+def grant_role(*, ctl: Ctl, words: tuple[str, ...]) -> None:
+    """Give a user a role."""
+    if len(words) != 2:
+        bad_arguments("user grant command requires user name and role name as its argument")
+    name, role = words
+    with ctl.client() as client:
+        request = rpc.AuthUserGrantRoleRequest(user=name, role=role)
+        response = ctl.change(client, methods.USER_GRANT_ROLE, request, f"give the user {name} the role {role}")
+    if response is not None:
+        ctl.show(done_answer(f"Role {role} is granted to user {name}", response, is_hex=ctl.is_hex))
+
+
+@ctl_command(changes=True, examples="backstay ctl user revoke-role reader reading")
+@arguments("NAME ROLE")
+def revoke_role(*, ctl: Ctl, words: tuple[str, ...]) -> None:
+    """Take a role from a user."""
+    if len(words) != 2:
+        bad_arguments("user revoke-role requires user name and role name as its argument")
+    name, role = words
+    with ctl.client() as client:
+        request = rpc.AuthUserRevokeRoleRequest(name=name, role=role)
+        response = ctl.change(client, methods.USER_REVOKE_ROLE, request, f"take the role {role} from the user {name}")
+    if response is not None:
+        ctl.show(done_answer(f"Role {role} is revoked from user {name}", response, is_hex=ctl.is_hex))
+
+
+def _password(name: str, *, interactive: bool) -> str:
+    """Read a new password: one word of standard input, or, on a terminal, the same text typed twice."""
+    if not interactive:
+        return (sys.stdin.readline().split() or [""])[0]
+    if not sys.stdin.isatty():
+        bad_arguments("empty password")
+    password = click.prompt(f"Password of {name}", hide_input=True, default="", show_default=False, err=True)
+    if not password:
+        bad_arguments("empty password")
+    again = click.prompt(f"Type password of {name} again for confirmation", hide_input=True, default="", err=True)
+    if password != again:
+        bad_arguments("given passwords are different")
+    return str(password)
+
+
+_KINDS = {"READ": auth.Permission.READ, "WRITE": auth.Permission.WRITE, "READWRITE": auth.Permission.READWRITE}
+_BOTH = "--from-key and --prefix flags are mutually exclusive"
+
+
+@ctl_command(changes=True, examples="backstay ctl role add reading")
+@arguments("ROLE")
+def add_role(*, ctl: Ctl, words: tuple[str, ...]) -> None:
+    """Add a role without permissions."""
+    role = _role(words, "role add command requires role name as its argument")
+    with ctl.client() as client:
+        response = ctl.change(client, methods.ROLE_ADD, rpc.AuthRoleAddRequest(name=role), f"add the role {role}")
+    if response is not None:
+        ctl.show(done_answer(f"Role {role} created", response, is_hex=ctl.is_hex))
+
+
+@ctl_command(changes=True, examples="backstay ctl role delete reading")
+@arguments("ROLE")
+def delete_role(*, ctl: Ctl, words: tuple[str, ...]) -> None:
+    """Delete a role; users lose it."""
+    role = _role(words, "role delete command requires role name as its argument")
+    with ctl.client() as client:
+        request = rpc.AuthRoleDeleteRequest(role=role)
+        response = ctl.change(client, methods.ROLE_DELETE, request, f"delete the role {role}")
+    if response is not None:
+        ctl.show(done_answer(f"Role {role} deleted", response, is_hex=ctl.is_hex))
+
+
+@ctl_command(examples="backstay ctl role get reading")
+@arguments("ROLE")
+def get_role(*, ctl: Ctl, words: tuple[str, ...]) -> None:
+    """Print what a role permits."""
+    role = _role(words, "role get command requires role name as its argument")
+    with ctl.client() as client:
+        response = client.exchange(methods.ROLE_GET, rpc.AuthRoleGetRequest(role=role))
+    ctl.show(role_answer(role, response, is_hex=ctl.is_hex))
+
+
+@ctl_command(examples="backstay ctl role list")
+@arguments("")
+def list_roles(*, ctl: Ctl, words: tuple[str, ...]) -> None:
+    """List all roles."""
+    if words:
+        bad_arguments("role list command requires no arguments")
+    with ctl.client() as client:
+        response = client.exchange(methods.ROLE_LIST, rpc.AuthRoleListRequest())
+    ctl.show(names_answer(response.roles, response, response.header, is_hex=ctl.is_hex))
+
+
+@ctl_command(
+    changes=True,
+    examples="""
+    backstay ctl role grant-permission reading read app/ --prefix
+    backstay ctl role grant-permission writing readwrite app/a app/m
+    """,
+)
+@arguments("ROLE read|write|readwrite KEY [END]")
+@flag("--prefix", help="Every key that begins with KEY.")
+@flag("--from-key", help="Every key from KEY on, in the order of bytes.")
+def grant_permission(*, ctl: Ctl, words: tuple[str, ...], prefix: bool, from_key: bool) -> None:
+    """Permit a role to read or write a key or a range."""
+    if len(words) < 3:
+        bad_arguments("role grant command requires role name, permission type, and key [endkey] as its argument")
+    role, kind, *range_words = words
+    if kind.upper() not in _KINDS:
+        bad_arguments(f"invalid permission type: {kind}")
+    key, range_end = _range(range_words, prefix=prefix, from_key=from_key)
+    permission = auth.Permission(permType=_KINDS[kind.upper()], key=key, range_end=range_end)
+    with ctl.client() as client:
+        request = rpc.AuthRoleGrantPermissionRequest(name=role, perm=permission)
+        plan = f"permit the role {role} to {kind.lower()} {key_text(key)}"
+        response = ctl.change(client, methods.ROLE_GRANT_PERMISSION, request, plan)
+    if response is not None:
+        ctl.show(done_answer(f"Role {role} updated", response, is_hex=ctl.is_hex))
+
+
+@ctl_command(changes=True, examples="backstay ctl role revoke-permission reading app/ --prefix")
+@arguments("ROLE KEY [END]")
+@flag("--prefix", help="Every key that begins with KEY.")
+@flag("--from-key", help="Every key from KEY on, in the order of bytes.")
+def revoke_permission(*, ctl: Ctl, words: tuple[str, ...], prefix: bool, from_key: bool) -> None:
+    """Take the permission with exactly this range from a role."""
+    if len(words) < 2:
+        bad_arguments("role revoke-permission command requires role name and key [endkey] as its argument")
+    role, *range_words = words
+    key, range_end = _range(range_words, prefix=prefix, from_key=from_key)
+    with ctl.client() as client:
+        request = rpc.AuthRoleRevokePermissionRequest(role=role, key=key, range_end=range_end)
+        plan = f"take from the role {role} the permission for {key_text(key)}"
+        response = ctl.change(client, methods.ROLE_REVOKE_PERMISSION, request, plan)
+    if response is not None:
+        ctl.show(done_answer(revoked_sentence(role, range_words[0], range_end), response, is_hex=ctl.is_hex))
+
+
+def _role(words: tuple[str, ...], refusal: str) -> str:
+    if len(words) != 1:
+        bad_arguments(refusal)
+    return words[0]
+
+
+def _range(words: list[str], *, prefix: bool, from_key: bool) -> tuple[bytes, bytes]:
+    """Key and range end of a permission. With --prefix or --from-key, an empty key means all keys."""
+    key = golang.bytes_of(words[0])
+    if prefix and from_key and (not key or len(words) == 1):
+        bad_arguments(_BOTH)
+    if not key:
+        return b"\x00", FROM_KEY if prefix or from_key else b""
+    if len(words) == 1:
+        return key, prefix_end(key) if prefix else FROM_KEY if from_key else b""
+    for given, name in ((prefix, "--prefix"), (from_key, "--from-key")):
+        if given:
+            bad_arguments(f"unexpected endkey argument with {name} flag")
+    return key, golang.bytes_of(words[1])

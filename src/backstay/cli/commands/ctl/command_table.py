@@ -1,0 +1,191 @@
+"""The table of the commands of `backstay ctl`, their click group, and the options that every command of the group accepts.
+
+The names are those of etcdctl. As with `cli/command_table.py`, a module is imported only when its command runs, so that help and
+completion do not load gRPC.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from backstay.cli.command_groups import LazyGroup, SwitchOption
+from backstay.cli.command_table import CommandRow, Section
+from backstay.cli.error_handler import EtcdctlFailure
+from backstay.cli.options.shared import OUTPUT, collecting, shared_parameters
+from backstay.cli.output.etcdctl import golang
+
+if TYPE_CHECKING:
+    IntegerType = click.ParamType[int]
+else:  # In older supported releases of click, `ParamType` has no type parameter.
+    IntegerType = click.ParamType
+
+FORMATS = "simple|json|table|fields|protobuf|yaml"
+
+
+class Integer(IntegerType):
+    """A 64-bit number in the spelling of Go's flags."""
+
+    name = "int"
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> int:
+        if isinstance(value, int):
+            return value
+        try:
+            return golang.integer(value, base=0)
+        except ValueError as problem:
+            self.fail(str(problem), param, ctx)
+
+
+class CtlGroup(LazyGroup):
+    """The group `ctl`. As in etcdctl, a unique beginning of a command's name is enough."""
+
+    def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
+        found = super().get_command(ctx, cmd_name)
+        if found is not None or not cmd_name:
+            return found
+        fitting = [name for name in self.list_commands(ctx) if name.startswith(cmd_name)]
+        return super().get_command(ctx, fitting[0]) if len(fitting) == 1 else None
+
+    def resolve_command(
+        self, ctx: click.Context, args: list[str]
+    ) -> tuple[str | None, click.Command | None, list[str]]:
+        if not ctx.resilient_parsing and self.get_command(ctx, args[0]) is None:
+            path = ctx.command_path
+            raise EtcdctlFailure(
+                f"unknown command {golang.quoted(args[0])} for {golang.quoted(path)}\nRun '{path} --help' for usage.", 1
+            )
+        return super().resolve_command(ctx, args)  # fmt: skip
+
+
+def ctl_parameters(*, hidden: bool = False) -> list[click.Parameter]:
+    """The options that etcdctl accepts anywhere, except the connection options."""
+    form = collecting(
+        ["--write-out", "-w", "output"], "output", section=OUTPUT, hidden=hidden, metavar=FORMATS,
+        help="The output format; simple unless given.",
+    )  # fmt: skip
+    synonym = collecting(["--output", "-o", "output_synonym"], "output", hidden=True)
+    hexadecimal = collecting(
+        ["--hex"], "hex", kind=SwitchOption, section=OUTPUT, hidden=hidden, help="Print bytes and ids in hex."
+    )
+    # These options are accepted because scripts use them. They have no effect, because our client has no such limits.
+    limits = [
+        collecting([f"--{name}"], name, hidden=True, type=Integer()) for name in ("max-request-bytes", "max-recv-bytes")
+    ]
+    return [form, synonym, hexadecimal, *limits]  # fmt: skip
+
+
+def shared_ctl_parameters() -> list[click.Parameter]:
+    """The hidden options of every group in `ctl`."""
+    names = {name for parameter in shared_parameters() for name in parameter.opts}
+    return [
+        *shared_parameters(),
+        *(parameter for parameter in ctl_parameters(hidden=True) if not names.intersection(parameter.opts)),
+    ]
+
+
+PATH = "ctl"
+
+GROUPS = {
+    "ctl lease": "Leases, and the keys that expire with them",
+    "ctl endpoint": "Health, status and hash of each endpoint",
+    "ctl member": "The members of the cluster",
+    "ctl alarm": "List and clear alarms",
+    "ctl downgrade": "Prepare a downgrade to the previous release",
+    "ctl check": "Test the performance of a cluster",
+    "ctl snapshot": "Save, check and restore snapshots",
+    "ctl auth": "Switch authentication on and off",
+    "ctl user": "Users of etcd's own authentication",
+    "ctl role": "Roles, and what they permit",
+}
+
+
+def _entry(path: str, section: Section, summary: str, target: str) -> CommandRow:
+    return CommandRow(f"{PATH} {path}", section, summary, f"backstay.cli.commands.{target}")
+
+
+TABLE: tuple[CommandRow, ...] = (
+    _entry("get", Section.KEY_VALUE, "Print a key or a range of keys", "ctl.kv:get"),
+    _entry("put", Section.KEY_VALUE, "Write a key", "ctl.kv:put"),
+    _entry("del", Section.KEY_VALUE, "Delete a key or a range of keys", "ctl.kv:delete"),
+    _entry("txn", Section.KEY_VALUE, "Apply several requests as one transaction", "ctl.txn"),
+    _entry("watch", Section.KEY_VALUE, "Print changes as they happen", "ctl.watch"),
+    _entry("compaction", Section.KEY_VALUE, "Remove the history before a revision", "ctl.kv:compaction"),
+    _entry("lease grant", Section.KEY_VALUE, "Make a lease", "ctl.lease:grant"),
+    _entry("lease revoke", Section.KEY_VALUE, "End a lease and delete its keys", "ctl.lease:revoke"),
+    _entry("lease timetolive", Section.KEY_VALUE, "Print the remaining time of a lease", "ctl.lease:time_to_live"),
+    _entry("lease list", Section.KEY_VALUE, "List all leases", "ctl.lease:list_leases"),
+    _entry("lease keep-alive", Section.KEY_VALUE, "Renew a lease", "ctl.lease:keep_alive"),
+    _entry("endpoint health", Section.CLUSTER, "Check whether each endpoint is healthy", "ctl.maintenance:health"),
+    _entry("endpoint status", Section.CLUSTER, "Print the status of each endpoint", "ctl.maintenance:status"),
+    _entry("endpoint hashkv", Section.CLUSTER, "Print the hash of each endpoint's keys", "ctl.maintenance:hashkv"),
+    _entry("member list", Section.CLUSTER, "List the members", "ctl.member:list_members"),
+    _entry("member add", Section.CLUSTER, "Add a member", "ctl.member:add"),
+    _entry("member remove", Section.CLUSTER, "Remove a member", "ctl.member:remove"),
+    _entry("member update", Section.CLUSTER, "Replace the peer addresses of a member", "ctl.member:update"),
+    _entry("member promote", Section.CLUSTER, "Give a learner a vote", "ctl.member:promote"),
+    _entry("alarm list", Section.CLUSTER, "List all alarms", "ctl.maintenance:list_alarms"),
+    _entry("alarm disarm", Section.CLUSTER, "Clear all alarms", "ctl.maintenance:disarm"),
+    _entry("defrag", Section.CLUSTER, "Rewrite the database of each endpoint", "ctl.maintenance:defrag"),
+    _entry("move-leader", Section.CLUSTER, "Transfer the leadership to another member", "ctl.member:move_leader"),
+    _entry(
+        "downgrade validate",
+        Section.CLUSTER,
+        "Check whether a downgrade is possible",
+        "ctl.maintenance:validate_downgrade",
+    ),
+    _entry("downgrade enable", Section.CLUSTER, "Prepare a downgrade", "ctl.maintenance:enable_downgrade"),
+    _entry("downgrade cancel", Section.CLUSTER, "Cancel a downgrade", "ctl.maintenance:cancel_downgrade"),
+    _entry("snapshot save", Section.CLUSTER, "Save a verified snapshot of a running etcd", "snapshot.save"),
+    _entry(
+        "snapshot status",
+        Section.CLUSTER,
+        "Print hash, revision, keys and size, as etcd does",
+        "snapshot.status:status",
+    ),
+    _entry(
+        "snapshot restore",
+        Section.CLUSTER,
+        "Make data directories of a new cluster from a snapshot",
+        "snapshot.restore",
+    ),
+    _entry("check perf", Section.CLUSTER, "Test whether the cluster writes fast enough", "ctl.check:performance"),
+    _entry("check datascale", Section.CLUSTER, "Measure the memory that many keys need", "ctl.check:data_scale"),
+    _entry("lock", Section.CONCURRENCY, "Hold a lock by name", "ctl.lease:lock"),
+    _entry("elect", Section.CONCURRENCY, "Take part in an election, or watch one", "ctl.lease:elect"),
+    _entry("auth enable", Section.AUTHENTICATION, "Switch authentication on", "ctl.auth:enable"),
+    _entry("auth disable", Section.AUTHENTICATION, "Switch authentication off", "ctl.auth:disable"),
+    _entry("auth status", Section.AUTHENTICATION, "Print whether authentication is on", "ctl.auth:status"),
+    _entry("user add", Section.AUTHENTICATION, "Add a user", "ctl.auth:add_user"),
+    _entry("user delete", Section.AUTHENTICATION, "Delete a user", "ctl.auth:delete_user"),
+    _entry("user get", Section.AUTHENTICATION, "Print the roles of a user", "ctl.auth:get_user"),
+    _entry("user list", Section.AUTHENTICATION, "List all users", "ctl.auth:list_users"),
+    _entry("user passwd", Section.AUTHENTICATION, "Change the password of a user", "ctl.auth:change_password"),
+    _entry("user grant-role", Section.AUTHENTICATION, "Give a user a role", "ctl.auth:grant_role"),
+    _entry("user revoke-role", Section.AUTHENTICATION, "Take a role from a user", "ctl.auth:revoke_role"),
+    _entry("role add", Section.AUTHENTICATION, "Add a role", "ctl.auth:add_role"),
+    _entry("role delete", Section.AUTHENTICATION, "Delete a role", "ctl.auth:delete_role"),
+    _entry("role get", Section.AUTHENTICATION, "Print what a role permits", "ctl.auth:get_role"),
+    _entry("role list", Section.AUTHENTICATION, "List all roles", "ctl.auth:list_roles"),
+    _entry(
+        "role grant-permission", Section.AUTHENTICATION, "Permit a role a range of keys", "ctl.auth:grant_permission"
+    ),
+    _entry(
+        "role revoke-permission", Section.AUTHENTICATION, "Take a permission from a role", "ctl.auth:revoke_permission"
+    ),
+    _entry("make-mirror", Section.UTILITY, "Keep the keys of this etcd in another one", "ctl.make_mirror"),
+    _entry("version", Section.UTILITY, "Print the matching release of etcdctl", "ctl.maintenance:version"),
+)
+
+command = CtlGroup(
+    TABLE,
+    GROUPS,
+    PATH,
+    name=PATH,
+    help="""etcdctl's commands over backstay's own client: the same names, flags, output and exit statuses as etcdctl 3.7.
+
+    Every command that changes something has --dry-run. Without --endpoints, the etcd of this host is found automatically.
+    """,
+    params=shared_ctl_parameters(),
+)

@@ -1,0 +1,343 @@
+"""The common part of the commands of `backstay ctl`: their decorator, Go's messages for wrong flags, and the `Ctl` that they get.
+
+    @ctl_command(examples=...)
+    @flag("--prefix", help=...)
+    @number("--limit", help=...)
+    def command(*, ctl: Ctl, words: tuple[str, ...], prefix: bool, limit: int) -> int | None: ...
+
+`words` are the arguments. Each command checks their number itself, because etcdctl's commands have different error texts. Commands
+keep etcd's answers as protobuf messages, because the formats `json` and `protobuf` print these messages.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import sys
+from collections.abc import Callable, Iterator
+from typing import Any, NoReturn, TypeVar
+
+import click
+from google.protobuf.message import Message
+
+from backstay import errors
+from backstay.cli import invocation
+from backstay.cli.command_groups import EtcdCommand, Option, SwitchOption, etcd_command_of
+from backstay.cli.commands.ctl.command_table import Integer, ctl_parameters
+from backstay.cli.error_handler import EtcdctlFailure
+from backstay.cli.options.option_groups import CommandBody, Family, attach
+from backstay.cli.options.shared import (
+    EtcdFormat,
+    ask_password,
+    connection_options,
+    dry_run_option,
+    given_flags,
+    reporting_options,
+    switch_option,
+)
+from backstay.cli.output.etcdctl import golang
+from backstay.cli.output.etcdctl.response import Printable
+from backstay.cli.output.reporter import Reporting
+from backstay.errors import ExitStatus
+from backstay.etcd.client import Client
+from backstay.etcd.connection_options import ConnectionOptions
+from backstay.etcd.messages.methods import MEMBER_LIST, Method
+from backstay.etcd.messages.watch import WatchCompacted
+from backstay.etcd.pb import rpc_pb2 as rpc
+from backstay.resolve.clusters import host_root, reach_and_report
+from backstay.resolve.connection_options import TRUE_WORDS, ConnectionSettings
+from backstay.runtime.quick_dataclass import dataclass
+
+BAD_CONNECTION, INVALID_INPUT, BAD_FEATURE, INTERRUPTED, BAD_ARGUMENTS = 2, 3, 4, 5, 128
+"""etcdctl's exit statuses other than 0 and 1."""
+
+CHANGE_FORMS = (EtcdFormat.SIMPLE, EtcdFormat.JSON, EtcdFormat.FIELDS, EtcdFormat.PROTOBUF, EtcdFormat.YAML)
+"""The formats for answers to changes: all but a table."""
+
+_FORMAT_VARIABLES = ("BACKSTAY_OUTPUT", "ETCDCTL_WRITE_OUT")
+_HEX_VARIABLES = ("BACKSTAY_HEX", "ETCDCTL_HEX")
+_COMPACTED = "etcdserver: mvcc: required revision has been compacted"
+
+Request = TypeVar("Request", bound=Message)
+Response = TypeVar("Response")
+
+
+@dataclass(frozen=True, slots=True)
+class Ctl:
+    """One running command."""
+
+    connection: ConnectionSettings
+    reporting: Reporting
+    form_name: str
+    is_hex: bool
+    dry_run: bool
+
+    @classmethod
+    def of_running_command(cls, connection: ConnectionSettings, reporting: Reporting, *, dry_run: bool) -> Ctl:
+        """Create a `Ctl` from the flags and variables of the running command."""
+        flags = given_flags(click.get_current_context())
+        environment = invocation.current().environment
+
+        def last(name: str, variables: tuple[str, ...], otherwise: str) -> str:
+            values = [environment[variable] for variable in reversed(variables) if environment.get(variable)]
+            return [otherwise, *values, *flags.get(name, ())][-1].removeprefix("=")
+
+        form_name = last("output", _FORMAT_VARIABLES, EtcdFormat.SIMPLE.value)
+        return cls(connection, reporting, form_name, last("hex", _HEX_VARIABLES, "false") in TRUE_WORDS, dry_run)
+
+    @property
+    def form(self) -> EtcdFormat:
+        """The output format. Raises `EtcdctlFailure` for an unknown format."""
+        try:
+            return EtcdFormat(self.form_name)
+        except ValueError:
+            raise EtcdctlFailure("unsupported output format", BAD_FEATURE) from None
+
+    @contextlib.contextmanager
+    def client(self) -> Iterator[Client]:
+        """A client of all endpoints, which has logged in. It is closed at the end of the `with` block."""
+        _ = self.form  # refuse a wrong format before sending anything
+        with Client(self._options()) as client:
+            log_in(client)
+            yield client
+
+    @property
+    def asks_cluster(self) -> bool:
+        """Whether ETCDCTL_CLUSTER asks for the endpoints of all members. etcdctl reads it only for its `endpoint` commands."""
+        return invocation.current().environment.get("ETCDCTL_CLUSTER") in TRUE_WORDS
+
+    @contextlib.contextmanager
+    def endpoint_clients(self, *, of_cluster: bool) -> Iterator[list[tuple[str, Client]]]:
+        """One client for each endpoint, together with its address. With `of_cluster`, the endpoints of all members are used."""
+        _ = self.form
+        options = self._options()
+        texts = self.connection.endpoints or tuple(str(endpoint) for endpoint in options.endpoints)
+        endpoints = options.endpoints
+        if of_cluster:
+            texts = tuple(self._cluster_urls())
+            endpoints = ConnectionOptions.of(texts, options.credentials).endpoints
+        with contextlib.ExitStack() as stack:
+            yield [
+                (text, stack.enter_context(Client(options.only(endpoint))))
+                for text, endpoint in zip(texts, endpoints, strict=True)
+            ]
+
+    def change(
+        self,
+        client: Client,
+        method: Method[Request, Response],
+        request: Request,
+        plan: str,
+        *,
+        forms: tuple[EtcdFormat, ...] = CHANGE_FORMS,
+    ) -> Response | None:
+        """Send a request that changes something. With --dry-run, print the plan instead and return None.
+
+        An unsupported format is refused before sending anything.
+        """
+        self.require(*forms)
+        if self.dry_run:
+            self.plan(plan)
+            return None
+        return client.exchange(method, request)
+
+    def plan(self, sentence: str) -> None:
+        """Print the plan of --dry-run."""
+        data = Printable(lambda: f"Would {sentence}.", json=lambda: {"dry_run": True, "would": sentence})
+        machine = (EtcdFormat.JSON, EtcdFormat.YAML)
+        say(data.text(self.form if self.form in machine else EtcdFormat.SIMPLE) or "")
+
+    def require(self, *forms: EtcdFormat) -> None:
+        """Refuse a format that the answer does not support, before sending anything."""
+        if self.form not in forms:
+            raise _unsupported(self.form)
+
+    def show(self, answer: Printable) -> None:
+        """Print an answer in the chosen format."""
+        if self.form is EtcdFormat.PROTOBUF and answer.message is not None:
+            sys.stdout.buffer.write(answer.message.SerializeToString())
+            return
+        text = answer.text(self.form)
+        if text is None:
+            raise _unsupported(self.form)
+        say(text)
+
+    def _options(self) -> ConnectionOptions:
+        root = host_root(invocation.current().environment)
+        return reach_and_report(ask_password(self.connection), self.reporting, root=root).options
+
+    def _cluster_urls(self) -> list[str]:
+        with self.client() as client:
+            try:
+                response = client.exchange(MEMBER_LIST, rpc.MemberListRequest(linearizable=True))
+            except errors.BackstayError as problem:
+                reason = etcd_message(problem) or str(problem)
+                text = f"failed to fetch endpoints from etcd cluster member list: {reason}"
+                raise EtcdctlFailure(text, 1) from problem
+        return [url for member in response.members for url in member.clientURLs]
+
+
+def say(text: str, *, err: bool = False) -> None:
+    """Print lines; an empty text prints nothing. Surrogates are written as their original bytes."""
+    if text:
+        click.echo(golang.bytes_of(text), err=err)
+
+
+def etcd_message(problem: errors.BackstayError) -> str | None:
+    """The message of etcd in the form of etcdctl; None if the error does not come from etcd."""
+    if isinstance(problem, WatchCompacted):
+        return _COMPACTED
+    reason = problem.why
+    if reason.startswith(("etcdserver:", "rpc error:")):
+        return reason
+    return f"rpc error: code = Unknown desc = {reason}" if reason.startswith(("auth:", "raft:", "mvcc:")) else None
+
+
+def error_message(problem: errors.BackstayError) -> str:
+    """The error in one line: the message of etcd or, if the error does not come from etcd, our own message."""
+    return etcd_message(problem) or str(problem)
+
+
+def log_in(client: Client) -> None:
+    """Log in before the first request, because a refused login has its own exit status."""
+    try:
+        client.log_in()
+    except errors.BackstayError as problem:
+        reason = etcd_message(problem)
+        if reason is None:
+            raise
+        raise EtcdctlFailure(reason, BAD_CONNECTION) from problem
+
+
+def _unsupported(form: EtcdFormat) -> EtcdctlFailure:
+    return EtcdctlFailure(f"{form.value} not supported as output format", BAD_FEATURE)
+
+
+NAME = "backstay ctl"
+flag = switch_option
+
+
+class CtlCommand(EtcdCommand):
+    """A command of etcdctl, with etcdctl's messages for wrong flags, and etcd's messages for refusals."""
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        given = list(args)
+        try:
+            return super().parse_args(ctx, args)
+        except click.NoSuchOption as problem:
+            _refuse(self, _unknown_flag(problem.option_name, given))
+        except click.BadOptionUsage as problem:
+            name = problem.option_name
+            _refuse(self, f"flag needs an argument: {name if name.startswith('--') else _shorthand(name, given)}")
+        except click.BadParameter as problem:
+            if not isinstance(problem.param, click.Option):
+                raise
+            _refuse(self, _bad_value(problem, problem.param, given))
+
+    def invoke(self, ctx: click.Context) -> Any:
+        try:
+            return super().invoke(ctx)
+        except errors.BackstayError as problem:
+            reason = etcd_message(problem)
+            if reason is None:
+                raise
+            raise EtcdctlFailure(reason, self.failure_status) from problem
+        except KeyboardInterrupt:
+            ctx.exit(ExitStatus.INTERRUPTED)  # without a message, because this is the usual end of a watch
+
+    @property
+    def failure_status(self) -> int:
+        """The exit status of a refusal by etcd."""
+        return self.statuses.other if self.statuses is not None else 1
+
+
+def ctl_command(
+    *, examples: str, changes: bool = False, failure: int = 1, cls: type[CtlCommand] = CtlCommand
+) -> Callable[[CommandBody], CtlCommand]:
+    """Make a function a command of `ctl`. `changes` adds --dry-run. `failure` is the exit status if etcd refuses the request."""
+
+    def decorate(function: CommandBody) -> CtlCommand:
+        words = click.Argument(["words"], nargs=-1, metavar=_metavar(function))
+        whole = attach(function, [*ctl_parameters(), words], Family("ctl", _ctl))
+        whole = connection_options(reporting_options(whole))
+        if changes:
+            whole = dry_run_option(whole)
+        return etcd_command_of(cls, examples=examples, failure=failure)(whole)
+
+    return decorate
+
+
+def _ctl(*, connection: ConnectionSettings, reporting: Reporting, dry_run: bool = False) -> Ctl:
+    return Ctl.of_running_command(connection, reporting, dry_run=dry_run)
+
+
+def number(*names: str, help: str, default: int = 0) -> Callable[[CommandBody], CommandBody]:
+    """Add an option that takes a number."""
+    return _option(*names, help=help, default=default, type=Integer(), metavar="INT")
+
+
+def text(*names: str, help: str, default: str = "", metavar: str = "TEXT") -> Callable[[CommandBody], CommandBody]:
+    """Add an option that takes a text."""
+    return _option(*names, help=help, default=default, metavar=metavar)
+
+
+def _option(*names: str, **attributes: Any) -> Callable[[CommandBody], CommandBody]:
+    def decorate(function: CommandBody) -> CommandBody:
+        return attach(function, [Option(list(names), **attributes)])
+
+    return decorate
+
+
+def arguments(metavar: str) -> Callable[[CommandBody], CommandBody]:
+    """Set the text for the arguments in the usage line."""
+
+    def decorate(function: CommandBody) -> CommandBody:
+        # The text is stored on the function, like click's own data, and `ctl_command` reads it.
+        function.__ctl_arguments__ = metavar  # type: ignore[attr-defined] # functions take any
+        return function
+
+    return decorate
+
+
+def bad_arguments(sentence: str) -> NoReturn:
+    """Raise the message of etcdctl for wrong arguments."""
+    raise EtcdctlFailure(sentence, BAD_ARGUMENTS)
+
+
+def _metavar(function: CommandBody) -> str:
+    return getattr(function, "__ctl_arguments__", "")
+
+
+def _refuse(command: click.Command, sentence: str) -> NoReturn:
+    raise EtcdctlFailure(f"{sentence}\nSee `{NAME} ... {command.name} --help`.", 1) from None
+
+
+def _unknown_flag(name: str, given: list[str]) -> str:
+    if name.startswith("--"):
+        return f"unknown flag: {name}"
+    return f"unknown shorthand flag: {_shorthand(name, given)}"
+
+
+def _shorthand(name: str, given: list[str]) -> str:
+    letter = name.lstrip("-")[:1]
+    whole = next(
+        (word for word in given if word.startswith("-") and not word.startswith("--") and letter in word), name
+    )
+    return f"'{letter}' in {whole}"
+
+
+def _bad_value(problem: click.BadParameter, option: click.Option, given: list[str]) -> str:
+    names = ", ".join(sorted(option.opts, key=len))
+    value = _value_of(option, given)
+    why = problem.message
+    if isinstance(option, SwitchOption):
+        why = f"strconv.ParseBool: parsing {golang.quoted(value)}: invalid syntax"
+    return f"invalid argument {golang.quoted(value)} for {golang.quoted(names)} flag: {why}"
+
+
+def _value_of(option: click.Option, given: list[str]) -> str:
+    """The value of `option` in the arguments `given`; empty if the option is not found."""
+    for word, following in zip(given, [*given[1:], ""], strict=True):
+        name, equals, value = word.partition("=")
+        if name in option.opts:
+            return value if equals else following
+    return ""

@@ -1,0 +1,177 @@
+"""`backstay ctl txn`: one transaction from standard input, in the format of etcdctl.
+
+    mod("key") > "0"            target(quoted key) sign quoted value; targets ver, create, mod, value, lease
+                                (an empty line ends the comparisons)
+    put key "a value"           get, put or del, with its flags; a word with spaces must be in quotes
+                                (an empty line ends the requests for success; the requests for failure follow in the same way)
+
+Lease ids are in hex, as everywhere on the command line. etcdctl 3.7 panics on a comparison of leases, and on an unknown sign.
+"""
+
+from __future__ import annotations
+
+import re
+import sys
+from collections.abc import Callable, Iterator
+from typing import Any, TypeVar
+
+import click
+
+from backstay.cli.commands.ctl import kv
+from backstay.cli.commands.ctl.decorator import INVALID_INPUT, Ctl, arguments, bad_arguments, ctl_command, flag, say
+from backstay.cli.error_handler import EtcdctlFailure
+from backstay.cli.output.etcdctl import golang
+from backstay.cli.output.etcdctl.kv import transaction_answer
+from backstay.etcd.messages import methods
+from backstay.etcd.messages.transactions import Compare, Operation, txn_request
+from backstay.etcd.pb import rpc_pb2 as rpc
+
+_QUOTED = r'"(?:[^"\\]|\\.)*"|`[^`]*`'
+_COMPARISON = re.compile(rf"\s*(?P<key>{_QUOTED})(?P<close>\))?\s*(?P<sign>\S+)?\s*(?P<value>{_QUOTED})?")
+_WORD = re.compile(r'"(?:[^"\\]|\\.)*"|\'[^\']*\'|[^\'"\s]\S*[^\'"\s]?')
+_SIGNS = ("=", "!=", "<", ">")
+_NUMBERS: dict[str, Callable[[bytes, str, int], Compare]] = {
+    "ver": Compare.version,
+    "version": Compare.version,
+    "c": Compare.create_revision,
+    "create": Compare.create_revision,
+    "m": Compare.mod_revision,
+    "mod": Compare.mod_revision,
+}
+
+
+def comparison(line: str) -> Compare:
+    """Parse one comparison. Raises the errors of etcdctl."""
+    target, parenthesis, rest = line.partition("(")
+    if not parenthesis:
+        raise _invalid(f"malformed comparison: {line}")
+    key, sign, value = _parts(rest)
+    if value is None:
+        shown = f"{target}({golang.quoted(key or b'')}) {sign} {golang.quoted('')}"
+        raise _invalid(f"malformed comparison: {line}; got {shown}")
+    assert key is not None
+    if target not in (*_NUMBERS, "val", "value", "lease"):
+        raise _invalid(f"malformed comparison: {line} (unknown target {target})")
+    if sign not in _SIGNS:
+        raise _invalid(f"malformed comparison: {line} (unknown sign {sign})")
+    if target in ("val", "value"):
+        return Compare.value(key, sign, value)
+    try:
+        number = golang.integer(golang.text_of(value), 16 if target == "lease" else 10)
+    except ValueError:
+        raise _invalid(f"invalid txn compare request: {line}") from None
+    return Compare.lease(key, sign, number) if target == "lease" else _NUMBERS[target](key, sign, number)
+
+
+def operation(line: str) -> Operation:
+    """Parse one request. Raises the errors of etcdctl."""
+    words = list(arguments_of(line))
+    if len(words) < 2:
+        raise _invalid(f"invalid txn compare request: {line}")
+    name, *rest = words
+    match name:
+        case "get":
+            key_words, flags = _flags(kv.get, rest, line)
+            return Operation(rpc.RequestOp(request_range=kv.get_request(key_words, **flags)))
+        case "put":
+            key_words, flags = _flags(kv.put, rest, line)
+            request = kv.put_request_of(key_words, lambda: b"", **flags)
+            return Operation(rpc.RequestOp(request_put=request))
+        case "del":
+            key_words, flags = _flags(kv.delete, rest, line)
+            return Operation(rpc.RequestOp(request_delete_range=kv.del_request(key_words, **flags)))
+        case _:
+            raise _invalid(f"invalid txn request: {line}")
+
+
+def arguments_of(line: str) -> Iterator[str]:
+    """The words of a line: bare, between single quotes, or between double quotes with Go's escapes."""
+    for word in _WORD.findall(line):
+        if word.startswith("'"):
+            yield word[1:-1]
+        elif word.startswith('"'):
+            try:
+                yield golang.text_of(golang.unquoted(word))
+            except ValueError as problem:
+                raise _invalid(str(problem)) from None
+        else:
+            yield word
+
+
+def _parts(rest: str) -> tuple[bytes | None, str, bytes | None]:
+    """Key, sign and value, up to the first part that cannot be read."""
+    found = _COMPARISON.match(rest)
+    if found is None:
+        return None, "", None
+    try:
+        key = golang.unquoted(found["key"])
+    except ValueError:
+        return None, "", None
+    if found["close"] is None or found["sign"] is None:
+        return key, "", None
+    try:
+        value = golang.unquoted(found["value"]) if found["value"] is not None else None
+    except ValueError:
+        value = None
+    return key, found["sign"], value
+
+
+def _flags(command: click.Command, words: list[str], line: str) -> tuple[tuple[str, ...], dict[str, Any]]:
+    try:
+        ctx = command.make_context(command.name, words)
+    except (click.UsageError, click.exceptions.Exit, EtcdctlFailure):
+        raise _invalid(f"invalid txn request: {line}") from None
+    flags = dict(ctx.params)
+    return tuple(flags.pop("words")), flags
+
+
+def _invalid(sentence: str) -> EtcdctlFailure:
+    return EtcdctlFailure(sentence, INVALID_INPUT)
+
+
+Part = TypeVar("Part")
+
+
+@ctl_command(
+    changes=True,
+    examples="""
+    backstay ctl txn --interactive
+    # if the key is absent, write it; else print it
+    printf 'create("lock") = "0"\\n\\nput lock me\\n\\nget lock\\n\\n' | backstay ctl txn
+    """,
+)
+@arguments("< LINES")
+@flag("--interactive", "-i", help="Print a prompt before each block.")
+def command(*, ctl: Ctl, words: tuple[str, ...], interactive: bool) -> None:
+    """Read comparisons and requests from standard input, and apply them as one transaction.
+
+    Three blocks, each ended by an empty line: comparisons such as `mod("key") > "0"`; requests (get, put, del) if
+    all of them are true; and requests if one is not.
+    """
+    if words:
+        bad_arguments("txn command does not accept argument")
+
+    def block(title: str, parse: Callable[[str], Part]) -> tuple[Part, ...]:
+        if interactive:
+            say(title)
+        return tuple(parse(line) for line in _block())
+
+    with ctl.client() as client:
+        compare = block("compares:", comparison)
+        success = block("success requests (get, put, del):", operation)
+        failure = block("failure requests (get, put, del):", operation)
+        plan = f"compare {len(compare)} conditions, then run {len(success)} or else {len(failure)} requests"
+        response = ctl.change(client, methods.TXN, txn_request(compare, success, failure), plan)
+    if response is not None:
+        ctl.show(transaction_answer(response, is_hex=ctl.is_hex))
+
+
+def _block() -> Iterator[str]:
+    """The lines up to the next empty line. Raises an error if the input ends without an empty line."""
+    while True:
+        line = golang.text_of(sys.stdin.buffer.readline())
+        if not line.endswith("\n"):
+            raise EtcdctlFailure("EOF", INVALID_INPUT)
+        if not line.strip():
+            return
+        yield line.strip()

@@ -1,0 +1,98 @@
+"""`backstay defragment`: defragment the members of a running cluster in a safe order, or the data directory of a stopped member."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import click
+
+from backstay.cli.context import Call, own_command
+from backstay.cli.options.shared import Format, ask_password, connection_options, switch_option
+from backstay.cli.output.json_yaml import Plain, plain
+from backstay.cli.output.result import show
+from backstay.cli.output.tables import columns
+from backstay.defragment.offline import database_of, defragment_directory
+from backstay.defragment.online import Defragmented, plan_round, run_round
+from backstay.defragment.plan import Round, Turn
+from backstay.durable import LocalDisk
+from backstay.resolve.clusters import host_root, reach_and_report
+from backstay.resolve.connection_options import ConnectionSettings
+from backstay.text.values import size_text
+
+
+@own_command(
+    examples="""
+    backstay defragment --dry-run
+    # after the alarm NOSPACE: compact old revisions first, or little space becomes free
+    backstay defragment --compact
+    backstay defragment /var/lib/etcd
+    """,
+    changes=True,
+)
+@connection_options
+@switch_option("--compact", help="First compact: remove all revisions but the newest of each key.")
+@click.argument("directory", required=False, type=click.Path(path_type=Path), metavar="[DIR]")
+def command(call: Call, *, directory: Path | None, compact: bool, connection: ConnectionSettings) -> None:
+    """Return the space of deleted and overwritten keys to the disk.
+
+    A member does not serve while its database is rewritten, about a second for 100 MB. So all members must be healthy. Followers
+    come first and the leader last, each after the previous one serves again. Finally, the alarm NOSPACE is cleared. With DIR, the
+    command rewrites the database of a member that does not run. It refuses to start while another maintenance is running.
+    """
+    if directory is not None:
+        _of_directory(directory, dry_run=call.dry_run, output=call.output)
+        return
+    clock = call.clock
+    root = host_root(call.environment)
+    options = reach_and_report(ask_password(connection), call.reporting, root=root).options
+    planned = plan_round(options, clock)
+    if call.dry_run:
+        found = {
+            "compact_revision": planned.revision if compact else None,
+            "members": [_turn_plain(turn) for turn in planned.turns],
+        }
+        call.show(found, lambda: _plan_text(planned, compacts=compact))
+        return
+    done: list[Defragmented] = []
+
+    def report(member: Defragmented) -> None:
+        done.append(member)
+        call.reporting.note(f"member {member.name} is defragmented and answers again", endpoint=member.endpoint)
+
+    disarmed = run_round(options, planned, clock, compacts=compact, report=report)
+    call.show({"members": plain(done), "alarms_disarmed": disarmed}, lambda: _text(done, disarmed))
+
+
+def _of_directory(directory: Path, *, dry_run: bool, output: Format) -> None:
+    if dry_run:
+        path = database_of(directory)
+        size = path.stat().st_size
+        show({"path": str(path), "before": size}, output, lambda: f"{path} ({size_text(size)}) would be rewritten")
+        return
+    done = defragment_directory(directory, LocalDisk())
+    text = f"{done.path}: {size_text(done.before)} before, {size_text(done.after)} after"
+    show(plain(done), output, lambda: text)
+
+
+def _turn_plain(turn: Turn) -> dict[str, Plain]:
+    return {
+        "name": turn.name, "endpoint": str(turn.endpoint), "is_leader": turn.is_leader, "size": turn.size, "in_use": turn.in_use
+    }  # fmt: skip
+
+
+def _plan_text(planned: Round, *, compacts: bool) -> str:
+    rows = [
+        [turn.name, str(turn.endpoint), "leader" if turn.is_leader else "follower", size_text(turn.size), size_text(turn.in_use)]
+        for turn in planned.turns
+    ]  # fmt: skip
+    first = f"First all revisions before {planned.revision} are compacted.\n" if compacts else ""
+    return first + columns(("MEMBER", "ENDPOINT", "ROLE", "SIZE", "IN USE"), rows)
+
+
+def _text(done: list[Defragmented], disarmed: int) -> str:
+    rows = [
+        [member.name, member.endpoint, size_text(member.before), size_text(member.after), f"{member.seconds:.1f} s"]
+        for member in done
+    ]
+    last = f"\nalarms NOSPACE cleared: {disarmed}" if disarmed else ""
+    return columns(("MEMBER", "ENDPOINT", "BEFORE", "AFTER", "DOWNTIME"), rows) + last

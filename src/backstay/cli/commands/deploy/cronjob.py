@@ -1,0 +1,207 @@
+"""`backstay deploy cronjob`: print or write the Kubernetes manifests that start `backstay run`."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import click
+
+from backstay import errors
+from backstay.cli.commands.deploy.manifests import manifest_name, manifest_text, manifests_heading
+from backstay.cli.commands.deploy.output import deliver, directory_option
+from backstay.cli.context import Call, own_command
+from backstay.cli.options.shared import Format, chosen_file, config_option
+from backstay.cli.output.reporter import Reporting
+from backstay.config.parser import load
+from backstay.deploy.deployment import Deployment
+from backstay.deploy.kubernetes import cronjob_objects
+from backstay.deploy.pod import SYSTEM, PodOptions
+from backstay.errors.suggest import suggest
+from backstay.formats.cron import first_times, longest_pause, read_schedule
+from backstay.formats.sizes import kubernetes_quantity
+from backstay.resolve.deployments import deployment_of
+from backstay.text.values import span_text
+
+IMAGE = "backstay:latest"
+
+
+@own_command(
+    examples="""
+    backstay deploy cronjob payments-fra --image registry.example/backstay:0.1.0
+    backstay deploy cronjob payments-fra --node control-plane-1 --to manifests/
+    backstay deploy cronjob payments-fra --namespace backstay --metrics-dir /var/lib/node_exporter -o json
+    """
+)
+@config_option
+@click.option(
+    "--image",
+    default=IMAGE,
+    show_default=True,
+    metavar="REF",
+    help="The container image of backstay in your registry; `make image` builds the image.",
+)
+@click.option(
+    "--namespace",
+    default=SYSTEM,
+    show_default=True,
+    metavar="NAME",
+    help="The namespace of the CronJob. Unless NAME is kube-system, the manifests create this namespace, with the Pod "
+    "Security level `privileged`.",
+)
+@click.option(
+    "--node",
+    default="",
+    metavar="NAME",
+    help="Run backups only on this node, so that every run uses the same state directory.",
+)
+@click.option(
+    "--tolerate",
+    multiple=True,
+    metavar="TAINT",
+    help="The key of a taint that the pods tolerate, such as node-role.kubernetes.io/control-plane; repeatable.",
+)
+@click.option(
+    "--schedule",
+    default="",
+    metavar="CRON",
+    help="When to check whether a backup is due, in the format of cron; by default computed from the tier of the cluster.",
+)
+@click.option(
+    "--state-dir",
+    default="",
+    metavar="DIR",
+    help="The directory on the node for the signing key and for the state that backstay keeps between backups.",
+)
+@click.option(
+    "--metrics-dir",
+    default="",
+    metavar="DIR",
+    help="The directory on the node in which node_exporter looks for *.prom files; backstay writes its metrics there.",
+)
+@click.option(
+    "--secret",
+    default="",
+    metavar="NAME",
+    help="The Secret with the credentials for the storages, if they need any; by default named like the CronJob.",
+)
+@click.option(
+    "--signing-key-secret",
+    default="",
+    metavar="NAME",
+    help="The Secret with the file signing.key, which signs backups; needed if the state directory has no such file.",
+)
+@click.option(
+    "--identity-secret",
+    default="",
+    metavar="NAME",
+    help="The Secret with the file operator.key, which decrypts backups. Adds a CronJob that tests restores and deletes "
+    "expired backups.",
+)
+@click.option("--openshift", is_flag=True, help="Add the SecurityContextConstraints that the pods need on OpenShift.")
+@click.option(
+    "--pull-secret", default="", metavar="NAME", help="The Secret with the registry credentials to pull the image."
+)
+@click.option("--memory", default="1Gi", show_default=True, metavar="SIZE", help="The memory limit of the container.")
+@click.option(
+    "--scratch-size",
+    default="16Gi",
+    show_default=True,
+    metavar="SIZE",
+    help="The size limit of the temporary volume, which must have room for one snapshot of etcd.",
+)
+@directory_option
+@click.argument("cluster", required=False, default="", metavar="[CLUSTER]")
+def cronjob(
+    call: Call,
+    *,
+    cluster: str,
+    config: str,
+    image: str,
+    namespace: str,
+    node: str,
+    tolerate: tuple[str, ...],
+    schedule: str,
+    state_dir: str,
+    metrics_dir: str,
+    secret: str,
+    signing_key_secret: str,
+    identity_secret: str,
+    openshift: bool,
+    pull_secret: str,
+    memory: str,
+    scratch_size: str,
+    directory: Path | None,
+) -> None:
+    """Print a CronJob that backs up the cluster from inside, with its ServiceAccount and ConfigMap, for `kubectl apply -f -`.
+
+    CLUSTER is a cluster in backstay.toml; the whole file goes into the ConfigMap. The pod runs on the nodes of etcd. It reads the
+    certificates from the host, and keeps its state and local copies there. The command creates no Secret: the first lines of the
+    output show how to create it. Nothing is applied. If the tier of the cluster has an archive, a Deployment writes it.
+    """
+    deployment = deployment_of(chosen_file(config), cluster, state=state_dir, metrics=metrics_dir)
+    options = PodOptions(
+        image,
+        namespace,
+        node,
+        _schedule(schedule),
+        secret or (deployment.name if deployment.variables else ""),
+        signing_key_secret,
+        pull_secret,
+        _quantity(scratch_size, "--scratch-size"),
+        _quantity(memory, "--memory"),
+        tolerate,
+        identity_secret,
+        openshift,
+    )
+    if options.schedule:
+        _tell_schedule(options.schedule, deployment, call.reporting)
+    if (alert := load(chosen_file(config)).alert).startswith("/"):
+        call.reporting.warn(
+            f"the pods can send alerts only if their image has the program `{alert.split()[0]}`; a mail or a web hook needs none"
+        )
+    objects = cronjob_objects(deployment, options)
+    if call.output is Format.JSON:
+        call.show({"apiVersion": "v1", "kind": "List", "items": objects}, str)
+        return
+    documents = {manifest_name(manifest, deployment): manifest_text(manifest) for manifest in objects}
+    heading = manifests_heading(deployment, options)
+    if directory is None:
+        click.echo(f"{heading}---\n{deliver(documents, None, chr(10) + '---' + chr(10))}")
+        return
+    documents["cronjob.yaml"] = heading + documents["cronjob.yaml"]
+    click.echo(deliver(documents, directory, ""))
+    click.echo(f"\nNext: {suggest('kubectl apply -f {}', directory)}")
+
+
+def _schedule(text: str) -> str:
+    """A schedule that Kubernetes accepts; empty for the schedule of the tier. Raises `USAGE`."""
+    try:
+        return read_schedule(text) if text else ""
+    except ValueError as problem:
+        raise errors.USAGE.error(
+            f"`{text}` is not a schedule of cron",
+            where="--schedule",
+            why=str(problem),
+            next_step="leave out --schedule: then the CronJob starts as often as the tier of the cluster needs it",
+        ) from problem
+
+
+def _tell_schedule(schedule: str, deployment: Deployment, reporting: Reporting) -> None:
+    """Say what a schedule means: many read `*/35` as every 35 minutes, or expect a backup at every start."""
+    if times := first_times(schedule):
+        reporting.note(
+            f"the CronJob starts at {times} in the time zone of the controller manager, which is usually UTC. It makes a backup "
+            f"only if the last one is at least {span_text(deployment.interval)} old; `every` in the tier changes this time"
+        )
+    if (pause := longest_pause(schedule, deployment.interval)) > deployment.rpo:
+        reporting.warn(
+            f"with the schedule `{schedule}`, {span_text(pause)} can pass between two backups, but the tier of the cluster "
+            f"promises to lose at most {span_text(deployment.rpo)}; without --schedule, the CronJob starts often enough"
+        )
+
+
+def _quantity(text: str, option: str) -> str:
+    try:
+        return kubernetes_quantity(text)
+    except ValueError as problem:
+        raise errors.USAGE.error(str(problem), where=option) from problem

@@ -1,0 +1,69 @@
+"""The output of `backstay deploy cronjob` for people: Kubernetes objects as YAML, and the steps before `kubectl apply`."""
+
+from __future__ import annotations
+
+from backstay.deploy.deployment import Deployment
+from backstay.deploy.pod import KubernetesObject, PodOptions
+from backstay.errors.suggest import Command, suggest
+
+
+def manifest_name(manifest: KubernetesObject, deployment: Deployment) -> str:
+    """`cronjob.yaml` for the agent, and `cronjob-maint.yaml` for the maintainer."""
+    ending = manifest["metadata"]["name"].removeprefix(deployment.name) if manifest["kind"] == "CronJob" else ""
+    return f"{manifest['kind'].lower()}{ending}.yaml"
+
+
+def manifest_text(manifest: KubernetesObject) -> str:
+    """An object as YAML for people, with texts of several lines as blocks."""
+    import yaml
+
+    class Dumper(yaml.SafeDumper):
+        """A separate class, so that other YAML output does not change."""
+
+    def text(dumper: yaml.SafeDumper, value: str) -> yaml.ScalarNode:
+        return dumper.represent_scalar("tag:yaml.org,2002:str", value, style="|" if "\n" in value else None)
+
+    Dumper.add_representer(str, text)
+    return yaml.dump(manifest, Dumper=Dumper, sort_keys=False, allow_unicode=True, width=120)
+
+
+def manifests_heading(deployment: Deployment, options: PodOptions) -> str:
+    """The steps before `kubectl apply`, as comments."""
+    where = suggest("-n {}", options.namespace)
+    lines = [
+        f"Written by `backstay deploy cronjob`: {deployment.cluster}, checked "
+        + (f"at `{options.schedule}`." if options.schedule else f"every {_minutes(deployment.minutes)}.")
+    ]
+    if options.secret:
+        literals = Command("".join(suggest(" --from-literal={}=...", name) for name in deployment.variables))
+        lines += [
+            "First create this Secret with the keys of your storage (other variables: docs/guide/storages.md):",
+            suggest("  kubectl create secret generic {} {}{}", options.secret, where, literals),
+        ]
+    if options.signing_key_secret:
+        make = "  kubectl create secret generic {} {} --from-file=signing.key"
+        lines.append(suggest(make, options.signing_key_secret, where))
+    else:
+        lines += [
+            "Each repository must trust the key of the node: run "
+            f"`{suggest('backstay init REPO --state-dir {}', deployment.state)}` there, or",
+            "`backstay admit`; or give one key to every node with --signing-key-secret.",
+        ]
+    if options.identity_secret:
+        make = "  kubectl create secret generic {} {} --from-file=operator.key"
+        lines.append(suggest(make, options.identity_secret, where))
+    if "sftp" in deployment.credentials:
+        lines.append(
+            "The image of `make image` does not support SFTP: add backstay's extra `sftp` to it, or use `deploy systemd`."
+        )
+    if not options.node:
+        lines.append(
+            "With several control-plane nodes use --node: on another node, the first backup is a full one again."
+        )
+    now = suggest("kubectl create job {} --from=cronjob/{} {}-now", where, deployment.name, deployment.name)
+    lines.append(f"Try it at once:  {now}")
+    return "".join(f"# {line}\n" for line in lines)
+
+
+def _minutes(minutes: int) -> str:
+    return "minute" if minutes == 1 else f"{minutes} minutes"

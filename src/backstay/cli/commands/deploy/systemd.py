@@ -1,0 +1,113 @@
+"""`backstay deploy systemd`: print or write the units that start `backstay run`."""
+
+from __future__ import annotations
+
+import sys
+from pathlib import Path, PurePosixPath
+
+import click
+
+from backstay.cli.commands.deploy.output import deliver, directory_option
+from backstay.cli.commands.serve.dry_run import program_of
+from backstay.cli.context import Call, own_command
+from backstay.cli.options.shared import Format, chosen_file, config_option
+from backstay.deploy.systemd import systemd_units
+from backstay.errors.suggest import arguments, suggest
+from backstay.resolve.deployments import deployment_of, host_path
+
+
+@own_command(
+    examples="""
+    sudo backstay deploy systemd --start
+    backstay deploy systemd payments-fra --to units/
+    backstay deploy systemd payments-fra --program /usr/bin/backstay --metrics-dir /var/lib/node_exporter
+    # on the host that may read backups
+    backstay deploy systemd payments-fra --identity /etc/backstay/operator.key --to units/
+    """,
+    changes=True,
+)
+@config_option
+@click.option(
+    "--program",
+    default="",
+    metavar="FILE",
+    help="The path of the backstay program on the target host; by default the same path as on this host.",
+)
+@click.option(
+    "--installed-config",
+    default="",
+    metavar="FILE",
+    help="The path of backstay.toml on the target host; by default the same path as on this host.",
+)
+@click.option(
+    "--state-dir",
+    default="",
+    metavar="DIR",
+    help="The directory on the target host for the signing key and for the state that backstay keeps between backups.",
+)
+@click.option(
+    "--metrics-dir",
+    default="",
+    metavar="DIR",
+    help="The directory on the target host in which node_exporter looks for *.prom files; backstay writes "
+    "its metrics there.",
+)
+@click.option(
+    "--identity",
+    default="",
+    metavar="FILE",
+    help="The private key on the target host that decrypts backups. Adds systemd units that test restores "
+    "and delete expired backups.",
+)
+@click.option(
+    "--start",
+    is_flag=True,
+    help="Install the units on this host, make the first backup with them, and start the timer for all later ones.",
+)
+@directory_option
+@click.argument("cluster", required=False, default="", metavar="[CLUSTER]")
+def systemd(
+    call: Call,
+    *,
+    cluster: str,
+    config: str,
+    program: str,
+    installed_config: str,
+    state_dir: str,
+    metrics_dir: str,
+    identity: str,
+    start: bool,
+    directory: Path | None,
+) -> None:
+    """Print a systemd service and timer that back up CLUSTER of backstay.toml. With --start, install and start them.
+
+    Keys of object stores come from /etc/backstay/backstay-CLUSTER.env, which only root can read. If this file does not exist,
+    --start writes it from the variables of this shell. If the tier of the cluster has an archive, another service writes it.
+    """
+    deployment = deployment_of(chosen_file(config), cluster, state=state_dir, metrics=metrics_dir)
+    words = (program,) if program else program_of(sys.argv, sys.executable)
+    if program:
+        host_path(program, "--program")
+    config_path = host_path(installed_config, "--installed-config") if installed_config else _here(config)
+    units = systemd_units(
+        deployment, words, configuration=config_path, identity=host_path(identity, "--identity") if identity else None
+    )
+    if start and not call.dry_run:
+        from backstay.cli.commands.deploy.systemd_start import start_units
+
+        once = [*words, "run", "--once", "--cluster", deployment.cluster, "--config", str(config_path)]
+        start_units(call, deployment, units, directory, once)
+        return
+    if call.output is not Format.TABLE:
+        call.show(units, str)
+        return
+    if directory is None or call.dry_run:
+        click.echo(deliver({name: f"# --- {name}\n{text}" for name, text in units.items()}, None, "\n\n"))
+        return
+    click.echo(deliver(units, directory, ""))
+    started = arguments(name for name, text in units.items() if "[Install]" in text)
+    click.echo(f"\nNext: {suggest('systemctl daemon-reload && systemctl enable --now {}', started)}")
+
+
+def _here(config: str) -> PurePosixPath:
+    return PurePosixPath(chosen_file(config).absolute())

@@ -1,0 +1,211 @@
+"""`backstay drill`: rehearse the restore of a backup on a real etcd, and report the time of each phase."""
+
+from __future__ import annotations
+
+import functools
+import os
+from dataclasses import replace
+from pathlib import Path
+
+import click
+
+from backstay.cli.commands.verify import MEMBERS, store_fact
+from backstay.cli.context import Call, own_command
+from backstay.cli.options.packed_snapshots import log_options
+from backstay.cli.options.repository import repository_options
+from backstay.cli.options.shared import switch_option
+from backstay.cli.output.reporter import Reporting
+from backstay.cli.output.tables import columns, pairs
+from backstay.cluster.etcd_binary import find_etcd
+from backstay.durable import LocalDisk, scratch_place
+from backstay.errors import KEY_UNAVAILABLE, ExitStatus
+from backstay.repository.lineage.catalogue import read_catalogue
+from backstay.repository.notes.verification_results import DRILLED
+from backstay.repository.points.reader import PointReader
+from backstay.repository.points.selection import choose_point
+from backstay.resolve.repositories import Access, opened_repository
+from backstay.resolve.sources import find_repository
+from backstay.restore.drill import DrillOptions, DrillReport, drill
+from backstay.restore.drill_backup import drill_point
+from backstay.restore.server_check import ServerAnswer
+from backstay.restore.verify import Drill, verify
+from backstay.restore.verify_levels import POINT_SEALED
+from backstay.runtime.clock import SystemClock
+from backstay.snapshot.verify import Level
+from backstay.telemetry import Progress
+
+_RESOURCES_SHOWN = 12
+
+
+@own_command(
+    examples="""
+    backstay drill backup.db
+    backstay drill backup.db -o json | jq .passed
+    backstay drill backup.db --etcd /opt/etcd-3.6/etcd --scratch /mnt/large
+    # a whole cluster of three, on this machine's loopback
+    backstay drill backup.db --members 3
+    # the newest point of a repository; the signed result is what `backstay status` shows
+    backstay drill /mnt/backups --members 3 --identity operator.key
+    """
+)
+@repository_options
+@click.option(
+    "--members",
+    type=MEMBERS,
+    default=1,
+    show_default=True,
+    help="The number of etcd members to start; several members form a cluster.",
+)
+@click.option(
+    "--etcd",
+    type=click.Path(path_type=Path),
+    metavar="FILE",
+    help="The etcd program to start; by default the one in PATH.",
+)
+@click.option(
+    "--scratch",
+    type=click.Path(path_type=Path, file_okay=False),
+    metavar="DIR",
+    help="The directory for temporary files, which must have room for the restored data.",
+)
+@switch_option("--skip-hash-check", help="Do not compare the SHA-256; needed for a bare `member/snap/db`.")
+@click.option(
+    "--user",
+    default="",
+    metavar="NAME[:PASSWORD]",
+    help="An etcd user with the role root; needed if the backup has authentication enabled.",
+)
+@log_options
+@click.argument("file", metavar="FILE|REPO[@POINT]")
+def command(
+    call: Call,
+    *,
+    file: str,
+    members: int,
+    etcd: Path | None,
+    scratch: Path | None,
+    skip_hash_check: bool,
+    user: str,
+    adopt_log: bool,
+    source_wal_dir: Path | None,
+    access: Access,
+) -> int:
+    """Restore a backup into a temporary directory, start a real etcd on it, and compare its data with that of the backup.
+
+    With --members, the first member gets the data and the others join it, like after a real disaster, and all are compared. The
+    report names each failed check. The result is stored in the repository of the backup, signed by this host.
+
+    The exit status is 0 when the data is equal, 3 when no etcd was found, and 4 when the data differs.
+    """
+    program = find_etcd(etcd, access.environment.get("PATH", ""))
+    name, _, password = user.partition(":")
+    progress = call.reporting.watch()
+    repository = find_repository(file, access)
+    try:
+        if repository is not None:
+            report = _drill_repository(
+                *repository, call.reporting,
+                functools.partial(
+                    drill_point, program=program, scratch=scratch or scratch_place(), user=name,
+                    password=password, members=members, disk=LocalDisk(), clock=call.clock, entropy=os.urandom,
+                    progress=progress,
+                ),
+                progress,
+            )  # fmt: skip
+        else:
+            unpacking = access.unpacking(progress, scratch, adopt_log=adopt_log, source_wal_dir=source_wal_dir)
+            options = DrillOptions(Path(file), program, scratch, skip_hash_check, name, password, unpacking, members)
+            report = drill(options, disk=LocalDisk(), clock=call.clock, progress=progress)
+    finally:
+        progress.finish()
+    call.show(report, lambda: as_text(report))
+    if not report.passed:
+        return ExitStatus.VERIFICATION_FAILED
+    return ExitStatus.OK if report.level == DRILLED else ExitStatus.WARNINGS
+
+
+def _drill_repository(
+    location: str, point: str, access: Access, reporting: Reporting, run: Drill, progress: Progress
+) -> DrillReport:
+    """Verify a backup up to the level `rebuilt`, drill it, and store the signed result.
+
+    If the verification fails, the report says so, and there is no drill. Raises `KEY_UNAVAILABLE` if no identity opens the backup:
+    such a backup may be valid, so it gets no report.
+    """
+    reports: list[DrillReport] = []
+
+    def drilled(reader: PointReader) -> DrillReport:
+        reports.append(run(reader))
+        return reports[0]
+
+    clock = SystemClock()
+    began, begun = clock.now(), clock.monotonic()
+    with opened_repository(location, access, reporting) as repository:
+        catalogue = read_catalogue(repository)
+        chosen = choose_point(repository, catalogue.points, point or "latest")
+        verified = verify(
+            repository, catalogue, [chosen], Level.REBUILT,
+            spill=scratch_place(), entropy=os.urandom, progress=progress, drill=drilled, clock=clock,
+        )  # fmt: skip
+        if any(finding.code == POINT_SEALED.code for finding in verified.all_findings):
+            raise KEY_UNAVAILABLE.error(
+                "none of the given private keys can decrypt this backup", where=f"{location}@{chosen.id}"
+            )
+        unstored = store_fact(repository, access, verified, DRILLED)
+    if reports:
+        report = replace(reports[0], source=f"{location}@{chosen.id}")
+    else:
+        failed = tuple(
+            ServerAnswer(finding.code, "nothing wrong", finding.evidence) for finding in verified.all_findings
+        )
+        seconds = round(clock.monotonic() - begun, 3)
+        report = DrillReport(f"{location}@{chosen.id}", began, False, "listed", 0, 0, {}, "", (), seconds, failed, ())
+    note = (
+        f"the result is not stored in the repository: {unstored}"
+        if unstored
+        else "the result is stored in the repository, signed by this host"
+    )
+    return replace(report, notes=(*report.notes, note))
+
+
+def as_text(report: DrillReport) -> str:
+    """The report for a person."""
+    differing = ", ".join(comparison.what for comparison in report.comparisons if not comparison.agrees)
+    verdict = f"passed: {report.source} is {report.level}"
+    if not report.passed:
+        verdict = f"FAILED: {report.source} differs from what was saved: {differing}"
+    elif report.level == DRILLED and report.encrypted_with:
+        verdict = f"passed: {report.source} has all data, encrypted with {' and '.join(report.encrypted_with)}"
+    elif report.level == DRILLED and report.members > 1:
+        verdict = (
+            f"passed: {report.source} was restored to a cluster of {report.members} members, and each has all data"
+        )
+    elif report.level == DRILLED:
+        verdict = f"passed: a real etcd started on {report.source} and has all data"
+    head = pairs(
+        [
+            ("Drill", verdict),
+            ("Server", report.server or "none"),
+            ("Revision", report.revision),
+            ("Keys", report.keys),
+            ("Seconds", f"{report.seconds:.1f}"),
+        ]
+    )
+    phases = columns(("PHASE", "SECONDS"), [(phase.name, f"{phase.seconds:.2f}") for phase in report.phases])
+    compared = columns(
+        ("COMPARED", "PREDICTED", "ANSWERED", ""),
+        [
+            (
+                comparison.what,
+                comparison.predicted,
+                comparison.answered or "not asked",
+                "" if comparison.agrees else "DIFFERS",
+            )
+            for comparison in report.comparisons
+        ],
+    )
+    shown = list(report.resources.items())[:_RESOURCES_SHOWN]
+    resources = columns(("RESOURCE", "KEYS"), shown)
+    notes = "\n".join(f"Note: {note}" for note in report.notes)
+    parts = [head, phases, compared if report.comparisons else "", resources if shown else "", notes]
+    return "\n\n".join(part for part in parts if part)

@@ -1,0 +1,87 @@
+"""`backstay encryption new-key`: makes the key file of an encrypted store, or puts a new key into it."""
+
+from __future__ import annotations
+
+import os
+from dataclasses import dataclass
+from pathlib import Path
+
+import click
+
+from backstay import errors
+from backstay.cli.context import Call, own_command
+from backstay.durable import LocalDisk, durable_file, write_durable
+from backstay.errors.suggest import suggest
+from backstay.formats.encryption_metadata import name_of
+from backstay.resolve.decryption_keys import read_text
+from backstay.store.encryption.key_file import KEY_SIZE, label_for, new_key_file, read_keys
+
+_MODE = 0o600
+
+
+@dataclass(frozen=True, slots=True)
+class NewKey:
+    """The result for JSON and YAML: the file, the name of its new key, and the names of the older keys that stay in it."""
+
+    written: bool
+    file: Path
+    key: str
+    older_keys: tuple[str, ...]
+
+
+@own_command(
+    examples="""
+    backstay encryption new-key /etc/backstay/store.keys
+    backstay serve --data-dir /var/lib/backstay --encryption-config /etc/backstay/store.keys
+    # change the key of a running store
+    backstay encryption new-key /etc/backstay/store.keys && sudo systemctl reload backstay
+    """,
+    changes=True,
+)
+@click.argument("file", type=click.Path(path_type=Path, dir_okay=False))
+def new_key(call: Call, *, file: Path) -> None:
+    """Make a key for `backstay serve --encryption-config FILE`, and write it into FILE.
+
+    If FILE exists, the new key becomes the first key in it. The older keys stay in FILE: the server needs them until its log says
+    that you may remove them. FILE keeps its owner and mode, and a link stays a link. Only the owner can read a new FILE. Keep a
+    copy of it, but not beside the backups.
+    """
+    older = read_text(file) if file.exists() else ""
+    kept = [key for key in (read_keys(older, str(file)) if older else ()) if key is not None]
+    secret = os.urandom(KEY_SIZE)
+    content = new_key_file(secret, older).encode()
+    if not call.dry_run:
+        if older:
+            _replace(file, content)
+        else:
+            write_durable(LocalDisk(), file, content, mode=_MODE)
+    names = [name_of(label_for(key)) for key in (secret, *kept)]
+    result = NewKey(not call.dry_run, file, names[0], tuple(names[1:]))
+    call.show(result, lambda: _text(result))
+
+
+def _replace(file: Path, content: bytes) -> None:
+    """Replace the content of `file` in one step, so that the old keys cannot be lost."""
+    with durable_file(LocalDisk(), file, mode=_MODE, replaces=True) as new:
+        if not new.keeps_access:
+            raise errors.TARGET_UNWRITABLE.error(
+                f"the owner and group of `{file}` cannot be kept, so no key was added",
+                where=str(file),
+                why="the server might not be able to read the file any more",
+                next_step="run the command as root, or as the owner of the file",
+            )
+        new.write([content])
+
+
+def _text(result: NewKey) -> str:
+    if not result.written:
+        return f"would write a new key into {result.file}\nNothing was changed."
+    lines = [f"wrote the key {result.key} into {result.file}"]
+    if result.older_keys:
+        lines.append(f"older keys that stay in the file: {', '.join(result.older_keys)}")
+        lines.append("next: reload the server (SIGHUP); it then encrypts all values with the new key")
+    else:
+        lines.append(f"next: {suggest('backstay serve --encryption-config {}', result.file)}")
+    return "\n".join(
+        [*lines, "Without this file, nobody can read the values: keep a copy, but not beside the backups."]
+    )

@@ -1,0 +1,190 @@
+"""`backstay estimate`: the storage, the cost and the restore time of a schedule, measured on two snapshots."""
+
+from __future__ import annotations
+
+import os
+from dataclasses import replace
+from datetime import timedelta
+from pathlib import Path
+
+import click
+
+from backstay import errors
+from backstay.backup.estimate import Measured, measure
+from backstay.cli.context import Call, own_command
+from backstay.cli.options.packed_snapshots import unpacking_options
+from backstay.cli.output.json_yaml import Plain
+from backstay.cli.output.tables import Align, columns, pairs
+from backstay.durable import scratch_directory, scratch_place
+from backstay.policy.estimate import ALL_KEPT, Estimate, estimate, points_on_one_base
+from backstay.policy.retention.periods import Period
+from backstay.policy.tiers import BUILT_IN
+from backstay.restore.forecast import estimated_seconds
+from backstay.snapshot.opened import Unpacking, open_store
+from backstay.text.values import size_text
+
+LIST_PRICE = 0.023
+"""US dollars per month for 10^9 bytes: the list price of Amazon S3 Standard, us-east-1, first 50 TB."""
+
+
+@own_command(
+    examples="""
+    backstay estimate monday-1000.db monday-1015.db --every 15m --keep 90d
+    backstay estimate a.db b.db --every 1h --keep 30d --price 0.0125
+    """
+)
+@click.option("--every", default="15m", show_default=True, metavar="TIME", help="The time between the two snapshots.")
+@click.option("--keep", default="90d", show_default=True, metavar="TIME", help="How long backups are kept.")
+@click.option("--price", type=click.FloatRange(min=0), default=LIST_PRICE, show_default=True, metavar="USD",
+              help="The price of storing one GB (10^9 bytes) for a month.")  # fmt: skip
+@click.option(
+    "--scratch",
+    type=click.Path(path_type=Path, file_okay=False),
+    metavar="DIR",
+    help="The directory for temporary files.",
+)
+@unpacking_options
+@click.argument("first", metavar="A.db", type=click.Path(path_type=Path))
+@click.argument("second", metavar="B.db", type=click.Path(path_type=Path))
+def command(
+    call: Call,
+    *,
+    first: Path,
+    second: Path,
+    every: str,
+    keep: str,
+    price: float,
+    scratch: Path | None,
+    unpacking: Unpacking,
+) -> None:
+    """Estimate the storage that backups of a cluster need, and what it costs. A.db and B.db are two of its snapshots,
+    taken --every apart.
+
+    Both are backed up into a temporary repository, so the bytes are measured. The total follows from a formula, which
+    is printed. The estimates for the built-in tiers use the same two snapshots: a key that changes again and again
+    counts once in a longer interval.
+    """
+    apart, kept = _period("--every", every), _period("--keep", keep)
+    environment = call.environment
+    parent = scratch or scratch_place(environment)
+    with (
+        call.progress() as progress,
+        scratch_directory(parent) as scratch_dir,
+        open_store(first, refuse_in_use=False, unpacking=replace(unpacking, scratch=scratch_dir)) as one,
+        open_store(second, refuse_in_use=False, unpacking=replace(unpacking, scratch=scratch_dir)) as two,
+    ):
+        measured = measure(one, two, scratch=scratch_dir, clock=call.clock, entropy=os.urandom, progress=progress)
+    schedules = [Schedule("asked for", apart, kept, measured, apart)]
+    schedules += [
+        Schedule(tier.name, tier.every.length, tier.keep.length, measured, apart) for tier in BUILT_IN.values()
+    ]
+    call.show(_plain(measured, schedules, price), lambda: _text(measured, schedules, price))
+
+
+class Schedule:
+    """One schedule with its estimate.
+
+    The sizes were measured on two snapshots, and `apart` is the time between them. The estimate scales the sizes to `every`.
+    """
+
+    def __init__(self, name: str, every: timedelta, keep: timedelta, measured: Measured, apart: timedelta) -> None:
+        self.name, self.every, self.keep = name, every, keep
+        self.interval = measured.interval.stretched(every / apart)
+        try:
+            self.estimate: Estimate = estimate(self.interval, every, keep)
+        except ValueError as problem:
+            raise errors.USAGE.error(
+                "the time to keep backups is too short",
+                where="--keep",
+                why=str(problem),
+                next_step="give a longer time with --keep",
+            ) from problem
+        self.seconds = estimated_seconds(self.estimate.longest_chain, self.interval.base, measured.second_size)
+
+
+def _period(where: str, text: str) -> timedelta:
+    try:
+        return Period.parse(text).length
+    except ValueError as problem:
+        raise errors.USAGE.error(
+            f"{text!r} is not a length of time such as 15m or 90d", where=where, why=str(problem)
+        ) from problem
+
+
+def _plain(measured: Measured, schedules: list[Schedule], price: float) -> dict[str, Plain]:
+    interval = measured.interval
+    return {
+        "revisions": measured.revisions,
+        "keys": {"updated": interval.updated, "created": interval.created, "deleted": interval.deleted},
+        "bytes": {
+            "base": interval.base,
+            "state": interval.state,
+            "history": interval.history,
+            "entries": interval.entries,
+            "manifest": interval.manifest,
+            "each_point": interval.each,
+        },
+        "price_per_gb_month": price,
+        "schedules": [
+            {
+                "name": schedule.name,
+                "every_seconds": int(schedule.every.total_seconds()),
+                "keep_seconds": int(schedule.keep.total_seconds()),
+                "points": schedule.estimate.points,
+                "bases": schedule.estimate.bases,
+                "bytes": schedule.estimate.total,
+                "points_thinned": schedule.estimate.thinned_points,
+                "bytes_thinned": schedule.estimate.thinned,
+                "restore_seconds": round(schedule.seconds, 1),
+                "cost_per_month": round(schedule.estimate.monthly(price), 2),
+            }
+            for schedule in schedules
+        ],
+    }
+
+
+def _text(measured: Measured, schedules: list[Schedule], price: float) -> str:
+    interval, asked = measured.interval, schedules[0]
+    on_base = points_on_one_base(interval, asked.every)
+    made = pairs(
+        [
+            ("Between the two", f"{measured.revisions} revisions: {interval.updated} keys changed, {interval.created} created, "
+                                f"{interval.deleted} deleted"),
+            ("Base", size_text(interval.base)),
+            ("Each point", f"{size_text(interval.each)}: state S {size_text(interval.state)}, "
+                           f"history H {size_text(interval.history)}, other entries X {size_text(interval.entries)}, "
+                           f"manifest {size_text(interval.manifest)}"),
+            ("Plain copy", size_text(measured.second_size)),
+            ("Plain copies", f"{size_text(asked.estimate.points * measured.second_size)} for as many points"),
+        ]
+    )  # fmt: skip
+    rows = [
+        (
+            schedule.name,
+            _time(schedule.every),
+            _time(schedule.keep),
+            schedule.estimate.points,
+            size_text(schedule.estimate.total),
+            size_text(schedule.estimate.thinned),
+            f"{schedule.seconds / 60:.1f}",
+            f"{schedule.estimate.monthly(price):.2f}",
+        )
+        for schedule in schedules
+    ]
+    header = ("SCHEDULE", "EVERY", "KEPT", "POINTS", "BYTES", "THINNED", "RESTORE MIN", "USD/MONTH")
+    aligns = (Align.LEFT, *(Align.RIGHT,) * (len(header) - 1))
+    formula = (
+        f"BYTES = B * base + (points - B) * S + points * (H + X + manifest), with B = points / {on_base} bases\n"
+        f"THINNED: of the points older than {ALL_KEPT.days} days, one a day remains. One S then replaces all S of its "
+        "day, and a key that changed several times counts once.\n"
+        f"USD/MONTH is of BYTES at {price:g} for 10^9 bytes; requests and transfer are not included."
+    )
+    return f"{made}\n\n{columns(header, rows, aligns=aligns)}\n\n{formula}"
+
+
+def _time(length: timedelta) -> str:
+    seconds = int(length.total_seconds())
+    for unit, of in (("d", 86400), ("h", 3600), ("m", 60)):
+        if seconds % of == 0:
+            return f"{seconds // of}{unit}"
+    return f"{seconds}s"

@@ -1,0 +1,120 @@
+"""`backstay explain`: explain the code of an error or a finding, or a message of etcd.
+
+It imports every module that declares findings (`cli/commands/explain/finding_modules.py`), because a finding is added to the
+catalogue when its module is imported. No other code may depend on that side effect.
+"""
+
+from __future__ import annotations
+
+import difflib
+import importlib
+from dataclasses import dataclass
+
+import click
+
+from backstay import errors
+from backstay.cli.commands.explain.etcd_messages import Message, find_message
+from backstay.cli.commands.explain.finding_modules import FINDING_MODULES
+from backstay.cli.context import Call, own_command
+from backstay.cli.output.line_wrap import paragraph
+from backstay.cli.output.tables import columns
+from backstay.errors import findings
+
+
+@dataclass(frozen=True, slots=True)
+class Explanation:
+    """One code, as `-o json` prints it. Errors have `exit`, `side` and `retryable`; findings have a severity."""
+
+    code: str
+    kind: str
+    meaning: str
+    next: str
+    severity: str | None = None
+    exit: int | None = None
+    side: str | None = None
+    retryable: bool | None = None
+
+
+@own_command(
+    examples="""
+    backstay explain
+    backstay explain trailer-mismatch
+    backstay explain "context deadline exceeded"
+    backstay explain -o json | jq -r '.[].code'
+    """
+)
+@click.argument("code", required=False)
+def command(call: Call, *, code: str | None) -> None:
+    """Explain what CODE means, who has to act, and the next step.
+
+    CODE is the word after `code:` in an error, the code of a finding, or a message of etcd. Without CODE, all codes are
+    listed.
+    """
+    known = explanations()
+    if code is None:
+        call.show(known, lambda: overview(known))
+        return
+    wanted = [explanation for explanation in known if explanation.code == code.strip().lower()]
+    if not wanted and (message := find_message(code)) is not None:
+        of_message = Explanation(code=message.page, kind="message", meaning=message.means, next=message.fix)
+        call.show([of_message], lambda: message_in_words(message))
+        return
+    if not wanted:
+        near = difflib.get_close_matches(code, [explanation.code for explanation in known], n=1)
+        raise errors.CODE_UNKNOWN.error(
+            f"no error or finding has the code {code!r}",
+            why=f"did you mean {near[0]!r}?" if near else "",
+        )
+    call.show(wanted, lambda: "\n\n".join(in_words(explanation) for explanation in wanted))
+
+
+def explanations() -> list[Explanation]:
+    """Every error in the order of its declaration, then every finding by code."""
+    for module in FINDING_MODULES:
+        importlib.import_module(module)
+    of_errors = [
+        Explanation(
+            code=kind.code,
+            kind="error",
+            meaning=kind.meaning,
+            next=kind.next_step,
+            exit=int(kind.exit_status),
+            side=kind.side.value,
+            retryable=kind.retryable,
+        )
+        for kind in errors.catalogue().values()
+    ]
+    of_findings = [
+        Explanation(code=kind.code, kind="finding", meaning=kind.meaning, next=kind.remedy, severity=str(kind.severity))
+        for _, kind in sorted(findings.catalogue().items())
+    ]
+    return of_errors + of_findings
+
+
+def message_in_words(message: Message) -> str:
+    """The explanation of a message, with its page in the guide."""
+    rows = (("proof", message.proof), ("fix", message.fix), ("page", f"docs/guide/failures/{message.page}.md"))
+    told = (paragraph(f"  {label + ':':<7}{text}", indent=" " * 9) for label, text in rows)
+    return "\n".join([paragraph(message.means), *told])
+
+
+def overview(known: list[Explanation]) -> str:
+    """All codes in columns."""
+    rows = [
+        (explanation.code, explanation.severity or f"exit {explanation.exit}", explanation.meaning)
+        for explanation in known
+    ]
+    return columns(("CODE", "SEVERITY OR EXIT", "MEANING"), rows)
+
+
+def in_words(explanation: Explanation) -> str:
+    """One code as a paragraph of labelled lines."""
+    lines = [f"{explanation.code}: {explanation.meaning}"]
+    if explanation.kind == "error":
+        lines.append(f"  exit status: {explanation.exit} (commands that keep etcd's exit statuses differ)")
+        lines.append(f"  whose turn:  {explanation.side}")
+        lines.append(f"  try again:   {'it can help' if explanation.retryable else 'it will not help by itself'}")
+    else:
+        lines.append(f"  severity:    {explanation.severity} of a finding")
+    lines.append(f"  next:        {explanation.next}")
+    return "\n".join(paragraph(line, indent=" " * 15 if line.startswith(" ") else "  ") for line in lines)

@@ -1,0 +1,175 @@
+"""`backstay get`: show one key of a snapshot, a directory, a running etcd or a backup."""
+
+from __future__ import annotations
+
+import base64
+import sys
+from collections.abc import Sequence
+from enum import Enum
+from pathlib import Path
+
+import click
+
+from backstay import errors
+from backstay.cli.commands.keys import is_secret
+from backstay.cli.context import Call, own_command
+from backstay.cli.options.shared import Format
+from backstay.cli.options.sources import source_options
+from backstay.cli.output.json_yaml import Plain
+from backstay.cli.output.tables import pairs, printable
+from backstay.cli.output.terminal import terminal_text
+from backstay.formats.mvcc import KeyValue, Record
+from backstay.resolve.sources import Sources
+from backstay.resolve.store_keys import decrypted
+from backstay.sources import key_bytes, key_text
+from backstay.sources.key_text import hex_lines
+from backstay.text.values import Revision, hex_id
+
+
+class ValueForm(Enum):
+    """How the value is written."""
+
+    TEXT = "text"
+    HEX = "hex"
+    BASE64 = "base64"
+    RAW = "raw"
+
+
+@own_command(
+    examples="""
+    backstay get backup.db /registry/namespaces/default
+    backstay get backup.db /registry/pods/default/web --revision 81234 --as hex
+    backstay get /var/lib/etcd /registry/configmaps/kube-system/coredns --as raw > coredns.bin
+    backstay get /mnt/backups /registry/pods/default/web --at 2026-11-25T00:10 --identity operator.key
+    backstay get live /registry/secrets/default/token --show-secrets -o json
+    backstay get backup.db /payments/config/limits --history
+    """
+)
+@source_options
+@click.option(
+    "--revision",
+    "--rev",
+    type=click.IntRange(min=0),
+    default=0,
+    help="Read the keys as they were at this revision; 0 is the newest.",
+)
+@click.option(
+    "--as",
+    "form",
+    type=click.Choice([form.value for form in ValueForm]),
+    default=ValueForm.TEXT.value,
+    show_default=True,
+    help="How to print the value; `raw` prints its bytes and nothing else.",
+)
+@click.option("--history", is_flag=True, help="Show every stored version, the oldest first, also of a deleted key.")
+@click.option("--show-secrets", is_flag=True, help="Show the values of Secrets too.")
+@click.option(
+    "--encryption-config",
+    type=click.Path(path_type=Path, dir_okay=False),
+    multiple=True,
+    metavar="FILE",
+    help="The file with the encryption keys of an encrypted store, to decrypt the value; may be repeated.",
+)
+@click.argument("source")
+@click.argument("wanted", metavar="KEY")
+def get(
+    call: Call,
+    *,
+    source: str,
+    wanted: str,
+    revision: int,
+    form: str,
+    history: bool,
+    show_secrets: bool,
+    encryption_config: tuple[Path, ...],
+    sources: Sources,
+) -> None:
+    """Show KEY of SOURCE: a snapshot file, a data directory, `live`, or a backup of a repository.
+
+    KEY is the whole key; write bytes that are not text as `\\xNN`. The value of a Secret is hidden unless you add
+    --show-secrets.
+    """
+    key, at = key_bytes(wanted), Revision(revision)
+    if not key:
+        raise errors.USAGE.error(
+            "the argument KEY is empty", next_step="specify a key; `backstay keys SOURCE` lists all keys"
+        )
+    if history and form == ValueForm.RAW.value:
+        raise errors.USAGE.error(
+            "--as raw prints one value, and --history prints several",
+            next_step="remove --history, and choose the version with --revision",
+        )
+    with sources.open(source, call.reporting) as opened:
+        with call.reporting.waiting("reading"):
+            clear = decrypted(opened, encryption_config)
+            past = (
+                [version for version in clear.versions(key) if not at or version.revision.main <= at] if history else []
+            )
+            item = None if history else clear.get(key, at)
+        if past:
+            _print_history(call, past, ValueForm(form), show_secrets=show_secrets)
+            return
+        if item is None:
+            raise errors.KEY_NOT_FOUND.error(
+                f"the key {key_text(key)} does not exist", where=f"{source}, revision {at or opened.revision}"
+            )
+    _print(call, item, ValueForm(form), is_redacted=is_secret(item) and not show_secrets)
+
+
+def _print(call: Call, item: KeyValue, form: ValueForm, *, is_redacted: bool) -> None:
+    if form is ValueForm.RAW:
+        if is_redacted:
+            raise errors.USAGE.error(
+                f"{key_text(item.key)} is a Secret, whose value is hidden",
+                next_step="add --show-secrets to print the value",
+            )
+        if sys.stdout.isatty():
+            click.echo(terminal_text(item.value.decode("utf-8", "backslashreplace")), nl=False)
+        else:
+            sys.stdout.buffer.write(item.value)
+        return
+    facts: dict[str, Plain] = {
+        "key": key_text(item.key),
+        "create_revision": item.create_revision,
+        "mod_revision": item.mod_revision,
+        "version": item.version,
+        "lease": hex_id(item.lease) if item.lease else None,
+        "size": len(item.value),
+    }
+    if is_redacted:
+        call.show({**facts, "redacted": True}, lambda: f"{_facts(facts)}\n\n(a Secret: --show-secrets shows it)")
+        return
+    value = _written(item.value, form, is_table=call.output is Format.TABLE)
+    call.show({**facts, form.value: value}, lambda: f"{_facts(facts)}\n\n{value}")
+
+
+def _print_history(call: Call, past: Sequence[Record], form: ValueForm, *, show_secrets: bool) -> None:
+    """Print every version of a key. A deletion has only a revision."""
+    rows: list[dict[str, Plain]] = []
+    for (main, _, is_deletion), item in past:
+        fields: dict[str, Plain] = {"revision": main, "version": 0 if is_deletion else item.version}
+        if not is_deletion and is_secret(item) and not show_secrets:
+            fields["redacted"] = True
+        elif not is_deletion:
+            fields[form.value] = _written(item.value, form, is_table=call.output is Format.TABLE)
+        rows.append(fields)
+
+    def text(fields: dict[str, Plain]) -> str:
+        what = f"version {fields['version']}" if fields["version"] else "deleted"
+        value = "(a Secret: --show-secrets shows it)" if "redacted" in fields else str(fields.get(form.value, ""))
+        return f"revision {fields['revision']}  {what}\n{value}".rstrip()
+
+    call.show(rows, lambda: "\n\n".join(map(text, rows)))
+
+
+def _facts(facts: dict[str, Plain]) -> str:
+    return pairs([(name.replace("_", " "), value) for name, value in facts.items() if value is not None])
+
+
+def _written(value: bytes, form: ValueForm, *, is_table: bool) -> str:
+    if form is ValueForm.BASE64:
+        return base64.b64encode(value).decode()
+    if form is ValueForm.HEX:
+        return "\n".join(hex_lines(value)) if is_table else value.hex()
+    text = value.decode("utf-8", "backslashreplace")
+    return "\n".join(printable(line) for line in text.split("\n")) if is_table else text

@@ -1,0 +1,86 @@
+"""`backstay hashkv`: the hash of all keys at a revision, printed as etcd's tools print it."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+from typing import Any
+
+import click
+
+from backstay.cli.command_groups import etcd_command
+from backstay.cli.options.packed_snapshots import tell_what_opening_found, unpacking_options
+from backstay.cli.options.shared import EtcdFormat, etcd_output_option, reporting_options
+from backstay.cli.output import etcd_tables
+from backstay.cli.output.json_yaml import etcd_json
+from backstay.cli.output.reporter import Reporting
+from backstay.formats.hashkv import HashKV, rule_of
+from backstay.snapshot.hash import hash_kv_of
+from backstay.snapshot.opened import Unpacking, open_store
+from backstay.text.values import Revision
+
+DEFAULT_RELEASE = "3.7"
+_HASHKV_HEADER = ("HASH", "HASH REVISION", "COMPACT REVISION")
+_RELEASE = re.compile(r"3\.\d+(?:\.\d+)?")
+
+
+def _release(ctx: click.Context, param: click.Parameter, value: str) -> str:
+    if not _RELEASE.fullmatch(value):
+        raise click.BadParameter(f"{value!r} is not a release such as 3.5 or 3.4.23", ctx, param)
+    return value
+
+
+@etcd_command(
+    failure=1,
+    bad_arguments=1,
+    examples="""
+    backstay hashkv backup.db
+    backstay hashkv backup.db --rev 4711 -w json
+    # the answer of a 3.5.1 server, which uses another rule
+    backstay hashkv backup.db --as 3.5.1
+    backstay hashkv /var/lib/etcd
+    """,
+)
+@etcd_output_option()
+@reporting_options
+@click.option("--rev", "revision", type=int, default=0, help="The revision to hash; the newest unless given.")
+@click.option(
+    "--as",
+    "release",
+    default=DEFAULT_RELEASE,
+    callback=_release,
+    metavar="RELEASE",
+    help=f"Compute the hash as this release of etcd does; {DEFAULT_RELEASE} unless given.",
+)
+@unpacking_options
+@click.argument("file", type=click.Path(path_type=Path, readable=False), metavar="FILE")
+def hashkv(
+    *, file: Path, revision: int, release: str, unpacking: Unpacking, output: EtcdFormat, reporting: Reporting
+) -> None:
+    """Print HashKV of the snapshot, database or data directory FILE at a revision.
+
+    Members of a cluster compare their keys with HashKV. Compare two hashes only at the same revision and the same compact
+    revision. FILE does not change.
+    """
+    with open_store(file, refuse_in_use=False, unpacking=unpacking) as store:
+        tell_what_opening_found(store, reporting)
+        with reporting.waiting("hashing"):
+            answer = hash_kv_of(store, Revision(revision), rule_of(release))
+    click.echo(_hashkv_text(answer, output))
+
+
+def _hashkv_text(answer: HashKV, output: EtcdFormat) -> str:
+    """`answer` in one of etcdutl's formats."""
+    values: list[Any] = [answer.hash, answer.revision, answer.compact_revision]
+    named = dict(zip(("hash", "hashRevision", "compactRevision"), values, strict=True))
+    if output is EtcdFormat.JSON:
+        return etcd_json(named)
+    if output is EtcdFormat.YAML:
+        from backstay.cli.output.json_yaml import yaml_text
+
+        return yaml_text(named)
+    if output is EtcdFormat.FIELDS:
+        return etcd_tables.fields(list(zip(("Hash", "Hash revision", "Compact revision"), values, strict=True)))
+    if output is EtcdFormat.TABLE:
+        return etcd_tables.table(_HASHKV_HEADER, [values], etcd_tables.TableStyle.BOX)
+    return etcd_tables.simple(values)

@@ -1,0 +1,162 @@
+"""`backstay hold`: protect backups from deletion, list the protections, and end them."""
+
+from __future__ import annotations
+
+import os
+from datetime import datetime
+
+import click
+
+from backstay import errors
+from backstay.cli.options.repository import RepositoryCall, at_option, cluster_option, repository_command
+from backstay.cli.options.shared import given_time, switch_option
+from backstay.cli.output.backups import time_plain
+from backstay.cli.output.json_yaml import Plain
+from backstay.cli.output.tables import columns
+from backstay.repository.lineage.catalogue import read_catalogue
+from backstay.repository.points.selection import choose_point
+from backstay.repository.retention.holds import LONGEST_REASON, Hold, put_hold, read_holds, release_hold
+
+
+def _hold_plain(hold: Hold, now: datetime) -> dict[str, Plain]:
+    """A protection for JSON and YAML."""
+    released = hold.release
+    return {
+        "id": hold.id,
+        "time": time_plain(hold.time),
+        "reason": hold.reason,
+        "until": None if hold.until is None else time_plain(hold.until),
+        "points": list(hold.points),
+        "by": hold.by,
+        "active": hold.is_active(now),
+        "released": None
+        if released is None
+        else {"time": time_plain(released.time), "reason": released.reason, "by": released.by},
+    }
+
+
+def _state_text(hold: Hold, now: datetime) -> str:
+    """The state of a protection in a few words."""
+    if hold.release is not None:
+        return f"released {time_plain(hold.release.time)}"
+    if hold.until is None:
+        return "until it is released"
+    return f"{'until' if hold.is_active(now) else 'ended'} {time_plain(hold.until)}"
+
+
+def _parse_until(text: str, now: datetime) -> datetime:
+    """The time in `text`, in UTC; for a date, the end of that day. Raises `USAGE` if the time is not after `now`."""
+    time = given_time(text, "--until", is_end=True)
+    if time <= now:
+        raise errors.USAGE.error(
+            f"the protection cannot end at `{text}`, which is in the past",
+            where="--until",
+            why=f"the time is now {time_plain(now)}",
+        )
+    return time
+
+
+@repository_command(
+    examples="""
+    backstay hold add /mnt/backups --reason "before the upgrade to 3.7"
+    backstay hold add /mnt/backups --at 2026-11-25T00:10 --reason "incident 4711" --until 2027-06-30
+    """,
+    changes=True,
+)
+@at_option
+@cluster_option
+@click.option(
+    "--reason",
+    required=True,
+    metavar="TEXT",
+    help="Why the backup is protected; everybody who can read the storage can read this text.",
+)
+@click.option(
+    "--until",
+    default="",
+    metavar="TIME",
+    help="When the protection ends; unless given, only `backstay hold remove` ends it.",
+)
+def add(call: RepositoryCall, *, at: str, cluster: str, reason: str, until: str) -> None:
+    """Protect one backup of REPO from deletion, until a date or until `backstay hold remove`. No rule of retention
+    deletes it.
+    """
+    now = call.now()
+    end = _parse_until(until, now) if until else None
+    if not reason.strip() or len(reason) > LONGEST_REASON:
+        raise errors.USAGE.error(f"the text of --reason must have 1 to {LONGEST_REASON} characters")
+    with call.opened() as opened:
+        points = read_catalogue(opened).require_sound().of_cluster(cluster)
+        point = choose_point(opened, points, at)
+        if call.dry_run:
+            hold = Hold("", now, reason, end, (point.id,))
+        else:
+            key = call.state(opened).signing_key()
+            hold = put_hold(opened, [point], reason, end, key, now=now, entropy=os.urandom)
+    word = "Would hold" if call.dry_run else f"Hold {hold.id}:"
+    call.show(
+        {**_hold_plain(hold, now), "changed": not call.dry_run},
+        lambda: f"{word} {point.id}, {_state_text(hold, now)}",
+    )
+
+
+@repository_command(
+    examples="""
+    backstay hold list /mnt/backups
+    backstay hold list /mnt/backups --ended -o json
+    """
+)
+@switch_option("--ended", default=False, help="Also list ended protections.")
+def list_holds(call: RepositoryCall, *, ended: bool) -> None:
+    """List the protected backups of REPO, oldest protection first."""
+    now = call.now()
+    with call.opened() as opened:
+        holds = [hold for hold in read_holds(opened) if ended or hold.is_active(now)]
+
+    def table() -> str:
+        if not holds:
+            return "No backup is protected."
+        rows = [(hold.id, ",".join(hold.points), _state_text(hold, now), hold.by, hold.reason) for hold in holds]
+        return columns(("HOLD", "POINT", "STATE", "BY", "REASON"), rows)
+
+    call.show([_hold_plain(hold, now) for hold in holds], table)
+
+
+@repository_command(
+    examples="""
+    backstay hold remove /mnt/backups 5d1c9f3a77e2b014 --reason "the upgrade is done"
+    """,
+    changes=True,
+)
+@click.option(
+    "--reason",
+    required=True,
+    metavar="TEXT",
+    help="Why the protection ends; everybody who can read the storage can read this text.",
+)
+@click.argument("hold", metavar="HOLD")
+def remove(call: RepositoryCall, *, hold: str, reason: str) -> None:
+    """End the protection HOLD of a backup of REPO. The repository keeps a record of it, and of who ended it.
+
+    The backup stays protected from deletion for one more day, or for the --grace of the sweep.
+    """
+    now = call.now()
+    if not reason.strip() or len(reason) > LONGEST_REASON:
+        raise errors.USAGE.error(f"the text of --reason must have 1 to {LONGEST_REASON} characters")
+    with call.opened() as opened:
+        found = [candidate for candidate in read_holds(opened) if candidate.id == hold]
+        if not found or not found[0].is_active(now):
+            raise errors.USAGE.error(
+                f"no backup is protected by a hold with the id `{hold}`",
+                where=call.location,
+                next_step="list the ids with `backstay hold list REPO`",
+            )
+        ended = found[0]
+        if not call.dry_run:
+            key = call.state(opened).maintaining_key()
+            ended = release_hold(opened, ended, reason, key, now=now, entropy=os.urandom)
+    word = "Would release" if call.dry_run else "Released"
+    call.show(
+        {**_hold_plain(ended, now), "changed": not call.dry_run},
+        lambda: f"{word} {ended.id}: {', '.join(ended.points)}",
+    )

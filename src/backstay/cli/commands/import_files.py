@@ -1,0 +1,179 @@
+"""`backstay import`: import a folder of dated backups into a repository."""
+
+from __future__ import annotations
+
+import os
+from datetime import UTC, tzinfo
+from pathlib import Path
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
+
+import click
+
+from backstay import errors
+from backstay.backup.import_files import importer as importing
+from backstay.backup.import_files.importer import Fate, ImportFile, ImportOptions, ImportReport
+from backstay.backup.import_files.timestamps import DateOrder, TimeSource
+from backstay.cli.commands.backup import USUAL_CLUSTER
+from backstay.cli.options.repository import RepositoryCall, repository_command
+from backstay.cli.output.backups import time_plain
+from backstay.cli.output.json_yaml import Plain
+from backstay.cli.output.reporter import Reporting
+from backstay.cli.output.tables import columns, printable
+from backstay.durable import scratch_directory
+from backstay.errors import ExitStatus
+from backstay.repository.lineage.manifest import require_cluster
+from backstay.text.values import size_text
+
+_MOST_NAMED = 5
+
+
+@repository_command(
+    examples="""
+    backstay import /backup/etcd /mnt/backups --dry-run
+    backstay import /backup/etcd s3://bucket/etcd --cluster prod-1
+    backstay import snapshot-2024-12-10.db.zst.age snapshot-2024-12-11.db.zst.age /mnt/backups --identity old.key
+    """,
+    changes=True,
+)
+@click.option(
+    "--cluster",
+    default=USUAL_CLUSTER,
+    show_default=True,
+    metavar="NAME",
+    help="The name of the cluster that these backups come from.",
+)
+@click.option(
+    "--zone",
+    default="UTC",
+    show_default=True,
+    metavar="ZONE",
+    help="The time zone of dates in file names; ignored for names that contain a time zone.",
+)
+@click.option(
+    "--date-order",
+    type=click.Choice([order.value for order in DateOrder]),
+    help="The order of day and month in file names such as 03-04-2024.",
+)
+@click.option(
+    "--scratch",
+    type=click.Path(path_type=Path, file_okay=False),
+    metavar="DIR",
+    help="The directory for temporary unpacked files.",
+)
+@click.argument("sources", metavar="DIR|FILE...", nargs=-1, required=True, type=click.Path(path_type=Path))
+@click.argument("repository", metavar="REPO")
+def command(
+    call: RepositoryCall,
+    *,
+    sources: tuple[Path, ...],
+    cluster: str,
+    zone: str,
+    date_order: str | None,
+    scratch: Path | None,
+) -> int:
+    """Import the backup files in DIR into REPO, oldest first, each with the time at which it was made.
+
+    Folders in DIR are searched too. Times come from the names of files and folders, else from the file itself. Files
+    may be packed by gzip, zstd, xz, bzip2, zip or tar, and encrypted by age (--identity) or gpg. Each file is
+    verified. A damaged one is reported and left out, and the exit status is 3. It is also 3 if DIR has files, but no
+    backup. Files that were imported before are skipped, so you can repeat the command.
+    """
+    clock, progress = call.clock, call.reporting.watch()
+    options = ImportOptions(
+        require_cluster(cluster), sources, zone_of(zone), DateOrder(date_order) if date_order else None
+    )
+    try:
+        with (
+            call.opened() as opened,
+            scratch_directory(call.access.scratch(scratch)) as scratch_dir,
+        ):
+            if call.dry_run:
+                report = importing.make_plan(opened, options, now=clock.now())
+            else:
+                state = call.state(opened)
+                report = importing.run(
+                    opened, options, state.signing_key(),
+                    unpacking=call.access.unpacking(progress, scratch_dir), clock=clock, entropy=os.urandom, progress=progress,
+                )  # fmt: skip
+                for file in report.files:
+                    if file.point is not None:
+                        state.see(file.point)
+    finally:
+        progress.finish()
+    call.show(_plain(report), lambda: _text(report))
+    _say_what_else_is_there(report, call.reporting)
+    is_whole = report.files and not report.count(Fate.REFUSED)
+    return ExitStatus.OK if is_whole or not (report.files or report.beside) else ExitStatus.WARNINGS
+
+
+def _say_what_else_is_there(report: ImportReport, reporting: Reporting) -> None:
+    """List the files that are not backups, except those that usually accompany a backup."""
+    others = [candidate for candidate in report.beside if candidate.why or not report.files]
+    if others:
+        named = ", ".join(
+            f"{candidate.path}" + (f" ({candidate.why})" if candidate.why else "") for candidate in others[:_MOST_NAMED]
+        )
+        more = f" and {len(others) - _MOST_NAMED} more" if len(others) > _MOST_NAMED else ""
+        reporting.note(
+            printable(f"these files were not imported, because they are not backups: {named}{more}"), count=len(others)
+        )
+
+
+def zone_of(name: str) -> tzinfo:
+    """The time zone that is called `name`. Raises `USAGE`."""
+    try:
+        return UTC if name.upper() in ("UTC", "Z") else ZoneInfo(name)
+    except (ZoneInfoNotFoundError, ValueError, OSError) as problem:
+        raise errors.USAGE.error(
+            f"`{name}` is not a time zone", where="--zone", next_step="write a time zone such as Europe/Berlin"
+        ) from problem
+
+
+def _plain(report: ImportReport) -> list[Plain]:
+    return [
+        {
+            "file": str(file.path),
+            "time": time_plain(file.time),
+            "time_from": file.time_source.value,
+            "size": file.size,
+            "packed": file.packing or None,
+            "result": file.fate.value,
+            "why": file.why or None,
+            "point": file.point.id if file.point is not None else None,
+            "revision": file.revision or None,
+            "new_bytes": file.new_bytes if file.point is not None else None,
+            "base_reason": file.base_reason or None,
+        }
+        for file in report.files
+    ]
+
+
+def _text(report: ImportReport) -> str:
+    if not report.files:
+        return "No backup was found."
+    rows = [
+        (
+            _name(file),
+            time_plain(file.time),
+            file.time_source.value,
+            size_text(file.size),
+            file.packing or "-",
+            file.fate.value,
+            _note(file),
+        )
+        for file in report.files
+    ]
+    counts = ", ".join(f"{report.count(fate)} {fate.value}" for fate in Fate if report.count(fate))
+    return f"{columns(('FILE', 'TIME', 'TIME FROM', 'SIZE', 'PACKED', 'RESULT', 'NOTE'), rows)}\n\n{counts}"
+
+
+def _name(file: ImportFile) -> str:
+    """The name of the file. If the time of the backup comes from the name of the folder, the folder is included."""
+    return f"{file.path.parent.name}/{file.path.name}" if file.time_source is TimeSource.FOLDER else file.path.name
+
+
+def _note(file: ImportFile) -> str:
+    if file.point is None:
+        return file.why
+    note = f"{file.point.id} at revision {file.revision}, {size_text(file.new_bytes)} new"
+    return f"{note} ({file.base_reason})" if file.base_reason and file.point.sequence > 1 else note

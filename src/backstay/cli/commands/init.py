@@ -1,0 +1,194 @@
+"""`backstay init`: create a repository and its keys."""
+
+from __future__ import annotations
+
+import os
+import socket
+import sys
+from pathlib import Path
+
+import click
+
+from backstay import errors
+from backstay.backup import init
+from backstay.backup.init import Founded, InitOptions
+from backstay.blobs.location import parse_location
+from backstay.cli.options.repository import RepositoryCall, repository_command
+from backstay.cli.options.shared import Format, switch_option
+from backstay.cli.output.json_yaml import Plain
+from backstay.cli.output.tables import columns, pairs
+from backstay.crypto.key_slots import identity_of
+from backstay.durable import LocalDisk, write_durable
+from backstay.resolve.new_repository import identity_text, make_repository
+
+
+@repository_command(
+    examples="""
+    backstay init /mnt/backups --new-identity operator.key --recovery-kit recovery.txt
+    backstay init s3://bucket/etcd --recipient ops=age1... --recipient audit=age1...
+    backstay init s3://bucket/etcd --recipient vault=vault:https://vault.example.org:8200/transit/backstay
+    backstay init /mnt/backups --recipient ops=age1... --offline-recipient safe=age1...
+    backstay init /mnt/backups --plaintext
+    """,
+    changes=True,
+)
+@click.option(
+    "--recipient",
+    multiple=True,
+    metavar="[LABEL=]AGE1...",
+    help="A public key whose owner can read the backups: age1..., vault:https://HOST/MOUNT/KEY or aws-kms:ARN; may be repeated.",
+)
+@click.option(
+    "--offline-recipient",
+    multiple=True,
+    metavar="[LABEL=]AGE1...",
+    help="A public key for emergencies, whose private key you keep offline; created unless given.",
+)
+@click.option(
+    "--new-identity",
+    type=click.Path(path_type=Path),
+    metavar="FILE",
+    help="Create a key pair that can read the backups, and write the private key to FILE.",
+)
+@click.option(
+    "--recovery-kit",
+    type=click.Path(path_type=Path),
+    metavar="FILE",
+    help="Write the secret keys for emergencies to FILE instead of printing them.",
+)
+@click.option(
+    "--writer", default="", metavar="LABEL", help="The name of this host in the repository; unless given, the hostname."
+)
+@switch_option("--plaintext", help="Do not encrypt. Anyone who can read the storage can read every Secret.")
+@switch_option(
+    "--single-writer", help="Confirm that only one host will ever write; needed for storages that overwrite objects."
+)
+def command(
+    call: RepositoryCall,
+    *,
+    recipient: tuple[str, ...],
+    offline_recipient: tuple[str, ...],
+    new_identity: Path | None,
+    recovery_kit: Path | None,
+    writer: str,
+    plaintext: bool,
+    single_writer: bool,
+) -> None:
+    """Create a repository at REPO: a directory, s3://..., az://..., gs://..., or sftp://... The place must be empty.
+    A missing directory is created; any other place must exist.
+
+    Backups are encrypted to at least two recipients, one of them offline, so that one lost key does not lose the
+    backups. The text under "Recovery kit" is shown once: print it and lock it away.
+    """
+    parse_location(call.location)  # report an invalid location before any other error
+    if plaintext and (recipient or offline_recipient or new_identity or call.access.passphrase):
+        raise errors.USAGE.error(
+            "--plaintext cannot be combined with --recipient, --offline-recipient, --new-identity or --passphrase",
+            why="--plaintext stores the backups without encryption",
+            next_step="to encrypt the backups, leave out --plaintext",
+        )
+    own = identity_of(os.urandom(32)) if new_identity is not None else None
+    recipients = [_labelled(text, f"recipient-{number}") for number, text in enumerate(recipient, 1)]
+    if own is not None:
+        recipients.append((new_identity.stem if new_identity is not None else "", own.public))
+    options = InitOptions(
+        writer or socket.gethostname() or "this host",
+        tuple(recipients),
+        tuple(_labelled(text, f"offline-{number}") for number, text in enumerate(offline_recipient, 1)),
+        call.access.passphrase,
+        plaintext,
+        single_writer,
+    )
+    planned, _ = init.planned_recipients(options, os.urandom)
+    for path in filter(None, (new_identity, recovery_kit)):
+        if path.exists():
+            raise errors.TARGET_EXISTS.error(f"`{path}` exists", where=str(path))
+    if call.dry_run:
+        plan: dict[str, Plain] = {
+            "repository": call.location,
+            "encryption": "plaintext" if plaintext else "sealed",
+            "recipients": [
+                {"label": trusted_recipient.label, "offline": trusted_recipient.offline}
+                for trusted_recipient in planned
+            ],
+        }
+        call.show(plan, lambda: f"Would make a repository at {call.location} for {len(planned)} recipients")
+        return
+
+    def keep(made: Founded, kit: str) -> None:
+        """Save or print the keys before the repository is created, because nobody can use a repository without its keys."""
+        disk = LocalDisk()
+        if own is not None and new_identity is not None:
+            write_durable(disk, new_identity, identity_text(made, own))
+        if recovery_kit is not None:
+            write_durable(disk, recovery_kit, kit.encode())
+        else:
+            _print_made(made, call, kit)
+
+    try:
+        made = make_repository(call.location, options, call.access, call.reporting, keep)
+    except BaseException:
+        for path in filter(None, (new_identity, recovery_kit)):
+            if path.exists():
+                call.reporting.warn(
+                    f"backstay wrote secret keys to `{path}` before the error; if {call.location} now has a repository, "
+                    "keep the file, because the repository needs these keys; otherwise delete the file"
+                )
+        raise
+    if plaintext:
+        call.reporting.warn("backups in this repository are NOT encrypted")
+    if recovery_kit is not None:
+        _print_made(made, call)
+
+
+def _print_made(made: Founded, call: RepositoryCall, kit: str = "") -> None:
+    """Print a summary of the new repository, and `kit` unless it is empty. Raises `OSError` if printing fails."""
+    data = as_data(made)
+    if kit:
+        data["recovery_kit"] = kit
+    call.show(data, lambda: _as_text(made, call.location, str(call.state(made.repository).directory)))
+    if kit and call.output is Format.TABLE:
+        click.echo(f"\nRecovery kit, shown only once:\n\n{kit}", nl=False)
+    sys.stdout.flush()
+
+
+def as_data(made: Founded) -> dict[str, Plain]:
+    """The new repository for JSON and YAML, without secrets."""
+    repository = made.repository
+    return {
+        "repository": repository.id,
+        "encryption": repository.description.encryption.value,
+        "root": list(repository.description.root),
+        "writers": [{"label": writer.label, "key": writer.key} for writer in repository.trust.writers],
+        "recipients": [
+            {"label": recipient.label, "id": recipient.id, "public": recipient.public, "offline": recipient.offline}
+            for recipient in repository.trust.recipients
+        ],
+    }
+
+
+def _as_text(made: Founded, location: str, state: str) -> str:
+    repository = made.repository
+    head = pairs(
+        [
+            ("Repository", repository.id),
+            ("Place", location),
+            (
+                "Encryption",
+                "sealed" if repository.is_sealed else "NONE: anyone who can read the storage can read everything",
+            ),
+            ("This host", f"signs with {made.writer.public[:16]}..., kept in {state}"),
+        ]
+    )
+    if not repository.is_sealed:
+        return head
+    rows = [
+        (recipient.label, "offline" if recipient.offline else "", recipient.public)
+        for recipient in repository.trust.recipients
+    ]
+    return f"{head}\n\n{columns(('RECIPIENT', '', 'KEY'), rows)}"
+
+
+def _labelled(text: str, default: str) -> tuple[str, str]:
+    label, separator, public = text.rpartition("=")
+    return (label, public) if separator and label else (default, text)

@@ -1,0 +1,138 @@
+"""`backstay kit`: list what a restore of a cluster would lack, so that you can add it before you need the restore."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+
+import click
+
+from backstay import errors
+from backstay.backup.companions.recovery_kit import PROVEN_WITHIN, Kit, encryption_providers, judge, slots_of_epoch
+from backstay.cli.commands.recipient import proven_plain
+from backstay.cli.options.repository import RepositoryCall, at_option, cluster_option, repository_command
+from backstay.cli.output.backups import time_plain
+from backstay.cli.output.findings import exit_status, findings_plain, findings_table
+from backstay.cli.output.json_yaml import Plain
+from backstay.cli.output.tables import columns, pairs
+from backstay.config.objectives import Promise, promise_of
+from backstay.errors.findings import Finding
+from backstay.repository.lineage.catalogue import read_catalogue, readable_facts
+from backstay.repository.notes.recipient_proofs import last_proven, read_proofs
+from backstay.repository.points.companions import companions_of
+from backstay.repository.points.reader import PointReader
+from backstay.repository.points.selection import choose_point
+from backstay.repository.trust.rewrap import slot_names
+from backstay.resolve.repositories import Access
+
+
+@repository_command(
+    examples="""
+    backstay kit /mnt/backups --identity operator.key
+    backstay kit offsite --cluster prod-1 --identity operator.key -o json
+    """
+)
+@at_option
+@cluster_option
+@click.option(
+    "--proven-within",
+    type=click.IntRange(1),
+    default=PROVEN_WITHIN.days,
+    show_default=True,
+    metavar="DAYS",
+    help="Report a problem if the last `backstay recipient test` of the offline key was more than DAYS days ago.",
+)
+def command(call: RepositoryCall, *, at: str, cluster: str, proven_within: int) -> int:
+    """List what a restore of the newest backup of REPO would lack: an identity that opens it, certificates, the
+    EncryptionConfiguration if values need it, tokens, other copies, the release of etcd.
+
+    If you give REPO by its name in backstay.toml, its copies are checked too. Nothing is changed. The exit status is
+    4 when data would be lost, and 3 when the restore would only be harder.
+    """
+    with call.progress() as progress, call.opened() as opened:
+        points = read_catalogue(opened).require_sound().of_cluster(cluster)
+        point = choose_point(opened, points, at)
+        facts = readable_facts(opened, point)
+        reader = None if facts is None else PointReader(opened, point)
+        promise = _promise(call.access, point.cluster)
+        kit = Kit(
+            point,
+            facts,
+            opened.trust.recipients,
+            last_proven(read_proofs(opened)),
+            slots_of_epoch(slot_names(opened), point),
+            None if reader is None else companions_of(reader),
+            None if reader is None else encryption_providers(reader, progress),
+            None if promise is None else promise.missing,
+        )
+    findings = judge(kit, now=call.now(), within=timedelta(days=proven_within))
+    call.show(_as_data(kit, promise, findings), lambda: _as_text(kit, promise, findings))
+    return exit_status(findings)
+
+
+def _promise(access: Access, cluster: str) -> Promise | None:
+    """What backstay.toml promises for the cluster; None if REPO or the cluster is not in this file."""
+    if access.named is None:
+        return None
+    found = access.named.configuration.clusters.get(cluster)
+    try:
+        return None if found is None else promise_of(found)
+    except errors.BackstayError:
+        return None  # `config check` reports an invalid location
+
+
+def _as_data(kit: Kit, promise: Promise | None, findings: tuple[Finding, ...]) -> dict[str, Plain]:
+    return {
+        "cluster": kit.point.cluster,
+        "point": kit.point.id,
+        "time": time_plain(kit.point.time),
+        "recipients": [
+            {
+                "label": recipient.label,
+                "type": recipient.type,
+                "offline": recipient.offline,
+                "opens_point": recipient.id in kit.with_slot,
+                "last_proven": proven_plain(kit.proven.get(recipient.id)),
+            }
+            for recipient in kit.recipients
+        ],
+        "companions": None if kit.companions is None else [*sorted(kit.kinds)],
+        "companion_recipients": [] if kit.companions is None else [*kit.companions.recipients],
+        "encrypted_by": None if kit.providers is None else [*sorted(kit.providers)],
+        "etcd_release": kit.release or None,
+        "copies": None
+        if promise is None
+        else [{"name": copy.name, "location": copy.location} for copy in promise.copies],
+        "findings": findings_plain(findings),
+    }
+
+
+def _as_text(kit: Kit, promise: Promise | None, findings: tuple[Finding, ...]) -> str:
+    rows: list[tuple[str, object]] = [
+        ("Cluster", kit.point.cluster),
+        ("Backup", f"{kit.point.id} of {time_plain(kit.point.time)}"),
+        ("Companions", ", ".join(sorted(kit.kinds)) or ("none" if kit.facts is not None else "sealed")),
+        ("Values", _values(kit)),
+        ("etcd", kit.release or "unknown release"),
+    ]
+    if promise is not None:
+        rows.append(("Copies", ", ".join(copy.name for copy in promise.copies)))
+    readers = columns(
+        ("RECIPIENT", "", "OPENS IT", "LAST PROVEN"),
+        [
+            (
+                recipient.label,
+                "offline" if recipient.offline else recipient.type,
+                "yes" if recipient.id in kit.with_slot else "no",
+                "never" if recipient.id not in kit.proven else f"{kit.proven[recipient.id]:%Y-%m-%d}",
+            )
+            for recipient in kit.recipients
+        ],
+    )
+    table = findings_table(findings)
+    return "\n\n".join([pairs(rows), readers, *([table] if table else ["Nothing is missing."])])
+
+
+def _values(kit: Kit) -> str:
+    if kit.providers is None:
+        return "sealed"
+    return f"encrypted by {', '.join(sorted(kit.providers))}" if kit.providers else "not encrypted at rest"

@@ -1,0 +1,134 @@
+"""`backstay kube audit`: find problems in the stored data of a cluster, and how to solve them.
+
+The command reports unencrypted values. With --encryption-config, it also reports values that do not match the configuration.
+`--remedy FILE` writes a configuration with a new key, and prints the steps to use it.
+"""
+
+from __future__ import annotations
+
+from datetime import datetime
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import click
+
+from backstay import errors
+from backstay.cli.commands.kube.options import KubeSettings, kube_options
+from backstay.cli.context import Call, own_command
+from backstay.errors import ExitStatus
+
+if TYPE_CHECKING:
+    from backstay.kube.objects import Objects
+
+
+@own_command(
+    examples="""
+    backstay kube audit live
+    backstay kube audit backup.db --encryption-config /etc/kubernetes/encryption.yaml
+    backstay kube audit /mnt/backups@latest --target-version 1.38 -o json
+    backstay kube audit live --remedy encryption.yaml --provider secretbox
+    """,
+    changes=True,
+)
+@kube_options
+@click.option(
+    "--target-version",
+    default="",
+    metavar="1.38",
+    help="Check whether this release of Kubernetes can read the objects; the release that wrote them unless given.",
+)
+@click.option("--no-past", is_flag=True, help="Check only the newest revision of each object.")
+@click.option(
+    "--remedy", type=click.Path(path_type=Path), metavar="FILE",
+    help="Write an EncryptionConfiguration with a new key, and print the steps to use it.",
+)  # fmt: skip
+@click.option(
+    "--provider", type=click.Choice(["secretbox", "aesgcm", "aescbc"]), default="secretbox", show_default=True,
+    help="The encryption provider in the file of --remedy.",
+)  # fmt: skip
+@click.option(
+    "--resource", "resources", multiple=True, metavar="TYPE", default=("secrets",), show_default=True,
+    help="A resource that the file of --remedy encrypts; may be repeated.",
+)  # fmt: skip
+@click.argument("source")
+def command(
+    call: Call,
+    *,
+    source: str,
+    target_version: str,
+    no_past: bool,
+    remedy: Path | None,
+    provider: str,
+    resources: tuple[str, ...],
+    kube: KubeSettings,
+) -> int | None:
+    """Audit SOURCE: encryption at rest, stored versions, orphans, foreign keys, forged names, certificates that expire.
+
+    Older revisions are checked too, because every copy of the file has them. The exit status is 4 for errors and 3 for
+    warnings. --remedy writes only the file, with the keys of --encryption-config. It fails if stored values need other keys.
+    """
+    from backstay.cli.output.findings import exit_status, findings_plain, findings_table
+    from backstay.kube.audit import Terms
+    from backstay.kube.audit.source import audited
+    from backstay.kube.release import Release
+
+    now = call.now()
+    with kube.open(source, call.reporting) as objects:
+        if remedy is not None:
+            names = [
+                objects.find(resource).group_resource if "*" not in resource else resource for resource in resources
+            ]
+            return _remedy(call, objects, remedy, names, provider, now, kube)
+        target = Release.parse(target_version) if target_version else objects.release
+        terms = Terms(now, target, kube.decryption())
+        findings = audited(objects, terms, with_past=not no_past, progress=call.reporting.watch())
+        revision, release = objects.revision, objects.release
+    call.show(
+        {
+            "revision": revision,
+            "release": str(release),
+            "target": str(target),
+            "findings": findings_plain(findings),
+        },
+        lambda: findings_table(findings) or f"nothing found at revision {revision}, for Kubernetes {target}",
+    )
+    return exit_status(findings)
+
+
+def _remedy(
+    call: Call,
+    objects: Objects,
+    file: Path,
+    resources: list[str],
+    provider: str,
+    now: datetime,
+    kube: KubeSettings,
+) -> int | None:
+    import secrets
+
+    from backstay.durable import LocalDisk, write_durable
+    from backstay.kube.audit import encryption_remedy
+    from backstay.kube.audit.source import refuse_lost_keys
+    from backstay.kube.encryption import read_configuration
+
+    kube.decryption()  # refuses an invalid configuration before using it
+    present = kube.configuration()
+    made = encryption_remedy(resources, provider, now, secrets.token_bytes, present=present)
+    refuse_lost_keys(objects, read_configuration(made.configuration, str(file)))
+    if file.exists():
+        raise errors.TARGET_EXISTS.error(
+            f"`{file}` already exists", where="--remedy", next_step="give --remedy the name of a new file"
+        )
+    if not call.dry_run:
+        write_durable(LocalDisk(), file, made.configuration.encode())
+    steps = [f"{number}. {step}" for number, step in enumerate(made.steps, 1)]
+    written = (
+        f"would be written to {file}"
+        if call.dry_run
+        else f"is in {file}, which contains the new encryption key: let only root read this file"
+    )
+    call.show(
+        {"file": str(file), "written": not call.dry_run, "steps": list(made.steps)},
+        lambda: "\n".join([f"The configuration {written}.", "", *steps]),
+    )
+    return ExitStatus.OK

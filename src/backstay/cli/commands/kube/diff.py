@@ -1,0 +1,172 @@
+"""`backstay kube diff`: compare two states of a cluster."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from enum import Enum
+from typing import TYPE_CHECKING
+
+import click
+
+from backstay import errors
+from backstay.cli.commands.kube.options import KubeSettings, kube_options
+from backstay.cli.commands.kube.progress import awaited
+from backstay.cli.commands.kube.resource_arguments import find_in_either, warn_if_absent
+from backstay.cli.context import Call, own_command
+from backstay.cli.output.reporter import Reporting
+from backstay.cli.output.terminal import wants_colours
+from backstay.errors import ExitStatus
+from backstay.text.values import Revision
+
+if TYPE_CHECKING:
+    from backstay.cli.output.json_yaml import Plain
+    from backstay.kube.compare import Change, ObjectChange
+    from backstay.kube.objects import Objects
+    from backstay.kube.resources import Resource
+
+
+class DiffFormat(Enum):
+    """The output formats of `kube diff`."""
+
+    TABLE = "table"
+    JSON = "json"
+    YAML = "yaml"
+    PATCH = "patch"
+
+
+@own_command(
+    examples="""
+    backstay kube diff monday.db tuesday.db
+    backstay kube diff monday.db live -n production --ignore-noise
+    backstay kube diff /mnt/backups@before-upgrade /mnt/backups@latest deployments services -o patch
+    backstay kube diff backup.db --from 81234 --to 90120 --ignore-noise -o json
+    backstay kube diff monday.db tuesday.db deployments/web -n production -o patch
+    """,
+    prints=False,
+)
+@kube_options
+@click.option("--namespace", "-n", help="Only objects of this namespace.")
+@click.option(
+    "--at-a",
+    default=None,
+    metavar="POINT",
+    help="The backup to read if A is a repository; otherwise, the revision of etcd.",
+)
+@click.option(
+    "--at-b",
+    default=None,
+    metavar="POINT",
+    help="The backup to read if B is a repository; otherwise, the revision of etcd.",
+)
+@click.option("--from", "first", type=click.IntRange(min=1), help="The older revision, to compare two revisions of A.")
+@click.option(
+    "--to",
+    "last",
+    type=click.IntRange(min=1),
+    help="The newer revision, to compare two revisions of A; the latest unless given.",
+)
+@click.option("--ignore-noise", is_flag=True, help="Leave out status, managedFields, events, heartbeats and the like.")
+@click.option("--show-secrets", is_flag=True, help="Print the values of Secrets too.")
+@click.option("--exit-code", is_flag=True, help="Exit with status 1 if there are differences.")
+@click.option(
+    "--output", "-o", "output", type=click.Choice([form.value for form in DiffFormat]), default=DiffFormat.TABLE.value,
+    show_default=True, help="`patch` is a unified diff of YAML.",
+)  # fmt: skip
+@click.argument("words", metavar="A [B] [TYPE | TYPE/NAME]...", nargs=-1, required=True)
+def diff(
+    call: Call,
+    *,
+    words: tuple[str, ...],
+    namespace: str | None,
+    at_a: str | None,
+    at_b: str | None,
+    first: int | None,
+    last: int | None,
+    ignore_noise: bool,
+    show_secrets: bool,
+    exit_code: bool,
+    output: str,
+    kube: KubeSettings,
+) -> int | None:
+    """Show which objects were created, deleted, changed, or deleted and created again, and their fields that differ.
+
+    A and B can be a snapshot file, a data directory, a repository or `live`. With --from or --to, one source is compared with
+    itself at another revision. Values of Secrets are hidden unless you add --show-secrets, but differences are reported. The exit
+    status is 3 if neither source has such objects.
+    """
+    from backstay.kube.compare import shown
+    from backstay.kube.compare.changes import changes
+    from backstay.kube.compare.noise import STANDARD
+
+    is_one = first is not None or last is not None
+    if not is_one and len(words) < 2:
+        raise errors.USAGE.error(
+            "a second source is missing",
+            next_step="add a source to compare with, such as `live`, or compare two revisions of one source with --from REVISION",
+        )
+    types = words[1 if is_one else 2 :]
+    with _both(words, kube, call.reporting, at_a, at_b, first, last) as (before, after):
+        resources = [find_in_either(type_name.partition("/")[0], before, after) for type_name in types]
+        found = changes(
+            before, after, resources=resources, namespace=namespace, noise=STANDARD if ignore_noise else None
+        )
+        if any("/" in type_name for type_name in types):
+            found = _named(found, resources, [type_name.partition("/")[2] for type_name in types])
+        found = awaited(found, call.reporting, "comparing")
+        counts = _print(found if show_secrets else map(shown, found), DiffFormat(output))
+        if not counts and warn_if_absent((before, after), resources, namespace, call.reporting):
+            return ExitStatus.WARNINGS
+    return 1 if exit_code and counts.total() else None
+
+
+def _named(
+    found: Iterator[ObjectChange], resources: Sequence[Resource], names: Sequence[str]
+) -> Iterator[ObjectChange]:
+    """The changes of the named objects. Each name belongs to the resource at the same position; an empty name means all objects."""
+    wanted = {(resource.group_resource, name) for resource, name in zip(resources, names, strict=True)}
+    for change in found:
+        kind = change.identity.group_resource
+        if (kind, change.identity.name) in wanted or (kind, "") in wanted:
+            yield change
+
+
+@contextmanager
+def _both(
+    words: tuple[str, ...], kube: KubeSettings, reporting: Reporting, at_a: str | None, at_b: str | None,
+    first: int | None, last: int | None,
+) -> Iterator[tuple[Objects, Objects]]:  # fmt: skip
+    if first is None and last is None:
+        with kube.both(words[0], words[1], reporting, at_first=at_a, at_second=at_b) as states:
+            yield states
+        return
+    with kube.open(words[0], reporting, at=at_a) as objects:
+        newest = objects.revision
+        yield objects.at(Revision(first or newest)), objects.at(Revision(last)) if last else objects
+
+
+def _print(found: Iterator[ObjectChange], output: DiffFormat) -> Counter[Change]:
+    from backstay.cli.options.shared import Format
+    from backstay.cli.output import object_changes as render
+    from backstay.cli.output.result import show_each
+
+    counts: Counter[Change] = Counter()
+    colours = wants_colours()
+    if output in (DiffFormat.JSON, DiffFormat.YAML):
+
+        def counted() -> Iterator[Plain]:
+            for change in found:
+                counts[change.change] += 1
+                yield render.change_plain(change)
+
+        show_each(counted(), Format(output.value))
+        return counts
+    lines = render.change_patch if output is DiffFormat.PATCH else render.change_lines
+    for change in found:
+        counts[change.change] += 1
+        for line in lines(change, colours):
+            click.echo(line, color=colours)
+    if output is DiffFormat.TABLE:
+        click.echo(render.summary(counts))
+    return counts

@@ -1,0 +1,108 @@
+"""`backstay kube dump`: every key as one line of JSON, for jq and scripts.
+
+    {"key": "/registry/pods/default/web", "modRevision": 12, "createRevision": 9, "version": 2, "apiVersion": "v1",
+     "kind": "Pod", "encoding": "protobuf", "encrypted": "", "size": 904, "json": {...}}
+
+`problem`, `notes`, `lease` and `text` appear only if they have a value. Scripts rely on the names of the fields.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import sys
+from typing import Any
+
+import click
+
+from backstay.cli.commands.kube.options import KubeSettings, kube_options
+from backstay.cli.commands.kube.resource_arguments import warn_if_absent
+from backstay.cli.context import Call, own_command
+from backstay.cli.output.terminal import escape
+from backstay.telemetry.progress import Progress, SilentProgress
+
+_PROGRESS_BYTES = 1 << 20
+_LINES_AT_ONCE = 50
+
+
+@own_command(
+    examples="""
+    backstay kube dump backup.db > cluster.jsonl
+    backstay kube dump backup.db pods -n production | jq -r .json.spec.nodeName
+    backstay kube dump /mnt/backups secrets --at latest --identity operator.key --show-secrets
+    backstay kube dump backup.db --encryption-config encryption.yaml --revision 81234
+    """,
+    prints=False,
+)
+@kube_options
+@click.option("--namespace", "-n", help="Only objects of this namespace.")
+@click.option("--show-secrets", is_flag=True, help="Print the values of Secrets too.")
+@click.argument("source")
+@click.argument("resource", required=False, metavar="[RESOURCE]")
+def command(
+    call: Call, *, source: str, resource: str | None, namespace: str | None, show_secrets: bool, kube: KubeSettings
+) -> None:
+    """Print every key of SOURCE with its decoded object, one line of JSON each, in the order of keys.
+
+    `json` has the object like the API server prints it. It is null if the key has no object, or an encrypted one that cannot be
+    opened; `problem` has the reason. Values of Secrets are hidden unless you add --show-secrets.
+    """
+    from backstay.kube.objects import Choice
+    from backstay.kube.redaction import redact
+    from backstay.kube.values import KubernetesObject
+
+    encode = json.JSONEncoder(ensure_ascii=False, separators=(",", ":")).encode
+    count = problems = read_bytes = 0
+    lines: list[str] = []
+    # On a terminal, the progress display would appear between the printed lines.
+    progress: Progress = SilentProgress() if sys.stdout.isatty() else call.reporting.watch()
+    with kube.open(source, call.reporting) as objects, contextlib.ExitStack() as at_the_end:
+        choice = Choice(objects.find(resource) if resource else None, namespace)
+        at_the_end.callback(progress.finish)
+        progress.begin("reading objects", None)
+        obj: KubernetesObject
+        for obj in objects.objects(choice):
+            count += 1
+            problems += obj.problem is not None
+            lines.append(escape(encode(_line(obj if show_secrets else redact(obj)))))
+            if len(lines) == _LINES_AT_ONCE:
+                click.echo("\n".join(lines))
+                lines.clear()
+            read_bytes += obj.size
+            if read_bytes >= _PROGRESS_BYTES:
+                progress.advance(read_bytes)
+                read_bytes = 0
+        if lines:
+            click.echo("\n".join(lines))
+        if not count:
+            warn_if_absent([objects], [choice.resource] if choice.resource else [], namespace, call.reporting)
+    if problems:
+        call.reporting.warn(
+            f"keys that could not be decoded completely: {problems}; for the reason, see the field `problem` in the output",
+            count=problems,
+        )
+
+
+def _line(value: Any) -> dict[str, Any]:
+    from backstay.sources import key_text
+
+    line: dict[str, Any] = {
+        "key": key_text(value.key),
+        "modRevision": value.mod_revision,
+        "createRevision": value.create_revision,
+        "version": value.version,
+        "apiVersion": value.stored_api_version,
+        "kind": value.identity.kind,
+        "encoding": value.encoding.value,
+        "encrypted": value.encrypted,
+        "size": value.size,
+    }
+    if value.lease:
+        line["lease"] = value.lease
+    if value.problem is not None:
+        line["problem"] = {"code": value.problem.code, "text": value.problem.text}
+    if value.notes:
+        line["notes"] = list(value.notes)
+    if value.text:
+        line["text"] = value.text
+    return {**line, "json": value.json}

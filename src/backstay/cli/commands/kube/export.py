@@ -1,0 +1,280 @@
+"""`backstay kube export`: write objects of a backup as YAML for `kubectl apply`, in the order of their dependencies.
+
+backup.db -> 10-namespaces/... 20-definitions/... 85-controllers/01-deployments.apps/shop/web.yaml
+          -> one stream of documents (-o -)
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import click
+
+from backstay.cli.commands.kube.options import KubeSettings, kube_options
+from backstay.cli.commands.kube.resource_arguments import chosen, warn_if_absent
+from backstay.cli.context import Call, own_command
+from backstay.cli.output.reporter import Reporting
+from backstay.cli.output.terminal import terminal_text
+from backstay.errors import ExitStatus
+from backstay.errors.suggest import Command, suggest
+from backstay.text.plural import counted
+
+if TYPE_CHECKING:
+    from backstay.kube.export.export import Export, Ready
+    from backstay.kube.objects import Objects
+
+_STREAM = "-"
+_NAMED = 10
+_FREE_VOLUME = """kubectl patch pv {} --type json -p '[{"op":"remove","path":"/spec/claimRef/uid"}]'"""
+_LONGEST = 220
+"""A longer file name is shortened to this number of characters and a hash, because file systems allow only 255 bytes."""
+
+
+@own_command(
+    examples="""
+    backstay kube export backup.db -n production -o -
+    backstay kube export /mnt/backups@latest -n shop --missing-in live --show-secrets -o - | kubectl apply -f -
+    backstay kube export backup.db -o cluster/ && kubectl apply -R -f cluster/
+    backstay kube export backup.db configmap/app -n shop -o - | kubectl apply -f -
+    backstay kube export backup.db deployments configmaps -n shop -o shop/ --dry-run
+    """,
+    changes=True,
+    prints=False,
+)
+@kube_options
+@click.option("--namespace", "-n", help="Only this Namespace and its objects.")
+@click.option(
+    "--missing-in",
+    metavar="SOURCE",
+    help="Only objects that do not exist in this other source; usually `live`, the running cluster.",
+)
+@click.option("--show-secrets", is_flag=True, help="Export Secrets too.")
+@click.option(
+    "--keep-addresses",
+    is_flag=True,
+    help="Keep cluster IPs and node ports; use it only to apply the objects to the same cluster.",
+)
+@click.option(
+    "--with-owned",
+    is_flag=True,
+    help="Also export objects that a controller created. References to missing owners are removed.",
+)
+@click.option(
+    "--output",
+    "-o",
+    "output",
+    required=True,
+    metavar="DIR|-",
+    help="The directory to create, or `-` for the standard output.",
+)
+@click.argument("source")
+@click.argument("words", metavar="[TYPE]... | TYPE/NAME... | KEY...", nargs=-1)
+def command(
+    call: Call,
+    *,
+    source: str,
+    words: tuple[str, ...],
+    namespace: str | None,
+    missing_in: str | None,
+    show_secrets: bool,
+    keep_addresses: bool,
+    with_owned: bool,
+    output: str,
+    kube: KubeSettings,
+) -> int | None:
+    """Write the objects of SOURCE as YAML for `kubectl apply`, in the order of their dependencies.
+
+    Objects that a cluster creates by itself are left out, unless you name them: children of controllers, events, leases, tokens and
+    defaults of the server. stderr lists them with the reasons. Apply the stream twice, or the directories one by one, because
+    definitions of resources must exist before their objects. The exit status is 3 if SOURCE has objects but none was exported.
+    """
+    from backstay.kube.export.export import Export
+
+    with kube.with_other(source, missing_in, call.reporting) as (objects, target):
+        wanted = chosen(words, objects, namespace)
+        export = Export(
+            objects,
+            resources=wanted.resources,
+            keys=wanted.keys,
+            namespace=namespace,
+            missing_in=target,
+            with_secrets=show_secrets,
+            keeps_addresses=keep_addresses,
+            takes_children=with_owned,
+        )
+        advice = _Advice()
+        if call.dry_run:
+            _plan(advice.watched(export))
+        elif output == _STREAM:
+            _stream(advice.watched(export))
+            if advice.needs_stages:
+                call.reporting.warn(
+                    "the output has custom resources and their CustomResourceDefinitions: apply it twice, "
+                    "so that the definitions exist before the custom resources",
+                    code="apply-twice",
+                )
+            advice.warn_of_plain_apply(call.reporting)
+        else:
+            count = _write(
+                advice.watched(export), Path(output), [side for side in (objects, target) if side is not None]
+            )
+            how = "kubectl apply -R -f {}"
+            if advice.needs_stages:
+                how = 'for stage in {}/*; do kubectl apply -R -f "$stage"; done'
+            call.reporting.note(
+                f"{counted(count, 'object')} written to `{output}`; to apply: `{suggest(how, Path(output))}`",
+                count=count,
+            )
+            advice.warn_of_plain_apply(call.reporting)
+        is_absent = not (advice.count or export.left) and warn_if_absent(
+            [objects], wanted.resources, namespace, call.reporting
+        )
+    _say_left_out(export, call.reporting)
+    return ExitStatus.WARNINGS if is_absent or (wanted.keys and not advice.count) else None
+
+
+def _say_left_out(export: Export, reporting: Reporting) -> None:
+    from backstay.cli.output.tables import printable
+    from backstay.kube.export.warnings import Remark
+
+    for why, number in export.left.most_common():
+        names = [] if why.comes_back else export.names[why]
+        more = f" and {number - len(names)} more" if number > len(names) else ""
+        named = f": {', '.join(names)}{more}" if names else ""
+        reporting.note(
+            printable(f"{counted(number, 'object')} not exported, each because {why}{named}"),
+            count=number,
+            reason=why.name.lower(),
+        )
+    for remark, subjects in export.remarks.items():
+        more = f" and {len(subjects) - _NAMED} more" if len(subjects) > _NAMED else ""
+        free = suggest(_FREE_VOLUME, subjects[0] if len(subjects) == 1 else Command("NAME"))
+        remedy = f"; free each volume with `{free}`" if remark is Remark.WAITS else ""
+        reporting.note(
+            printable(f"{remark}: {', '.join(subjects[:_NAMED])}{more}{remedy}"),
+            count=len(subjects), reason=remark.name.lower(),
+        )  # fmt: skip
+    if export.lacking:
+        needed = [f"{reference} (for {needed_by})" for reference, needed_by in export.lacking.items()]
+        more = f" and {len(needed) - _NAMED} more" if len(needed) > _NAMED else ""
+        reporting.warn(
+            printable(
+                "export these objects too, because exported objects need them and the target cluster does not have them: "
+                f"{', '.join(needed[:_NAMED])}{more}"
+            ),
+            code="export-lacks",
+            count=len(needed),
+        )
+    if export.partial:
+        (first, lacks), count = next(iter(export.partial.items())), len(export.partial)
+        reporting.warn(
+            printable(
+                f"objects exported without fields that this release of backstay does not know: {count}; the first is "
+                f"{first} ({lacks})"
+            ),
+            code="export-partial",
+            count=count,
+        )
+
+
+def _plan(export: Iterator[Ready]) -> None:
+    from backstay.cli.output.tables import printable
+
+    for ready in export:
+        click.echo(printable(f"{ready.stage.number} {ready.identity}"))
+
+
+class _Advice:
+    """Collects hints for applying the objects, while they are written."""
+
+    def __init__(self) -> None:
+        self.count = 0
+        self.needs_stages = False
+        """Whether the export has custom resources and their definitions. The definitions must be applied first."""
+        self._defined: set[str] = set()
+        self._large: list[str] = []
+        self._with_nulls: list[str] = []
+
+    def watched(self, export: Export) -> Iterator[Ready]:
+        """Pass on the objects of `export`, and collect hints."""
+        from backstay.kube.export.client_side_apply import holds_null, is_too_large
+        from backstay.kube.resources import is_of_kubernetes
+
+        for ready in export:
+            self.count += 1
+            if ready.identity.resource == "customresourcedefinitions":
+                self._defined.add(ready.identity.name)
+            self.needs_stages = self.needs_stages or ready.identity.group_resource in self._defined
+            if is_too_large(ready.json):
+                self._large.append(str(ready.identity))
+            elif not is_of_kubernetes(ready.identity.group) and holds_null(ready.json):
+                self._with_nulls.append(str(ready.identity))
+            yield ready
+
+    def warn_of_plain_apply(self, reporting: Reporting) -> None:
+        """Warn about objects that a plain apply refuses or changes."""
+        from backstay.cli.output.tables import printable
+
+        for names, what in (
+            (self._large, "a plain `kubectl apply` fails, because its annotation would be too large"),
+            (self._with_nulls, "a plain `kubectl apply` would drop their null fields"),
+        ):
+            if names:
+                first = printable(", ".join(names[:3])) + (" ..." if len(names) > 3 else "")
+                reporting.warn(
+                    f"apply these objects with `kubectl apply --server-side`: {first}; {what}",
+                    code="apply-server-side",
+                    count=len(names),
+                )
+
+
+def _stream(export: Iterator[Ready]) -> None:
+    from backstay.kube.printers.yaml_text import yaml_of
+
+    for ready in export:
+        click.echo(terminal_text(f"---\n{yaml_of(ready.json)}"), nl=False)
+
+
+def _write(export: Iterator[Ready], directory: Path, read: Sequence[Objects]) -> int:
+    from backstay.durable import LocalDisk, durable_directory, write_durable
+    from backstay.kube.printers.yaml_text import yaml_of
+
+    disk, count = LocalDisk(), 0
+    with durable_directory(disk, directory) as temporary:
+        for ready in export:
+            path = temporary.joinpath(*_path(ready))
+            path.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
+            write_durable(disk, path, yaml_of(ready.json).encode("utf-8", "replace"))
+            count += 1
+        for parent, _, _ in os.walk(temporary):
+            disk.sync_directory(Path(parent))
+        for objects in read:
+            objects.source.require_unchanged()
+    return count
+
+
+def _path(ready: Ready) -> Iterator[str]:
+    from backstay.kube.export import sort_key
+
+    identity = ready.identity
+    yield f"{ready.stage.number}-{ready.stage.name}"
+    yield f"{sort_key(identity)[1]:02}-{_file_name(identity.group_resource)}"
+    if identity.namespace:
+        yield _file_name(identity.namespace)
+    yield f"{_file_name(identity.name)}.yaml"
+
+
+def _file_name(text: str) -> str:
+    """A name in Kubernetes as a safe and short file name."""
+    from hashlib import sha256
+    from urllib.parse import quote
+
+    name = quote(text, safe=":~+=@,").replace("..", "%2E%2E") or "%"
+    if len(name) > _LONGEST:
+        name = (
+            f"{name[:_LONGEST]}-{sha256(name.encode()).hexdigest()[:16]}"  # two long names may have the same beginning
+        )
+    return name

@@ -1,0 +1,125 @@
+"""Sorts and prints lists that do not fit into memory, with the help of an encrypted temporary file.
+
+No row of a table can be printed before all rows are known: the last row that is read may be the widest, or may come first after
+sorting. Until then, the texts of the rows are kept, but not the objects. A short list stays in memory.
+"""
+
+from __future__ import annotations
+
+import itertools
+import json
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING, TypeAlias
+
+from backstay.runtime.quick_dataclass import dataclass
+
+if TYPE_CHECKING:
+    from backstay.kube.printers.tables import Row
+    from backstay.kube.values import JsonObject
+
+SortKey: TypeAlias = tuple[int, float, str]
+"""The sort key of an object."""
+_Piece: TypeAlias = tuple[SortKey, int, list[str]]
+
+_FIRST: SortKey = (0, 0, "")
+_HELD_BYTES = 16 << 20
+_COST = 200
+"""The bytes of memory that Python needs for each piece, besides those of its text."""
+
+
+@dataclass(frozen=True, slots=True)
+class Listing:
+    """Prints a list, sorted by `order`. If `order` is None, the list is not sorted.
+
+    At most `held_bytes` of text stay in memory. The rest goes to a temporary file in the directory that `spill` returns. Raises
+    `TARGET_FULL` if the disk of that directory is full.
+    """
+
+    order: Callable[[JsonObject], SortKey] | None
+    spill: Callable[[], Path]
+    held_bytes: int = _HELD_BYTES
+
+    def rows(self, heading: Sequence[Row], rows: Iterable[tuple[JsonObject, Row]]) -> Iterator[str]:
+        """The lines of a table. Callers pass this method as a `kube.printers.tables.Arrange`."""
+        from backstay.kube.printers.tabwriter import Widths
+
+        widths = Widths()
+        for row in heading:
+            widths.learn(row)
+
+        def measured() -> Iterator[tuple[SortKey, Row]]:
+            for item, row in rows:
+                widths.learn(row)
+                yield self._sort_key_of(item), row
+
+        arranged = in_order(measured(), self.spill, self.held_bytes)
+        first = next(arranged, None)  # sorting reads all rows, so `widths` is complete after this line
+        yield from map(widths.line, itertools.chain(heading, (first,) if first is not None else (), arranged))
+
+    def items(self, items: Iterable[JsonObject]) -> Iterable[JsonObject]:
+        """The objects, sorted."""
+        if self.order is None:
+            return items
+        pieces = ((self._sort_key_of(item), [json.dumps(item)]) for item in items)
+        return (json.loads(text) for (text,) in in_order(pieces, self.spill, self.held_bytes))
+
+    def texts(self, texts: Iterable[tuple[JsonObject | None, str]]) -> Iterable[str]:
+        """The texts, sorted by their objects. The object is None if it could not be decoded."""
+        if self.order is None:
+            return (text for _, text in texts)
+        pieces = ((self._sort_key_of(item), [text]) for item, text in texts)
+        return (text for (text,) in in_order(pieces, self.spill, self.held_bytes))
+
+    def numbered(self, texts: Iterable[tuple[int, list[str]]]) -> Iterator[list[str]]:
+        """The texts, sorted by their numbers. Callers pass this method as a `kube.printers.jsonpath.list_stream.Arrange`."""
+        return in_order((((number, 0, ""), lines) for number, lines in texts), self.spill, self.held_bytes)
+
+    def _sort_key_of(self, item: JsonObject | None) -> SortKey:
+        from backstay.kube.printers.tables import UNREADABLE
+
+        return _FIRST if self.order is None or item is None or UNREADABLE in item else self.order(item)
+
+
+def in_order(
+    pieces: Iterable[tuple[SortKey, list[str]]], spill: Callable[[], Path], held_bytes: int = _HELD_BYTES
+) -> Iterator[list[str]]:
+    """The texts of the pieces, sorted by `SortKey`. Pieces with the same `SortKey` keep their order. Raises `TARGET_FULL`."""
+    numbered = ((sort_key, number, piece) for number, (sort_key, piece) in enumerate(pieces))
+    held: list[_Piece] = []
+    size = 0
+    for entry in numbered:
+        held.append(entry)
+        size += _size(entry)
+        if size >= held_bytes:
+            break
+    else:
+        held.sort(key=_piece_sort_key)
+        yield from (piece for _, _, piece in held)
+        return
+    yield from _spilled(itertools.chain(held, numbered), spill(), held_bytes)
+
+
+def _spilled(pieces: Iterable[_Piece], spill: Path, held_bytes: int) -> Iterator[list[str]]:
+    # Imported here, because loading the encryption would take longer than printing a short list.
+    import os
+
+    from backstay.repository.external_sort import Packing, Sorter
+
+    packing = Packing[_Piece](lambda many: json.dumps(list(many)).encode(), _decode, _size)
+    with Sorter(_piece_sort_key, packing, spill, os.urandom, part_bytes=held_bytes) as sorter:
+        for part in pieces:
+            sorter.add(part)
+        yield from (piece for _, _, piece in sorter)
+
+
+def _decode(content: bytes) -> Iterator[_Piece]:
+    return (((kind, number, text), at, piece) for (kind, number, text), at, piece in json.loads(content))
+
+
+def _piece_sort_key(piece: _Piece) -> tuple[SortKey, int]:
+    return piece[:2]
+
+
+def _size(piece: _Piece) -> int:
+    return _COST + sum(map(len, piece[2]))

@@ -1,0 +1,177 @@
+"""`backstay kube get`: objects of any source, printed as kubectl does.
+
+ask          finds the objects that the arguments name       (`resource_arguments`)
+_Reading     reads them, and applies the selectors           (`choice`)
+output       prints them while they are read                 (`output`)
+"""
+
+from __future__ import annotations
+
+import itertools
+import sys
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+import click
+
+from backstay import errors
+from backstay.cli.commands.kube.options import KubeSettings, kube_options
+from backstay.cli.commands.kube.output import Output, printing_options
+from backstay.cli.commands.kube.progress import watched
+from backstay.cli.commands.kube.resource_arguments import ObjectRequest, Question, ask, say_none_found
+from backstay.cli.commands.kube.selector_options import Choice, choice_options
+from backstay.cli.context import Call, own_command
+from backstay.cli.output.reporter import Reporting
+from backstay.cli.output.terminal import Printed
+
+if TYPE_CHECKING:
+    from backstay.kube.objects import Objects
+    from backstay.kube.resources import Resource
+    from backstay.kube.values import KubernetesObject
+
+_WARNINGS = 3
+
+
+@own_command(
+    examples="""
+    backstay kube get backup.db pods -n production
+    backstay kube get backup.db deploy,svc -A -l app=web -o wide
+    backstay kube get backup.db all -n production
+    backstay kube get backup.db deployment web -o yaml
+    backstay kube get backup.db deployment web -o writers    # who wrote each line
+    backstay kube get /mnt/backups configmap/app-config --at before-upgrade --identity operator.key
+    backstay kube get live pods -o jsonpath='{.items[*].metadata.name}'
+    backstay kube get backup.db /registry/services/default/web
+    """,
+    prints=False,
+)
+@kube_options
+@choice_options
+@printing_options
+@click.option("--limit", type=click.IntRange(min=1), help="Stop after this many objects.")
+@click.argument("source")
+@click.argument("words", nargs=-1, metavar="TYPE [NAME]... | TYPE/NAME... | KEY...")
+def command(
+    call: Call,
+    *,
+    source: str,
+    words: tuple[str, ...],
+    kube: KubeSettings,
+    choice: Choice,
+    output: Output,
+    limit: int | None,
+) -> int | None:
+    """Show objects of SOURCE as `kubectl get` does.
+
+    TYPE is written as for kubectl: pods, po, deployments.apps, all, or several with commas. A KEY may be shorter than in
+    etcd: /registry/services/default/web. The values of Secrets are left out unless --show-secrets is given.
+    """
+    selects_fields = output.form.names_fields or output.listing.order is not None or bool(choice.fields.terms)
+    is_any_field_needed = selects_fields or output.form.name == "writers"
+    kube = replace(kube, with_managed_fields=output.managed_fields or is_any_field_needed)
+    # On a terminal, objects that are printed one by one replace the progress display.
+    reporting = replace(call.reporting, quiet=True) if output.comes_in_parts and sys.stdout.isatty() else call.reporting
+    with kube.open(source, call.reporting) as objects, Printed() as printed:
+        question = ask(words, objects, namespace=choice.namespace, everywhere=choice.everywhere)
+        reading = _Reading(question, objects, choice, reporting, limit)
+        groups = list(reading.groups())
+        for part in output.text(groups, objects, question):
+            printed.write(part)
+        if not reading.missing and not reading.count and (output.form.is_table or output.form.name == "name"):
+            resources = [resource for resource, _ in groups if resource is not None]
+            say_none_found(question, resources, objects, call.reporting, is_chosen=choice.has_selector)
+    if reading.as_stored:
+        count, why = reading.as_stored, reading.why_as_stored
+        call.reporting.warn(
+            "objects shown in their stored API version, because backstay cannot convert them: "
+            f"{count}; the first: {why}",
+            code="not-converted",
+            count=count,
+        )
+    if reading.missing:
+        raise reading.missing[0]
+    if reading.unreadable:
+        count, why = reading.unreadable, reading.why_unreadable
+        call.reporting.warn(
+            f"objects that could not be decoded, and are shown only by name: {count}; the reason for the first: {why}",
+            count=count,
+        )
+        return _WARNINGS
+    return None
+
+
+class _Reading:
+    """Reads the objects while they are printed, and counts those that are missing or cannot be decoded."""
+
+    def __init__(
+        self, question: Question, objects: Objects, choice: Choice, reporting: Reporting, limit: int | None
+    ) -> None:
+        self._question, self._objects, self._choice, self._reporting = question, objects, choice, reporting
+        self._limit = limit
+        self.missing: list[errors.BackstayError] = []
+        self.unreadable = 0
+        self.why_unreadable = ""
+        """Why the first of the unreadable objects could not be decoded."""
+        self.as_stored = 0
+        self.why_as_stored = ""
+        """The first object that is shown as stored because it cannot be converted, with the reason."""
+        self.count = 0
+        """How many objects were shown."""
+
+    def groups(self) -> Iterator[tuple[Resource | None, Iterable[KubernetesObject]]]:
+        """The objects of each resource, read when they are iterated; a resource that is named twice in a row is one group."""
+        for resource, requests in itertools.groupby(self._question.requests, lambda asked: asked.resource):
+            if resource is not None:
+                yield resource, itertools.chain.from_iterable(map(self._found, tuple(requests)))
+                continue
+            for request in requests:
+                found = list(self._found(request))
+                yield _resource(found, self._objects), found
+
+    def _found(self, request: ObjectRequest) -> Iterator[KubernetesObject]:
+        from backstay.kube.values import PROBLEMS
+
+        if self.count == self._limit:
+            return
+        for obj in watched(self._there(request), self._reporting, "read"):
+            if obj.json is None:
+                self.unreadable += 1
+                if not self.why_unreadable and obj.problem is not None:
+                    self.why_unreadable = f"{PROBLEMS[obj.problem.code]} ({obj.problem.text})"
+                _refuse_single(self._question, obj)
+            if (shown := self._choice.shown(obj)) is not None:
+                self.count += 1
+                if obj.problem is not None and obj.problem.code == "not-converted":
+                    self.as_stored += 1
+                    self.why_as_stored = self.why_as_stored or f"{obj.identity}: {obj.problem.text}"
+                yield shown
+            if self.count == self._limit:
+                return
+
+    def _there(self, request: ObjectRequest) -> Iterator[KubernetesObject]:
+        """The objects of a request. If the user asked for several objects and one is missing, the others are still shown."""
+        try:
+            yield from self._question.found(request, self._objects)
+        except errors.ObjectNotFound as problem:
+            if self._question.is_single:
+                raise
+            self.missing.append(problem)
+
+
+def _refuse_single(question: Question, obj: KubernetesObject) -> None:
+    if question.is_single:
+        why = str(obj.problem) if obj.problem is not None else obj.text
+        is_closed = bool(obj.encrypted)
+        raise errors.OBJECT_UNREADABLE.error(
+            f"{obj.identity} cannot be decoded",
+            why=why,
+            next_step=""
+            if is_closed
+            else "`backstay kube history SOURCE TYPE NAME` shows older revisions; `backstay get SOURCE KEY` shows the stored bytes",
+        )
+
+
+def _resource(found: list[KubernetesObject], objects: Objects) -> Resource | None:
+    """The resource of an object that was named by its key."""
+    return objects.resources.find(found[0].identity.group_resource) if found else None

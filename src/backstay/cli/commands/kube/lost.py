@@ -1,0 +1,128 @@
+"""`backstay kube lost`: list what was deleted or changed between two states of a cluster."""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import TYPE_CHECKING
+
+import click
+
+from backstay.cli.commands.kube.options import KubeSettings, kube_options
+from backstay.cli.commands.kube.progress import awaited
+from backstay.cli.commands.kube.resource_arguments import find_in_either, warn_if_absent
+from backstay.cli.context import Call, own_command
+from backstay.cli.options.shared import Format
+from backstay.cli.output.terminal import wants_colours
+from backstay.errors import ExitStatus
+from backstay.errors.suggest import Command, suggest
+
+if TYPE_CHECKING:
+    from backstay.cli.output.json_yaml import Plain
+    from backstay.kube.compare import Change
+    from backstay.kube.export.lost import Lost
+
+
+_LIVE = "live"
+
+
+@own_command(
+    examples="""
+    backstay kube lost --from backup.db --to live
+    backstay kube lost --from /mnt/backups@latest --to live -n production
+    backstay kube lost --from monday.db --to tuesday.db -o json
+    """
+)
+@kube_options
+@click.option("--from", "first", required=True, metavar="SOURCE", help="The old state: a snapshot, a repository, ...")
+@click.option("--to", "last", default="live", show_default=True, metavar="SOURCE", help="The new state.")
+@click.option("--namespace", "-n", help="Only objects of this namespace.")
+@click.option("--show-secrets", is_flag=True, help="Print the values of Secrets too.")
+@click.argument("types", metavar="[TYPE]...", nargs=-1)
+def lost(
+    call: Call,
+    *,
+    first: str,
+    last: str,
+    namespace: str | None,
+    show_secrets: bool,
+    types: tuple[str, ...],
+    kube: KubeSettings,
+) -> int | None:
+    """Show objects that were deleted, changed or created, and the volumes of deleted claims.
+
+    The exit status is 3 if objects were deleted or changed, also if they were created again with other content. New objects do not
+    count. The exit status is 2 if neither source has such objects. `backstay kube restore` brings deleted objects back.
+    """
+    from backstay.cli.output import object_changes as render
+    from backstay.kube.compare import Change, shown
+    from backstay.kube.export.deletion_times import deletions
+    from backstay.kube.export.lost import lost
+
+    counts: Counter[Change] = Counter()
+    colours = wants_colours()
+    deleted: set[bytes] = set()
+    found: list[tuple[bytes, list[str], dict[str, Plain]]] = []
+    with kube.both(first, last, call.reporting) as (before, after):
+        resources = [find_in_either(type_name, before, after) for type_name in types]
+        answer = lost(before, after, resources=resources, namespace=namespace)
+        for change in awaited(answer.changes, call.reporting, "comparing"):
+            counts[change.change] += 1
+            if change.change is Change.DELETED:
+                deleted.add(change.key)
+            safe = change if show_secrets else shown(change)
+            is_text = call.output is Format.TABLE
+            lines = list(render.change_lines(safe, colours)) if is_text else []
+            found.append((change.key, lines, {} if is_text else render.change_plain(safe)))
+        with call.reporting.waiting("reading the history"):
+            times = deletions(after, deleted)
+        is_absent = not counts and warn_if_absent((before, after), resources, namespace, call.reporting)
+    if call.output is Format.TABLE:
+        for key, (title, *fields), _ in found:
+            when = times[key].before or times[key].after if key in times else ""
+            click.echo("\n".join([f"{title}  deleted by {when}" if when else title, *fields]), color=colours)
+        click.echo(_ending(answer, counts))
+        if counts[Change.DELETED]:
+            click.echo(f"\nbring it back: {_restoring(first, last, namespace)}")
+    else:
+        call.show(
+            {
+                "changes": [
+                    {**plain, **({"deleted": times[key]._asdict()} if key in times else {})} for key, _, plain in found
+                ],
+                "counts": {kind.value: counts[kind] for kind in Change},
+                "restored": answer.restored,
+                "by_itself": answer.by_itself,
+                "volumes": [{**volume._asdict(), "fate": volume.fate.name.lower()} for volume in answer.volumes],
+            },
+            lambda: "",
+        )
+    if is_absent:
+        return ExitStatus.USAGE
+    is_lost = any(counts[kind] for kind in Change if kind is not Change.CREATED)
+    return ExitStatus.WARNINGS if is_lost else None
+
+
+def _restoring(first: str, last: str, namespace: str | None) -> Command:
+    """The command that restores what was deleted between the two states."""
+    line = suggest("backstay kube restore {}", first)
+    if last != _LIVE:
+        line = suggest("{} --missing-in {}", line, last)
+    return line if namespace is None else suggest("{} -n {}", line, namespace)
+
+
+def _ending(answer: Lost, counts: Counter[Change]) -> str:
+    from backstay.cli.output import object_changes as render
+    from backstay.cli.output.tables import columns
+
+    lines = []
+    if answer.volumes:
+        rows = [(volume.name, volume.claim, volume.policy, volume.where, str(volume.fate)) for volume in answer.volumes]
+        lines += ["", columns(("VOLUME", "CLAIM", "POLICY", "WHERE", "DATA"), rows), ""]
+    lines.append(render.summary(counts))
+    if answer.restored:
+        lines.append(f"{answer.restored} deleted and created again with the same content")
+    if answer.by_itself:
+        lines.append(
+            f"not listed: {answer.by_itself} that controllers, nodes or the server create (`kube diff` lists them)"
+        )
+    return "\n".join(lines)

@@ -1,0 +1,162 @@
+"""The options of all kube commands for opening the Kubernetes objects of a SOURCE.
+
+    @kube_options                                          -> kube: KubeSettings
+    with kube.open(source, reporting) as objects:          an `Objects`, closed at the end of the block
+    with kube.open(other, reporting, at="...") as second:  the `Objects` of another source; `at` replaces --at
+    with kube.both(first, second, reporting) as (a, b):    the `Objects` of two sources
+
+SOURCE is a snapshot file, a data directory, `live`, or a repository (also `REPO@POINT`). For a repository, --at names the backup;
+for other sources, the revision.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from backstay.cli.command_groups import Option
+from backstay.cli.options.option_groups import CommandBody, Family, attach
+from backstay.cli.options.sources import source_options
+from backstay.cli.output.reporter import Reporting
+from backstay.resolve.decryption_keys import decryption_of, read_text
+from backstay.resolve.sources import Sources, find_repository
+from backstay.resolve.store_keys import is_configuration
+from backstay.runtime.quick_dataclass import dataclass
+from backstay.text.values import Revision
+
+if TYPE_CHECKING:
+    from backstay.kube.encryption import Decryption
+    from backstay.kube.objects import Objects
+
+KUBERNETES = "Kubernetes"
+
+
+@dataclass(frozen=True, slots=True)
+class KubeSettings:
+    """The options for reading the objects of a source."""
+
+    sources: Sources
+    revision: int = 0
+    encryption_config: tuple[Path, ...] = ()
+    kms_keys: Path | None = None
+    kms_socket: str = ""
+    kubernetes_version: str = ""
+    prefixes: tuple[str, ...] = ()
+    with_managed_fields: bool = True
+
+    @contextmanager
+    def open(self, source: str, reporting: Reporting, *, at: str | None = None) -> Iterator[Objects]:
+        """The objects of `source`. Raises the errors of `Sources.open`, and `ENCRYPTION_CONFIG_INVALID`."""
+        from backstay.kube.objects import Settings
+        from backstay.kube.release import Release
+        from backstay.resolve.point_in_time import opened_objects
+
+        wanted = self.sources.at if at is None else at
+        revision = self.revision if at is None else 0
+        if wanted.isdigit() and find_repository(source, self.sources.access) is None:
+            wanted, revision = "", int(wanted)
+        release = Release.parse(self.kubernetes_version) if self.kubernetes_version else None
+        settings = Settings(Revision(revision), self.decryption(), release, self.prefixes, self.with_managed_fields)
+        with opened_objects(self.sources, source, settings, reporting, at=wanted, keys=self.store_keys) as objects:
+            yield objects
+
+    @contextmanager
+    def both(
+        self,
+        first: str,
+        second: str,
+        reporting: Reporting,
+        *,
+        at_first: str | None = None,
+        at_second: str | None = None,
+    ) -> Iterator[tuple[Objects, Objects]]:
+        """The objects of two sources. Raises the errors of `open`.
+
+        --cluster and --at apply only to a repository. If both sources are repositories, --cluster applies to both, and --at to the
+        first. If neither source is a repository, these options are refused. `at_first` and `at_second` take precedence over --at.
+        """
+        access = self.sources.access
+        is_first, is_second = (find_repository(location, access) is not None for location in (first, second))
+        plain = replace(self, sources=replace(self.sources, at="", cluster=""))
+        left = plain if is_second and not is_first else self
+        right = replace(plain if is_first and not is_second else self, revision=0)
+        if at_second is None and (is_first or not is_second):
+            at_second = ""
+        with (
+            left.open(first, reporting, at=at_first) as before,
+            right.open(second, reporting, at=at_second) as after,
+        ):
+            yield before, after
+
+    @contextmanager
+    def with_other(
+        self, source: str, other: str | None, reporting: Reporting
+    ) -> Iterator[tuple[Objects, Objects | None]]:
+        """The objects of `source`, and those of a second source if one is named. Raises the errors of `open`."""
+        if other is not None:
+            with self.both(source, other, reporting) as both:
+                yield both
+            return
+        with self.open(source, reporting) as objects:
+            yield objects, None
+
+    def decryption(self) -> Decryption | None:
+        """The providers of --encryption-config, or None. Raises `ENCRYPTION_CONFIG_INVALID`."""
+        return decryption_of(self._files()[1], self.kms_keys, self.kms_socket)
+
+    @property
+    def store_keys(self) -> Sequence[Path]:
+        """The files of --encryption-config that have the keys of an encrypted store."""
+        return self._files()[0]
+
+    def configuration(self) -> str:
+        """The text of the first EncryptionConfiguration in --encryption-config; empty if the user gave none."""
+        _, configurations = self._files()
+        return read_text(configurations[0]) if configurations else ""
+
+    def _files(self) -> tuple[list[Path], list[Path]]:
+        """The files of --encryption-config: key files of a store, and EncryptionConfigurations."""
+        keys, configurations = list[Path](), list[Path]()
+        for file in self.encryption_config:
+            (configurations if is_configuration(read_text(file)) else keys).append(file)
+        return keys, configurations
+
+
+def kube_options(function: CommandBody) -> CommandBody:
+    """Add the options for reading Kubernetes objects; the function gets `kube`."""
+
+    import click
+
+    file = click.Path(path_type=Path, dir_okay=False)
+    parameters = [
+        Option(["--revision", "--rev"], type=click.IntRange(min=0), default=0, section=KUBERNETES,
+               help="Read the objects as of this revision of etcd; 0 is the newest."),
+        Option(["--encryption-config"], type=file, metavar="FILE", section=KUBERNETES, multiple=True,
+               help="The API server's --encryption-provider-config, or the key file of an encrypted store, to open encrypted "
+                    "values; may be repeated."),
+        Option(["--kms-keys"], type=file, metavar="FILE", section=KUBERNETES,
+               help="YAML with keys for values that a KMS plugin encrypted: `keys` by key id, or `unwrapped` by wrapped key."),
+        Option(["--kms-socket"], default="", metavar="SOCKET", section=KUBERNETES,
+               help="The socket of the KMS plugin, if it differs from the socket in --encryption-config."),
+        Option(["--kubernetes-version"], default="", metavar="1.34", section=KUBERNETES,
+               help="Show objects as this release of Kubernetes does; detected from the data unless given."),
+        Option(["--prefix"], multiple=True, metavar="/registry", section=KUBERNETES,
+               help="The API server's --etcd-prefix; the usual ones are found automatically."),
+    ]  # fmt: skip
+    return source_options(attach(function, parameters, Family("kube", _kube)))
+
+
+def _kube(
+    *,
+    sources: Sources,
+    revision: int,
+    encryption_config: tuple[Path, ...],
+    kms_keys: Path | None,
+    kms_socket: str,
+    kubernetes_version: str,
+    prefix: tuple[str, ...],
+) -> KubeSettings:
+    return KubeSettings(sources, revision, encryption_config, kms_keys, kms_socket, kubernetes_version, prefix)

@@ -1,0 +1,146 @@
+"""Prints the objects of `kube get`: as kubectl's table or in the format of -o, in the order of --sort-by.
+
+@printing_options                     -> output: Output
+for part in output.text(groups, objects, question): ...
+"""
+
+from __future__ import annotations
+
+import itertools
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager
+from datetime import datetime
+from typing import TYPE_CHECKING, TypeAlias
+
+from backstay import errors
+from backstay.cli.commands.kube.external_sort import Listing, SortKey
+from backstay.cli.commands.kube.output_formats import Form, form_option, text_of
+from backstay.cli.options.option_groups import CommandBody, Family, attach
+from backstay.cli.options.shared import given_time
+from backstay.runtime.quick_dataclass import dataclass
+
+if TYPE_CHECKING:
+    from backstay.cli.commands.kube.options import KubeSettings
+    from backstay.cli.commands.kube.resource_arguments import Question
+    from backstay.kube.objects import Objects
+    from backstay.kube.resources import Resource
+    from backstay.kube.values import JsonObject, KubernetesObject
+
+    Group: TypeAlias = tuple[Resource | None, Iterable[KubernetesObject]]
+    """A resource and its objects. The resource is None if the user named an object by its key, and its resource is unknown."""
+
+
+@dataclass(frozen=True, slots=True)
+class Output:
+    """The printing options. Ages are computed up to `now`."""
+
+    form: Form
+    listing: Listing
+    now: datetime
+    headers: bool
+    managed_fields: bool
+    show_kind: bool
+    show_labels: bool
+    label_columns: tuple[str, ...]
+
+    @property
+    def comes_in_parts(self) -> bool:
+        """Whether the first object is printed before the last object is read."""
+        return self.form.comes_in_parts and self.listing.order is None
+
+    def text(self, groups: Sequence[Group], objects: Objects, question: Question) -> Iterable[str]:
+        """The text of all groups, part by part. Raises `USAGE` for a template that cannot be applied."""
+        if self.form.is_table:
+            return self._table(groups, objects, question)
+        every = itertools.chain.from_iterable(found for _, found in groups)
+        return text_of(
+            self.form,
+            every,
+            self.listing,
+            is_single=question.is_single,
+            headers=self.headers,
+            managed=self.managed_fields,
+        )
+
+    def _table(self, groups: Sequence[Group], objects: Objects, question: Question) -> Iterable[str]:
+        from backstay.kube.printers.column_selection import section_of
+        from backstay.kube.printers.columns import Context
+        from backstay.kube.printers.tables import Options, drawn
+
+        kinds = {resource.group_resource for resource, _ in groups if resource is not None}
+        options = Options(
+            self.form.is_wide,
+            self.show_labels,
+            self.label_columns,
+            question.namespace is None,
+            self.show_kind or len(kinds) > 1,
+            self.headers,
+        )
+        sections = (section_of(resource, found, objects, is_single=question.is_single) for resource, found in groups)
+        return drawn(sections, options, Context(self.now), self.listing.rows)
+
+
+def printing_options(function: CommandBody) -> CommandBody:
+    """Add -o and the options of the table; the function gets `output`. `kube_options` must be above this decorator."""
+    import click
+
+    parameters = [
+        click.Option(["--sort-by"], default="", metavar="PATH", help="Sort by the value at this JSONPath."),
+        click.Option(["--show-labels"], is_flag=True, help="Show all labels in the last column of tables."),
+        click.Option(["--label-columns", "-L"], multiple=True, metavar="LABEL", help="A separate column for this "
+            "label."),
+        click.Option(["--show-kind"], is_flag=True, help="Show the kind before each name in tables."),
+        click.Option(["--no-headers"], is_flag=True, help="Print tables without their header line."),
+        click.Option(["--show-managed-fields"], is_flag=True, help="Keep metadata.managedFields in YAML and JSON."),
+        click.Option(["--age-at"], metavar="TIME",
+                     help="Compute ages at this time instead of now: 2026-11-25T18:30:00Z."),
+    ]  # fmt: skip
+    return form_option(attach(function, parameters, Family("output", _output)))
+
+
+def _output(
+    *,
+    form: Form,
+    kube: KubeSettings,
+    sort_by: str,
+    show_labels: bool,
+    label_columns: tuple[str, ...],
+    show_kind: bool,
+    no_headers: bool,
+    show_managed_fields: bool,
+    age_at: str | None,
+) -> Output:
+    from backstay.runtime.clock import SystemClock
+
+    return Output(
+        form,
+        Listing(_order(sort_by), kube.sources.access.scratch),
+        SystemClock().now() if age_at is None else given_time(age_at, "--age-at"),
+        not no_headers,
+        show_managed_fields,
+        show_kind,
+        show_labels,
+        tuple(part for column in label_columns for part in column.split(",")),
+    )
+
+
+def _order(path: str) -> Callable[[JsonObject], SortKey] | None:
+    """The sort key for --sort-by; None for the order in which objects are read."""
+    if not path:
+        return None
+    from backstay.kube.printers.sort_by import sorting_key
+
+    @contextmanager
+    def explained() -> Iterator[None]:
+        try:
+            yield
+        except errors.FormatError as problem:
+            raise errors.USAGE.error(problem.what, where="--sort-by", why=problem.why) from problem
+
+    def sort_key(item: JsonObject) -> SortKey:
+        with explained():
+            return key(item)
+
+    with explained():
+        key = sorting_key(path)
+    return sort_key

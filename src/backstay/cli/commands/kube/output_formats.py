@@ -1,0 +1,192 @@
+"""The forms in which `kube get` prints: a table, YAML, JSON, names, a JSONPath template, or custom columns.
+
+-o wide | yaml | json | name | writers | jsonpath='{.items[*].metadata.name}' | jsonpath-as-json=...
+-o custom-columns=NAME:.metadata.name
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from typing import TYPE_CHECKING, NamedTuple
+
+import click
+
+from backstay import errors
+from backstay.cli import invocation
+from backstay.cli.options.option_groups import CommandBody, Family, attach
+from backstay.cli.options.shared import OUTPUT, collecting, given_flags
+from backstay.errors import FormatError
+
+if TYPE_CHECKING:
+    from backstay.cli.commands.kube.external_sort import Listing
+    from backstay.kube.values import JsonObject, KubernetesObject
+
+TABLES = ("table", "wide")
+PLAIN = ("json", "yaml", "name", "writers")
+TEMPLATES = ("jsonpath", "jsonpath-as-json")
+WITH_ARGUMENT = (*TEMPLATES, "custom-columns")
+METAVAR = "table|wide|yaml|json|name|writers|jsonpath=...|custom-columns=..."
+
+
+class Form(NamedTuple):
+    """An output form, with its template or columns."""
+
+    name: str
+    argument: str = ""
+
+    @property
+    def is_table(self) -> bool:
+        """Whether it is a table."""
+        return self.name in TABLES
+
+    @property
+    def is_wide(self) -> bool:
+        """Whether the table has all columns."""
+        return self.name == "wide"
+
+    @property
+    def comes_in_parts(self) -> bool:
+        """Whether the first object can be printed before the last object is read."""
+        return self.name in PLAIN
+
+    @property
+    def names_fields(self) -> bool:
+        """Whether the user selects the fields."""
+        return self.name in WITH_ARGUMENT
+
+
+def read_form(text: str) -> Form:
+    """Parse the value of -o. Raises `USAGE`."""
+    name, equals, argument = text.removeprefix("=").partition("=")
+    if name in WITH_ARGUMENT:
+        if not argument:
+            raise errors.USAGE.error(
+                f"-o {name} needs a template", next_step=f"write the template after an equals sign: -o {name}=TEMPLATE"
+            )
+        return Form(name, argument)
+    if name not in (*TABLES, *PLAIN) or equals:
+        known = ", ".join((*TABLES, *PLAIN, *(f"{form}=..." for form in WITH_ARGUMENT)))
+        raise errors.USAGE.error(f"unknown output format {text!r}", next_step=f"choose {known}")
+    return Form(name)
+
+
+def form_option(function: CommandBody) -> CommandBody:
+    """Add -o with kubectl's forms; the function gets `form`."""
+    shown = collecting(
+        ["--output", "-o", "output"], "output", section=OUTPUT, metavar=METAVAR, help="The form; table unless given."
+    )
+    synonym = collecting(["--write-out", "-w", "output_synonym"], "output", hidden=True)
+    return attach(function, [shown, synonym], Family("form", _given_form))
+
+
+def _given_form() -> Form:
+    """The form from -o, else from BACKSTAY_OUTPUT. The user may type -o before or after the name of the command."""
+    given = given_flags(click.get_current_context()).get("output", ())
+    return read_form(given[-1] if given else invocation.current().environment.get("BACKSTAY_OUTPUT") or "table")
+
+
+def text_of(
+    form: Form,
+    every: Iterable[KubernetesObject],
+    listing: Listing,
+    *,
+    is_single: bool,
+    headers: bool,
+    managed: bool,
+) -> Iterable[str]:
+    """The text of objects in every form except a table. The text ends with a line break only if it does in kubectl.
+
+    Objects are not kept in memory, except for a JSONPath template about the whole list. `listing` sorts the output.
+    Raises `USAGE` for an invalid template.
+    """
+    from backstay.kube.printers.objects import without_managed_fields
+    from backstay.kube.printers.tabwriter import one_line
+
+    if form.name == "name":
+        return listing.texts((obj.json, one_line(f"{_kind(obj)}/{obj.identity.name}") + "\n") for obj in every)
+    # Leave out objects that could not be decoded, because `kubectl apply` would create empty objects.
+    items: Iterable[JsonObject] = (obj.json for obj in every if obj.json is not None)
+    if form.name in ("json", "yaml") and not managed:
+        items = map(without_managed_fields, items)
+    if form.name != "custom-columns":
+        items = listing.items(items)
+    return _printed(form, items, listing, is_single=is_single, headers=headers)
+
+
+def _kind(obj: KubernetesObject) -> str:
+    identity = obj.identity
+    kind = (identity.kind or identity.resource).lower()
+    return f"{kind}.{identity.group}" if identity.group else kind
+
+
+def _printed(
+    form: Form, items: Iterable[JsonObject], listing: Listing, *, is_single: bool, headers: bool
+) -> Iterator[str]:
+    try:
+        yield from _written(form, items, listing, is_single=is_single, headers=headers)
+    except FormatError as problem:
+        raise errors.USAGE.error(problem.what, where=f"-o {form.name}", why=problem.why) from problem
+    except RecursionError as problem:
+        raise errors.USAGE.error(
+            "an object is nested too deeply for this format",
+            where=f"-o {form.name}",
+            next_step="`backstay get SOURCE KEY` shows the stored bytes of an object",
+        ) from problem
+
+
+def _written(
+    form: Form, items: Iterable[JsonObject], listing: Listing, *, is_single: bool, headers: bool
+) -> Iterator[str]:
+    from backstay.kube.printers.objects import as_list, list_in_parts
+
+    if form.name == "custom-columns":
+        from backstay.kube.printers.custom_columns import draw_custom_columns, read_custom_columns
+
+        columns = read_custom_columns(form.argument)
+        yield from draw_custom_columns(columns, items, headers=headers, arrange=listing.rows)
+    elif form.name in TEMPLATES:
+        from backstay.kube.printers.jsonpath import print_listed, read_template
+
+        template, as_json = read_template(_unquoted(form.argument)), form.name != "jsonpath"
+        parts = None if is_single else print_listed(template, items, listing.numbered, as_json=as_json)
+        if parts is not None:
+            yield from parts
+            return
+        every = list(items)
+        whole = every[0] if is_single and every else as_list(every)
+        yield template.print_json(whole) if as_json else template.print(whole)
+    elif form.name == "writers":
+        for item in items:
+            yield _with_writers(item)
+    else:
+        if form.name == "json":
+            from backstay.kube.printers.json_text import json_of as write
+
+            between, end = ",\n", "\n"
+        else:
+            from backstay.kube.printers.yaml_text import yaml_of as write
+
+            between, end = "\n", ""
+        one = next(iter(items), None) if is_single else None
+        yield from (write(one),) if one is not None else list_in_parts(items, write, between)
+        yield end
+
+
+def _with_writers(item: JsonObject) -> str:
+    """The YAML of an object, and beside each line the field manager that wrote it."""
+    from backstay.kube.history.managed_fields import line_writers
+    from backstay.kube.printers.objects import without_managed_fields
+    from backstay.kube.printers.yaml_text import yaml_of
+
+    text = yaml_of(without_managed_fields(item))
+    writers = line_writers(text, item)
+    width = max(map(len, writers), default=0)
+    lines = zip(writers, text.splitlines(), strict=True)
+    return "".join(f"{writer:<{width}} | {line}\n" for writer, line in lines) + "\n"
+
+
+def _unquoted(template: str) -> str:
+    """Remove the quotes that a shell has left around a template."""
+    if len(template) > 1 and template[0] == template[-1] == "'":
+        template = template[1:-1]
+    return template

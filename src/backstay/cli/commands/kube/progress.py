@@ -1,0 +1,99 @@
+"""Progress of listings and searches, which have no known size.
+
+watched(objects, ...)      shows how much was read
+awaited(changes, ...)      shows progress only while the next item takes long
+"""
+
+from __future__ import annotations
+
+import itertools
+import threading
+from collections.abc import Iterable, Iterator
+from typing import TYPE_CHECKING, TypeVar
+
+from backstay.cli.output.reporter import PATIENCE_SECONDS, Reporting
+
+if TYPE_CHECKING:
+    from backstay.kube.values import KubernetesObject
+    from backstay.telemetry.progress import Progress
+
+_Item = TypeVar("_Item")
+
+_STEP = 1 << 20
+_BEGINS_AT = 8 << 20
+"""The progress bar appears after this number of bytes, because less data is read quickly."""
+
+
+def watched(every: Iterable[KubernetesObject], reporting: Reporting, phase: str) -> Iterator[KubernetesObject]:
+    """The objects of `every`, with a progress bar while they are read."""
+    progress: Progress | None = None
+    done = 0
+    every = iter(every)
+    with reporting.waiting(phase):  # the first object of a large file can take long
+        first = list(itertools.islice(every, 1))
+    try:
+        for obj in itertools.chain(first, every):
+            done += obj.size
+            if progress is None and done >= _BEGINS_AT:
+                progress = reporting.watch()
+                progress.begin(phase, None)
+            if progress is not None and done >= _STEP:
+                progress.advance(done)
+                done = 0
+            yield obj
+    finally:
+        if progress is not None:
+            progress.finish()
+
+
+def awaited(found: Iterable[_Item], reporting: Reporting, phase: str) -> Iterator[_Item]:
+    """`found`, with progress for `phase` while the next item takes longer than a second."""
+    waiting = _Waiting(reporting, phase)
+    try:
+        for item in found:
+            waiting.pause()
+            yield item
+            waiting.resume()
+    finally:
+        waiting.end()
+
+
+class _Waiting:
+    """Shows progress from its own thread, because the main thread is busy."""
+
+    def __init__(self, reporting: Reporting, phase: str) -> None:
+        self._reporting, self._phase = reporting, phase
+        self._lock = threading.Lock()
+        self._ended = threading.Event()
+        self._progress: Progress | None = None
+        self._checks_left = 2
+        """The number of checks before progress is shown; 0 while nobody waits."""
+        self._thread = threading.Thread(target=self._look, daemon=True)
+        self._thread.start()
+
+    def pause(self) -> None:
+        with self._lock:
+            self._checks_left = 0
+            self._clear()
+
+    def resume(self) -> None:
+        self._checks_left = 2
+
+    def end(self) -> None:
+        self._ended.set()
+        self._thread.join()
+        self._clear()
+
+    def _look(self) -> None:
+        while not self._ended.wait(PATIENCE_SECONDS / 2):
+            with self._lock:
+                if self._checks_left > 1:
+                    self._checks_left -= 1
+                elif self._checks_left and self._progress is None:
+                    self._progress = self._reporting.watch()
+                    self._progress.begin(self._phase, None)
+
+    def _clear(self) -> None:
+        if self._progress is not None:
+            self._progress.finish()
+            self._progress = None

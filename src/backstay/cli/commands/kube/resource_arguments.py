@@ -1,0 +1,313 @@
+"""Finds the objects for words such as `pods web`, `deploy,svc`, `all`, `pod/web` or `/registry/pods/default/web`.
+
+The grammar is kubectl's: either types and then names, or words TYPE/NAME, or whole keys. The namespace is `default`
+unless the user chooses another namespace, or all namespaces. If nothing is found, this module also writes the hint on stderr.
+"""
+
+from __future__ import annotations
+
+import difflib
+from collections.abc import Iterator, Sequence
+from typing import TYPE_CHECKING, NamedTuple
+
+from backstay import errors
+from backstay.cli.output.reporter import Reporting
+from backstay.cli.output.tables import printable
+from backstay.errors.suggest import suggest
+from backstay.runtime.quick_dataclass import dataclass
+
+if TYPE_CHECKING:
+    from backstay.kube.objects import Objects
+    from backstay.kube.resources import Resource
+    from backstay.kube.values import KubernetesObject
+
+
+DEFAULT_NAMESPACE = "default"
+_COMPARED = 2000
+"""At most this number of names is searched for a similar name, because an error message must not take long."""
+_MOST_NAMED = 5
+
+
+class ObjectRequest(NamedTuple):
+    """One requested thing: all objects of a resource, one name, or one key."""
+
+    resource: Resource | None = None
+    name: str = ""
+    key: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Question:
+    """Everything that one command line requests. `namespace` None means all namespaces."""
+
+    requests: tuple[ObjectRequest, ...]
+    namespace: str | None
+
+    @property
+    def is_single(self) -> bool:
+        """Whether one object was requested by its name or key. This object is then printed without a list around it."""
+        return len(self.requests) == 1 and bool(self.requests[0].name or self.requests[0].key)
+
+    def found(self, request: ObjectRequest, objects: Objects) -> Iterator[KubernetesObject]:
+        """The objects of one request, in the order of their keys. Raises `OBJECT_NOT_FOUND` for a missing name or key."""
+        from backstay.kube.objects import Choice
+
+        if request.key:
+            yield objects.look_up(request.key)
+            return
+        resource = request.resource
+        if resource is None:
+            return
+        namespace = self.namespace if resource.namespaced else None
+        if request.name and (namespace is not None or not resource.namespaced):
+            one = objects.get(resource, request.name, namespace or "")
+            if one is None:
+                raise not_found(resource, request.name, namespace, objects)
+            yield one
+            return
+        is_empty = True
+        for obj in objects.objects(Choice(resource, namespace, request.name or None)):
+            is_empty = False
+            yield obj
+        if request.name and is_empty:
+            raise not_found(resource, request.name, None, objects)
+
+
+def ask(words: Sequence[str], objects: Objects, *, namespace: str | None, everywhere: bool) -> Question:
+    """Parse the words of a command line. Raises `USAGE` and `RESOURCE_UNKNOWN`."""
+    if not words:
+        raise errors.USAGE.error(
+            "the command needs a resource type or an etcd key",
+            next_step="add a type, such as pods, or a key, such as /registry/pods/default/web",
+        )
+    where = None if everywhere else (namespace or DEFAULT_NAMESPACE)
+    if any(word.startswith("/") for word in words):
+        return Question(tuple(ObjectRequest(key=word) for word in words), where)
+    if any("/" in word for word in words):
+        return Question(tuple(_slashed(word, objects) for word in words), where)
+    resources = tuple(
+        dict.fromkeys(resource for word in words[0].split(",") if word for resource in _meant(word, objects))
+    )
+    if not resources:
+        raise errors.USAGE.error(
+            "the command needs a resource type or an etcd key",
+            next_step="add a type, such as pods, or a key, such as /registry/pods/default/web",
+        )
+    names = tuple(dict.fromkeys(words[1:]))
+    if not names:
+        return Question(tuple(ObjectRequest(resource) for resource in resources), where)
+    return Question(tuple(ObjectRequest(resource, name) for resource in resources for name in names), where)
+
+
+def _slashed(word: str, objects: Objects) -> ObjectRequest:
+    kind, slash, name = word.partition("/")
+    if not slash or not kind or not name or "," in kind:
+        raise errors.USAGE.error(
+            f"{word!r} does not have the form TYPE/NAME",
+            next_step="write every object as TYPE/NAME, such as pods/web; or one type and then names, such as pods web db",
+        )
+    if "/" in name:
+        return ObjectRequest(key=word)  # `services/default/web`: a key without its prefix
+    return ObjectRequest(objects.find(kind), name)
+
+
+def _meant(word: str, objects: Objects) -> tuple[Resource, ...]:
+    category = objects.resources.in_category(word) if word == "all" or not objects.layout.resources.find(word) else ()
+    return tuple(dict.fromkeys(category)) or (_type(word, objects),)
+
+
+def not_found(resource: Resource, name: str, namespace: str | None, objects: Objects) -> errors.BackstayError:
+    """The error for an object that was not found, with a hint, such as another namespace with an object of this name."""
+    what = f'{resource.group_resource} "{name}" not found'
+    where = f"namespace {namespace}" if namespace else f"revision {objects.revision}"
+    return errors.OBJECT_NOT_FOUND.error(what, where=where, next_step=_hint(resource, name, namespace, objects))
+
+
+def _hint(resource: Resource, name: str, namespace: str | None, objects: Objects) -> str:
+    """A hint: another namespace, the time of the deletion, or a similar name; empty if nothing is known."""
+    from backstay.kube.objects import Choice
+
+    others: list[str] = []
+    for head in objects.heads(Choice(resource)):
+        identity = head.identity
+        if identity.name == name:
+            return f"it is in namespace {identity.namespace}: {suggest('-n {}', identity.namespace)}"
+        if namespace is None or identity.namespace == namespace:
+            others.append(identity.name)
+    for prefix in objects.layout.prefixes if namespace is not None or not resource.namespaced else ():
+        key = objects.layout.key(resource, name, namespace or "", prefix=prefix)
+        deleted = [past.revision for past in objects.history(key) if past.object is None]
+        if deleted:
+            is_held = deleted[-1] > objects.source.compact_revision
+            way = (
+                f": {suggest('--revision {}', deleted[-1] - 1)} shows it"
+                if is_held
+                else ", and its last state is compacted: look in an older backup"
+            )
+            return f"it was deleted at revision {deleted[-1]}{way}"
+    begins = [candidate for candidate in others if candidate.startswith(name)]
+    near = begins or difflib.get_close_matches(name, others[:_COMPARED], 1)
+    return f"did you mean {near[0]}?" if near else ""
+
+
+class Wanted(NamedTuple):
+    """All objects of `resources`, or only those with `keys`."""
+
+    resources: tuple[Resource, ...] = ()
+    keys: frozenset[bytes] = frozenset()
+
+
+def chosen(words: Sequence[str], objects: Objects, namespace: str | None) -> Wanted:
+    """Parse the words of `kube export`: whole types, or single objects in any namespace.
+
+    Raises `RESOURCE_UNKNOWN`, `OBJECT_NOT_FOUND`, and `USAGE` if several namespaces have an object with that name.
+    """
+    words = [part for word in words for part in _parts(word)]
+    slashed = ["/" in word for word in words]
+    if any(slashed):
+        if not all(slashed):
+            raise errors.USAGE.error(
+                "one command cannot have both types (pods) and single objects (pods/web)",
+                next_step="run the command twice: once with the types, once with the objects",
+            )
+        named = [_one(word, objects, namespace) for word in words]
+    elif len(words) > 1 and not all(_is_type(word, objects) for word in words[1:]):
+        named = [_one(f"{words[0]}/{word}", objects, namespace) for word in words[1:]]
+    else:
+        return Wanted(tuple(dict.fromkeys(resource for word in words for resource in _meant(word, objects))))
+    return Wanted(tuple(dict.fromkeys(resource for resource, _ in named)), frozenset(key for _, key in named))
+
+
+def _parts(word: str) -> list[str]:
+    """The parts of `deploy,svc` and `cm/app,cm/web`; a key of etcd may contain commas."""
+    parts = [part for part in word.split(",") if part]
+    is_list = "/" not in word or all(part.count("/") == 1 for part in parts)
+    return parts if is_list and not word.startswith("/") else [word]
+
+
+def replaced(
+    words: Sequence[str], objects: Objects, namespace: str | None
+) -> tuple[frozenset[bytes], frozenset[bytes]]:
+    """The keys of the objects that --overwrite selects: a set for single objects, and a set for whole types.
+
+    Raises what `chosen` raises.
+    """
+    from backstay.kube.objects import Choice
+
+    single, whole = set[bytes](), set[bytes]()
+    for word in (part for argument in words for part in _parts(argument)):
+        found = chosen((word,), objects, namespace)
+        single |= found.keys
+        for resource in found.resources:
+            scope = namespace if resource.namespaced else None
+            whole |= {head.key for head in objects.heads(Choice(resource, scope))}
+    return frozenset(single), frozenset(whole)
+
+
+def _type(word: str, objects: Objects) -> Resource:
+    """The resource for a word. Raises `RESOURCE_UNKNOWN`, with a hint if the word is the name of a namespace."""
+    try:
+        return objects.find(word)
+    except errors.BackstayError as problem:
+        if objects.get(objects.find("namespaces"), word) is None:
+            raise
+        raise errors.RESOURCE_UNKNOWN.error(
+            problem.what, why=f"{word} is a namespace", next_step=f"choose the namespace with {suggest('-n {}', word)}"
+        ) from problem
+
+
+def _is_type(word: str, objects: Objects) -> bool:
+    try:
+        objects.find(word)
+    except errors.BackstayError:
+        return False
+    return True
+
+
+def _one(word: str, objects: Objects, namespace: str | None) -> tuple[Resource, bytes]:
+    from backstay.kube.objects import Choice
+
+    kind, _, name = word.partition("/")
+    if not kind or "/" in name:
+        found = objects.look_up(word)
+        return objects.find(found.identity.group_resource), found.key
+    resource = objects.find(kind)
+    heads = list(objects.heads(Choice(resource, namespace if resource.namespaced else None, name)))
+    if not heads:
+        raise not_found(resource, name, namespace if resource.namespaced else None, objects)
+    if len(heads) > 1:
+        namespaces = _some([head.identity.namespace for head in heads])
+        raise errors.USAGE.error(
+            f"{len(heads)} {resource.resource} have the name {name}",
+            why=f"in {namespaces}",
+            next_step="choose one namespace with -n NAMESPACE",
+        )
+    return resource, heads[0].key
+
+
+def _some(names: Sequence[str]) -> str:
+    """The first names, and the number of the other names."""
+    more = f" and {len(names) - _MOST_NAMED} more" if len(names) > _MOST_NAMED else ""
+    return ", ".join(names[:_MOST_NAMED]) + more
+
+
+def find_in_either(text: str, before: Objects, after: Objects) -> Resource:
+    """The resource that `text` names. It may be a custom resource that only one of the two sources defines."""
+    try:
+        return after.find(text)
+    except errors.BackstayError:
+        return before.find(text)
+
+
+def warn_if_absent(
+    sources: Sequence[Objects], resources: Sequence[Resource], namespace: str | None, reporting: Reporting
+) -> bool:
+    """Warn and return True if the sources have objects, but none that the user requested."""
+    from backstay.kube.objects.inventory import inventory
+    from backstay.sources import Selection
+
+    names = [resource.group_resource for resource in resources]
+    wanted = namespace if any(resource.namespaced for resource in resources) or not resources else None
+    found = []
+    for source in sources:
+        _ = source.resources  # loads the names of custom resources
+        found.append(inventory(source.source.keys(Selection(), source.settings.at), source.layout))
+    if any(counted.has(names, wanted) for counted in found):
+        return False
+    what = next((text for counted in found if (text := counted.text(names, wanted))), "")
+    if not what:
+        return False
+    meant = " and ".join(names) or "objects"
+    where = f" in namespace {wanted}" if wanted is not None else ""
+    reporting.warn(printable(f"there are no {meant}{where}; {what}"), code="nothing-chosen")
+    return True
+
+
+def say_none_found(
+    question: Question, resources: Sequence[Resource], objects: Objects, reporting: Reporting, *, is_chosen: bool
+) -> None:
+    """Report that nothing was found, and where such objects exist. `is_chosen` is true if the user gave labels or fields."""
+    from backstay.kube.objects import Choice
+
+    asked = [request.resource for request in question.requests if request.resource is not None]
+    if is_chosen:
+        choices = (Choice(resource, question.namespace if resource.namespaced else None) for resource in asked)
+        if rest := sum(1 for choice in choices for _ in objects.heads(choice)):
+            reporting.note(
+                f"No resources found with these labels or fields; found without --selector and --field-selector: {rest}"
+            )
+            return
+    others: list[str] = []
+    if question.namespace is None or not any(resource.namespaced for resource in resources):
+        reporting.note("No resources found")
+    else:
+        heads = (head for resource in asked if resource.namespaced for head in objects.heads(Choice(resource)))
+        others = sorted({head.identity.namespace for head in heads})
+        hint = (
+            printable(f"; other namespaces have some: {_some(others)} (add -n NAMESPACE, or -A for all)")
+            if others
+            else ""
+        )
+        reporting.note(f"No resources found in {question.namespace} namespace{hint}.")
+    if not others:
+        warn_if_absent([objects], resources, None, reporting)

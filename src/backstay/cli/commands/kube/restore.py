@@ -1,0 +1,158 @@
+"""`backstay kube restore`: put deleted objects of a backup back into the running cluster, through its API server."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import click
+
+from backstay import errors
+from backstay.cli.commands.kube.options import KubeSettings, kube_options
+from backstay.cli.commands.kube.resource_arguments import chosen, replaced, warn_if_absent
+from backstay.cli.context import Call, own_command
+from backstay.cli.options.shared import Duration
+from backstay.errors import ExitStatus
+from backstay.text.plural import counted
+from backstay.text.values import duration_seconds
+
+if TYPE_CHECKING:
+    from backstay.cli.output.json_yaml import Plain
+    from backstay.kube.api_server import Access
+    from backstay.kube.objects import Objects
+    from backstay.kube.restore.steps import Plan
+
+_CLAIMS = "persistentvolumeclaims"
+
+
+@own_command(
+    examples="""
+    backstay kube restore monday.db -n production --dry-run
+    backstay kube restore monday.db -n production
+    backstay kube restore /mnt/backups@latest deployment/web secret/web -n shop
+    backstay kube restore live --revision 81234 -n shop
+    backstay kube restore /mnt/backups@monday --missing-in /mnt/backups@tuesday
+    """,
+    changes=True,
+    asks=True,
+)
+@kube_options
+@click.option("--namespace", "-n", help="Only this Namespace and its objects.")
+@click.option(
+    "--selector", "-l", default="", metavar="LABELS", help="Only objects with these labels: app=web,tier in (a,b)."
+)
+@click.option("--missing-in", metavar="SOURCE", help="Only objects that no longer exist in this later backup.")
+@click.option(
+    "--overwrite",
+    multiple=True,
+    metavar="TYPE/NAME",
+    help="Replace this object if it differs from the backup; TYPE alone: all of this type; may be repeated.",
+)
+@click.option(
+    "--kubeconfig",
+    type=click.Path(path_type=Path, dir_okay=False),
+    help="The kubeconfig of the running cluster; the same as for kubectl unless given.",
+)
+@click.option("--context", default="", metavar="NAME", help="The context in the kubeconfig.")
+@click.option(
+    "--wait", type=Duration(), default="5m", show_default=True, help="Give up after this time without progress."
+)
+@click.option(
+    "--into-other-cluster",
+    is_flag=True,
+    help="Allow a restore into a cluster that the backup is not from; addresses and volumes are left out.",
+)
+@click.argument("source")
+@click.argument("words", metavar="[TYPE]... | TYPE/NAME...", nargs=-1)
+def command(
+    call: Call,
+    *,
+    source: str,
+    words: tuple[str, ...],
+    namespace: str | None,
+    selector: str,
+    missing_in: str | None,
+    overwrite: tuple[str, ...],
+    kubeconfig: Path | None,
+    context: str,
+    wait: str,
+    into_other_cluster: bool,
+    kube: KubeSettings,
+) -> int | None:
+    """Put the objects of SOURCE that the running cluster lacks back into it, through its API server.
+
+    Objects keep their status, owners, addresses, field managers and surviving volumes. Objects that controllers create again are
+    left to them. Objects that are different now stay as they are, unless you name them with --overwrite, and the exit status is 3.
+    If the command is interrupted, run it again: it continues. Nothing is written to etcd directly.
+    """
+    from backstay.cli.commands.kube.restore_report import plan_text, result_text
+    from backstay.cli.output.tables import printable
+    from backstay.kube.api_server import ApiServer, read_access
+    from backstay.kube.printers.label_selectors import read_label_selector
+    from backstay.kube.restore.restore import Restore
+    from backstay.kube.restore.selection import Wanted
+    from backstay.kube.restore.steps import Action
+
+    try:
+        labels = read_label_selector(selector) if selector else None
+    except errors.FormatError as problem:
+        raise errors.USAGE.error(problem.what, where="--selector", why=problem.why) from problem
+    access = read_access(call.environment, file=kubeconfig, context=context)
+    with (
+        kube.with_other(source, missing_in, call.reporting) as (objects, later),
+        ApiServer(access, call.environment) as api,
+    ):
+        named = chosen(words, objects, namespace)
+        single, whole_types = replaced(overwrite, objects, namespace)
+        wanted = Wanted(named.resources, named.keys | single if named.keys else named.keys, namespace, labels, later)
+        restore = Restore(
+            api, objects, wanted, overwrite=single | whole_types, wait_seconds=duration_seconds(wait),
+            is_other_cluster=into_other_cluster,
+        )  # fmt: skip
+        if not call.dry_run:
+            with call.reporting.waiting("waiting until deleted namespaces are gone"):
+                restore.wait_for_namespaces()
+        with call.reporting.waiting("comparing with the cluster"):
+            plan = restore.plan()
+        if not plan.steps and warn_if_absent([objects], named.resources, namespace, call.reporting):
+            call.reporting.note(
+                "another backup of this cluster may have the missing objects: run the same command with that backup as SOURCE"
+            )
+            return ExitStatus.WARNINGS
+        if named.keys and any(step.identity.group_resource == _CLAIMS for step in plan.of(Action.KEEP)):
+            call.reporting.note(
+                "the PersistentVolumeClaim already exists; etcd has no files of volumes, so restore the files from a "
+                "backup of your storage"
+            )
+        heading = f"{source}, revision {objects.revision}  ->  {access.server} ({access.context})"
+        if call.dry_run:
+            call.show(_plain(plan, objects, access), lambda: f"{printable(heading)}\n\n{plan_text(plan)}")
+            is_whole = not any(step.problem or step.action is Action.CONFLICT for step in plan.steps)
+            return None if is_whole else ExitStatus.WARNINGS
+        count = len(plan.writing)
+        if count:
+            click.echo(f"{printable(heading)}\n\n{plan_text(plan)}\n", err=True)
+            call.confirm(f"Restore {counted(count, 'object')}?")
+        try:
+            with call.reporting.waiting(f"restoring {count} objects"):
+                whole = restore.run(plan)
+        except KeyboardInterrupt:
+            raise errors.INTERRUPTED.error(
+                "the restore was interrupted",
+                why="some objects are not restored yet",
+                next_step="run the same command again to restore the others",
+            ) from None
+        call.show(_plain(plan, objects, access), lambda: result_text(plan, whole))
+        restore.require_success(plan)
+    return None
+
+
+def _plain(plan: Plan, objects: Objects, access: Access) -> dict[str, Plain]:
+    from backstay.cli.commands.kube.restore_report import plan_plain
+
+    return {
+        "revision": int(objects.revision),
+        "server": access.server,
+        "context": access.context,
+        "objects": plan_plain(plan),
+    }

@@ -1,0 +1,203 @@
+"""`backstay kube search`: find objects by text, label, field or JSONPath, also in older revisions.
+
+Values of Secrets are removed before the search, so that nobody can guess them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+import click
+
+from backstay import errors
+from backstay.cli.commands.kube.options import KubeSettings, kube_options
+from backstay.cli.commands.kube.progress import watched
+from backstay.cli.commands.kube.resource_arguments import warn_if_absent
+from backstay.cli.context import Call, own_command
+
+if TYPE_CHECKING:
+    from backstay.kube.objects import Objects
+    from backstay.kube.resources import Resource
+    from backstay.kube.search import Match, Search
+    from backstay.kube.values import KubernetesObject
+
+_FOUND_NOTHING = 1
+
+
+class Hit(NamedTuple):
+    """A match and its object."""
+
+    object: KubernetesObject
+    match: Match
+
+
+@own_command(
+    examples="""
+    backstay kube search backup.db registry.example.com/web:1.4
+    backstay kube search backup.db --label app=web,tier!=cache -n production
+    backstay kube search backup.db pods --field spec.nodeName=node-a
+    backstay kube search backup.db deploy --jsonpath .spec.template.spec.volumes[*].secret.secretName
+    backstay kube search /var/lib/etcd db-password --history -o json
+    """
+)
+@kube_options
+@click.option("--namespace", "-n", help="Only objects of this namespace.")
+@click.option("--label", default="", metavar="LABELS", help="Objects with these labels: app=web,tier in (a,b),!old.")
+@click.option("--field", default="", metavar="FIELDS", help="Objects with these fields: spec.nodeName=node-a.")
+@click.option("--jsonpath", default="", metavar="PATH", help="Objects that have a value at this JSONPath.")
+@click.option("--ignore-case", is_flag=True, help="Ignore the difference between capital and small letters.")
+@click.option("--history", is_flag=True, help="Search every stored revision, also of deleted objects.")
+@click.option("--managed-fields", is_flag=True, help="Search metadata.managedFields too.")
+@click.option("--show-secrets", is_flag=True, help="Search and show the values of Secrets too.")
+@click.option(
+    "--limit", type=click.IntRange(min=1), default=1000, show_default=True, help="Stop after this many matches."
+)
+@click.argument("source")
+@click.argument("words", nargs=-1, metavar="[TYPE,...] [TEXT]")
+def command(
+    call: Call,
+    *,
+    source: str,
+    words: tuple[str, ...],
+    namespace: str | None,
+    label: str,
+    field: str,
+    jsonpath: str,
+    ignore_case: bool,
+    history: bool,
+    managed_fields: bool,
+    show_secrets: bool,
+    limit: int,
+    kube: KubeSettings,
+) -> int | None:
+    """Find objects of SOURCE that contain TEXT and match --label, --field and --jsonpath, as far as you give them.
+
+    One word is the TEXT; with two words, the first is TYPE. With --label, --field or --jsonpath, one word is the TYPE. The exit
+    status is 1 if nothing was found. Values of Secrets are neither searched nor shown without --show-secrets.
+    """
+    types, text = _words(words, has_others=bool(label or field or jsonpath))
+    searches = _searches(text, label, field, jsonpath, ignore_case=ignore_case)
+    with kube.open(source, call.reporting) as objects:
+        wanted = "" if ignore_case else text
+        every = watched(
+            _objects(objects, types, namespace, wanted, history=history, show_secrets=show_secrets),
+            call.reporting,
+            "search",
+        )
+        found = _hits(every, searches, show_secrets=show_secrets, managed=managed_fields)
+        hits = []
+        for hit in found:
+            hits.append(hit)
+            if len(hits) == limit:
+                call.reporting.warn(
+                    f"the search stopped after {limit} matches, and there may be more: to see them, raise --limit",
+                    limit=limit,
+                )
+                break
+        if not hits:
+            resources = [objects.find(type_name) for type_name in types.split(",") if type_name]
+            if not _is_there(objects, resources, namespace):
+                warn_if_absent([objects], resources, namespace, call.reporting)
+    call.show([_plain(match) for match in hits], lambda: _table(hits, history=history))
+    return None if hits else _FOUND_NOTHING
+
+
+def _is_there(objects: Objects, resources: list[Resource], namespace: str | None) -> bool:
+    """Whether any object was searched. If not, the command reports which objects exist."""
+    from backstay.kube.objects import Choice
+
+    choices = [Choice(resource, namespace) for resource in resources] or [Choice(None, namespace)]
+    return any(True for choice in choices for _ in objects.heads(choice))
+
+
+def _words(words: tuple[str, ...], *, has_others: bool) -> tuple[str, str]:
+    if len(words) > 2 or (not words and not has_others):
+        raise errors.USAGE.error(
+            "the command needs one text to search for",
+            next_step="write TEXT or TYPE TEXT, with quotes around a text with spaces; or use --label, --field or --jsonpath",
+        )
+    if len(words) == 2:
+        return words[0], words[1]
+    if not words:
+        return "", ""
+    return (words[0], "") if has_others else ("", words[0])
+
+
+def _searches(text: str, label: str, field: str, jsonpath: str, *, ignore_case: bool) -> list[Search]:
+    from backstay.kube import search
+
+    try:
+        return [
+            *([search.for_label(label)] if label else []),
+            *([search.for_field(field)] if field else []),
+            *([search.for_jsonpath(jsonpath)] if jsonpath else []),
+            *([search.for_text(text, ignore_case=ignore_case)] if text else []),
+        ]
+    except errors.FormatError as problem:
+        raise errors.USAGE.error(problem.what, why=problem.why) from problem
+
+
+def _objects(
+    objects: Objects, types: str, namespace: str | None, wanted: str, *, history: bool, show_secrets: bool
+) -> Iterator[KubernetesObject]:
+    """The objects to search, without those that obviously do not contain `wanted`."""
+    from backstay.kube.objects import Choice
+    from backstay.kube.search_prefilter import sieve_for
+
+    sieve = sieve_for(wanted, objects.release, shows_secrets=show_secrets)
+    chosen = [Choice(objects.find(type_name), namespace) for type_name in types.split(",") if type_name]
+    for choice in chosen or [Choice(None, namespace)]:
+        if history:
+            yield from (past.object for past in objects.past(choice) if past.object is not None)
+        else:
+            yield from objects.objects(choice, sieve=sieve)
+
+
+def _hits(
+    every: Iterator[KubernetesObject], searches: list[Search], *, show_secrets: bool, managed: bool
+) -> Iterator[Hit]:
+    from backstay.kube.printers.objects import without_managed_fields
+    from backstay.kube.redaction import redact
+
+    for obj in every:
+        given = obj if show_secrets else redact(obj)
+        if given.json is None:
+            continue
+        item = given.json if managed else without_managed_fields(given.json)
+        answers = [list(search(item)) for search in searches]
+        if all(answers):
+            # Show only the matches of the last search, because it is the most specific.
+            yield from (Hit(given, match) for match in answers[-1])
+
+
+def _table(hits: list[Hit], *, history: bool) -> str:
+    from backstay.cli.output.object_changes import value_text
+    from backstay.cli.output.tables import columns
+
+    header = ("OBJECT", *(("REVISION",) if history else ()), "PATH", "VALUE")
+    rows = [
+        (
+            str(hit.object.identity),
+            *((hit.object.mod_revision,) if history else ()),
+            hit.match.path,
+            value_text(hit.match.value),
+        )
+        for hit in hits
+    ]
+    return columns(header, rows) if rows else ""
+
+
+def _plain(hit: Hit) -> dict[str, Any]:
+    from backstay.sources import key_text
+
+    identity = hit.object.identity
+    return {
+        "key": key_text(hit.object.key),
+        "resource": identity.group_resource,
+        "namespace": identity.namespace,
+        "name": identity.name,
+        "revision": hit.object.mod_revision,
+        "path": hit.match.path,
+        "value": hit.match.value,
+    }

@@ -1,0 +1,79 @@
+"""The options of `kube get` that select objects by namespace, labels and fields, and the option --show-secrets.
+
+@choice_options                       -> choice: Choice
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from backstay import errors
+from backstay.cli.options.option_groups import CommandBody, Family, attach
+from backstay.runtime.quick_dataclass import dataclass
+
+if TYPE_CHECKING:
+    from backstay.kube.printers.field_selectors import FieldSelector
+    from backstay.kube.printers.label_selectors import LabelSelector
+    from backstay.kube.values import KubernetesObject
+
+
+@dataclass(frozen=True, slots=True)
+class Choice:
+    """The given options. `namespace` is None if the user gave no namespace."""
+
+    namespace: str | None
+    everywhere: bool
+    labels: LabelSelector
+    fields: FieldSelector
+    show_secrets: bool
+
+    @property
+    def has_selector(self) -> bool:
+        """Whether objects are chosen by a label or a field."""
+        return bool(self.labels.requirements or self.fields.terms)
+
+    def shown(self, obj: KubernetesObject) -> KubernetesObject | None:
+        """The object as it may be shown; None if the selectors leave it out."""
+        from backstay.kube.redaction import redact
+
+        # Remove the values of Secrets first. Otherwise, somebody could guess them with selectors.
+        shown = obj if self.show_secrets else redact(obj)
+        return shown if self._fits(shown) else None
+
+    def _fits(self, obj: KubernetesObject) -> bool:
+        if not self.has_selector:
+            return True
+        if obj.json is None:
+            return False
+        metadata = obj.json.get("metadata")
+        labels = metadata.get("labels") if isinstance(metadata, dict) else None
+        return self.labels.fits(labels) and self.fields.fits(obj.json)
+
+
+def choice_options(function: CommandBody) -> CommandBody:
+    """Add the options that choose objects; the function gets `choice`."""
+    import click
+
+    parameters = [
+        click.Option(["--namespace", "-n"], help="The namespace; `default` unless given."),
+        click.Option(["--all-namespaces", "-A", "everywhere"], is_flag=True, help="All namespaces."),
+        click.Option(["--selector", "-l"], default="", metavar="LABELS",
+                     help="Only objects with these labels: app=web,tier in (a,b),!old."),
+        click.Option(["--field-selector"], default="", metavar="FIELDS",
+                     help="Only objects with these fields: status.phase=Running."),
+        click.Option(["--show-secrets"], is_flag=True, help="Show the values of Secrets too."),
+    ]  # fmt: skip
+    return attach(function, parameters, Family("choice", _choice))
+
+
+def _choice(
+    *, namespace: str | None, everywhere: bool, selector: str, field_selector: str, show_secrets: bool
+) -> Choice:
+    from backstay.kube.printers.field_selectors import read_field_selector
+    from backstay.kube.printers.label_selectors import read_label_selector
+
+    try:
+        labels, fields = read_label_selector(selector), read_field_selector(field_selector)
+    except errors.FormatError as problem:
+        raise errors.USAGE.error(problem.what, why=problem.why) from problem
+    return Choice(namespace, everywhere, labels, fields, show_secrets)

@@ -1,0 +1,104 @@
+"""`backstay kube top`: what fills etcd, by kind, namespace and object."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from backstay.cli.commands.kube.options import KubeSettings, kube_options
+from backstay.cli.context import Call, own_command
+
+if TYPE_CHECKING:
+    from backstay.kube.objects.usage import Usage
+
+
+@own_command(
+    examples="""
+    backstay kube top backup.db
+    backstay kube top /var/lib/etcd --limit 20
+    backstay kube top live -o json
+    """
+)
+@kube_options
+@click.option("--limit", type=click.IntRange(min=1), default=10, show_default=True, help="Rows of each table.")
+@click.argument("source")
+def top(call: Call, *, source: str, limit: int, kube: KubeSettings) -> None:
+    """Show what fills SOURCE: kinds, namespaces, the largest objects, the most written ones, leases and events.
+
+    LIVE are existing objects. HISTORY are older revisions and deleted objects that compaction has not removed yet. The bytes are
+    those of keys and values; etcd's file is larger, because it also has free pages.
+    """
+    from backstay.kube.objects.usage import usage_of
+    from backstay.resolve.quota import quota_of
+
+    with kube.open(source, call.reporting) as objects, call.reporting.waiting("reading"):
+        usage, quota = usage_of(objects, limit), quota_of(objects, source, call.environment)
+        file_bytes = objects.source.file_size
+    plain = {**_top_plain(usage), "file_bytes": file_bytes, "quota_bytes": quota}
+    call.show(plain, lambda: f"{_top_text(usage)}\n{_file_text(file_bytes, quota)}")
+
+
+def _file_text(file_bytes: int, quota: int | None) -> str:
+    from backstay.text.values import size_text
+
+    limit = "" if quota is None else f"; its quota is {size_text(quota)}" if quota else "; it has no quota"
+    return f"database file: {size_text(file_bytes)}{limit}"
+
+
+def _top_text(usage: Usage) -> str:
+    from backstay.cli.output.tables import columns
+    from backstay.text.values import size_text
+
+    def shares(title: str, rows: Any) -> str:
+        header = (title, "LIVE", "BYTES", "HISTORY", "BYTES", "SHARE")
+        return columns(
+            header,
+            [
+                (
+                    name or "(none)",
+                    row.live,
+                    size_text(row.live_bytes),
+                    row.history,
+                    size_text(row.history_bytes),
+                    f"{(row.live_bytes + row.history_bytes) / max(1, usage.total_bytes):.1%}",
+                )
+                for name, row in rows
+            ],
+        )
+
+    total = usage.total
+    compacted = "never compacted" if usage.compact_revision is None else f"compacted at {usage.compact_revision}"
+    events = usage.events
+    parts = [
+        f"revision {usage.revision}, {compacted}: "
+        f"{total.live} keys of {size_text(total.live_bytes)}, "
+        f"and {total.history} superseded or deleted revisions of {size_text(total.history_bytes)}",
+        shares("KIND", usage.kinds),
+        shares("NAMESPACE", usage.namespaces),
+        columns(("LARGEST", "BYTES"), [(name, size_text(size)) for name, size in usage.largest]),
+        columns(("MOST WRITTEN", "TIMES", "STORED"), list(usage.most_written)),
+        f"leases: {usage.leases} with {usage.leased_keys} keys; "
+        f"events: {events.live} live, {events.history} superseded or expired, "
+        f"{(events.live + events.history) / max(1, total.live + total.history):.1%} of all writes that are stored",
+    ]
+    return "\n\n".join(parts)
+
+
+def _top_plain(usage: Usage) -> dict[str, Any]:
+    def shares(rows: Any) -> list[dict[str, Any]]:
+        return [{"name": name, **row._asdict()} for name, row in rows]
+
+    return {
+        "revision": usage.revision,
+        "compact_revision": usage.compact_revision,
+        "total": usage.total._asdict(),
+        "kinds": shares(usage.kinds),
+        "namespaces": shares(usage.namespaces),
+        "largest": [{"name": name, "bytes": size} for name, size in usage.largest],
+        "most_written": [
+            {"name": name, "times": times, "stored": stored} for name, times, stored in usage.most_written
+        ],
+        "leases": {"leases": usage.leases, "keys": usage.leased_keys},
+        "events": usage.events._asdict(),
+    }

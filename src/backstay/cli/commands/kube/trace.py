@@ -1,0 +1,128 @@
+"""`backstay kube trace`: the history of an object, and of the objects that it causes."""
+
+from __future__ import annotations
+
+from contextlib import closing
+from typing import TYPE_CHECKING
+
+import click
+
+from backstay.cli.commands.kube.options import KubeSettings, kube_options
+from backstay.cli.commands.kube.progress import awaited
+from backstay.cli.context import Call, own_command
+from backstay.cli.options.shared import Duration, Format
+from backstay.cli.output.terminal import wants_colours
+from backstay.errors import ExitStatus
+
+if TYPE_CHECKING:
+    from backstay.cli.output.json_yaml import Plain
+    from backstay.kube.history.trace import Step
+
+
+_TRACE_COLOURS = {"created": "green", "deleted": "red", "changed": "yellow", "found": "cyan"}
+
+
+@own_command(
+    examples="""
+    backstay kube trace live deployment web -n shop
+    backstay kube trace live pod web-5f7d -n shop --for 2m --until ready
+    backstay kube trace backup.db deployment web -n shop
+    backstay kube trace live job nightly --until ready -o json
+    """
+)
+@kube_options
+@click.option("--namespace", "-n", default="default", show_default=True, help="The namespace of the object.")
+@click.option(
+    "--for", "duration", type=Duration(), metavar="DURATION", help="How long to watch, if the source is `live`."
+)
+@click.option(
+    "--until",
+    type=click.Choice(["ready", "deleted"]),
+    help="With `live`: stop watching when the object is ready, or deleted; the exit status is 3 if that does not happen.",
+)
+@click.argument("source")
+@click.argument("kind", metavar="KIND")
+@click.argument("name", metavar="NAME")
+def trace(
+    call: Call,
+    *,
+    source: str,
+    kind: str,
+    name: str,
+    namespace: str,
+    duration: str | None,
+    until: str | None,
+    kube: KubeSettings,
+) -> int | None:
+    """Follow an object, what it owns, and the Events about them: every revision, who wrote it, and what changed.
+
+    With `live` it continues until --for, --until or Ctrl-C ends it, and the object need not exist yet. Other sources show all
+    stored revisions since the last compaction.
+    """
+    from backstay.kube.history.source import new_steps, stored_steps
+    from backstay.kube.history.trace import Story, is_ready
+    from backstay.kube.values import Identity
+    from backstay.resolve.connection_options import duration_seconds
+    from backstay.sources.live import LiveSource
+
+    plain: list[Plain] = []
+    is_reached = False
+    with kube.open(source, call.reporting) as objects:
+        resource = objects.find(kind)
+        scope = namespace if resource.namespaced else ""
+        wanted = Identity(resource.group, "", resource.resource, resource.kind, scope, name)
+        story = Story(wanted)
+        if isinstance(objects.source, LiveSource):
+            seconds = duration_seconds(duration) if duration else None
+            steps = new_steps(objects.source, objects, story, wanted, seconds=seconds)
+            call.reporting.note(f"watching {wanted} since revision {objects.revision}")
+        else:
+            steps = stored_steps(objects, story, wanted)
+        with closing(steps):
+            # Show no progress for a running etcd, because its next change may come much later.
+            told_now = steps if isinstance(objects.source, LiveSource) else awaited(steps, call.reporting, "reading")
+            for step in told_now:
+                if call.output is Format.TABLE:
+                    click.echo(_line(step), color=wants_colours())
+                elif call.output is Format.JSON:
+                    _print_json(step)
+                else:
+                    plain.append(_event_plain(step))
+                is_reached = (until == "ready" and is_ready(story.root)) or (until == "deleted" and story.was_deleted)
+                if is_reached:
+                    break
+    if call.output is Format.YAML:
+        call.show(plain, lambda: "")
+    return ExitStatus.WARNINGS if until and not is_reached else None
+
+
+def _line(step: Step) -> str:
+    from backstay.cli.output.object_changes import painted
+    from backstay.cli.output.tables import printable
+
+    name = f"{step.identity.kind or step.identity.resource} {step.identity.name}"
+    by = ", ".join(dict.fromkeys(str(author) for author in step.authors))
+    what = painted(step.event, _TRACE_COLOURS[step.event], wants_colours())
+    details = f": {printable('; '.join(step.details))}" if step.details else ""
+    return f"{step.revision:>8}  {printable(step.time or '-'):<20}  {printable(name)} {what}{details}" + (
+        f"  [{printable(by)}]" if by else ""
+    )
+
+
+def _print_json(step: Step) -> None:
+    from backstay.cli.output.json_yaml import json_text
+
+    click.echo(json_text(_event_plain(step), pretty=False))
+
+
+def _event_plain(step: Step) -> dict[str, Plain]:
+    return {
+        "revision": step.revision,
+        "time": step.time,
+        "kind": step.identity.kind,
+        "namespace": step.identity.namespace,
+        "name": step.identity.name,
+        "event": step.event,
+        "details": list(step.details),
+        "by": [author.manager for author in step.authors],
+    }

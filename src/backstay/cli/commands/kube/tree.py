@@ -1,0 +1,75 @@
+"""`backstay kube tree`: the hierarchy of keys, with counts and bytes."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from backstay.cli.commands.keys import say_no_keys
+from backstay.cli.commands.kube.options import KubeSettings, kube_options
+from backstay.cli.context import Call, own_command
+
+if TYPE_CHECKING:
+    from backstay.cli.output.tables import Twig
+    from backstay.kube.key_counts import Branch
+
+
+_ALL_LEVELS = 64
+
+
+@own_command(
+    examples="""
+    backstay kube tree backup.db
+    backstay kube tree backup.db /registry/pods/ --depth 3
+    backstay kube tree /var/lib/etcd --depth 1
+    backstay kube tree live -o json
+    """
+)
+@kube_options
+@click.option(
+    "--depth",
+    type=click.IntRange(0, _ALL_LEVELS),
+    default=2,
+    show_default=True,
+    help="Show this many levels of the key hierarchy.",
+)
+@click.option("--names", is_flag=True, help="Show all levels, down to the names of objects.")
+@click.argument("source")
+@click.argument("selection", required=False, default="", metavar="[PREFIX|GLOB]")
+def tree(call: Call, *, source: str, selection: str, depth: int, names: bool, kube: KubeSettings) -> None:
+    """Draw the hierarchy of the keys in SOURCE, with the number of keys and the bytes of their values at each node.
+
+    PREFIX selects keys like in `backstay keys`. With -o json, every node has a `path`, and its children in `below`.
+    """
+    from backstay.cli.output.tables import tree_text
+    from backstay.kube.key_counts import tree
+    from backstay.sources import Selection
+
+    with kube.open(source, call.reporting) as objects:
+        with call.reporting.waiting("counting"):
+            entries = objects.source.keys(Selection.parse(selection), objects.settings.at)
+            root = tree(entries, _ALL_LEVELS if names else depth)
+        if not root.keys:
+            say_no_keys(objects.source, selection, objects.settings.at, call.reporting)
+    branches = list(root.children.values())
+    call.show(
+        [_twig_plain(branch, "") for branch in branches],
+        lambda: tree_text(("KEY", "KEYS", "BYTES"), [_twig(branch) for branch in branches]),
+    )
+
+
+def _twig(branch: Branch) -> Twig:
+    from backstay.cli.output.tables import Twig
+    from backstay.text.values import size_text
+
+    cells = (branch.keys, size_text(branch.value_bytes))
+    return Twig(branch.name, cells, tuple(_twig(child) for child in branch.children.values()))
+
+
+def _twig_plain(branch: Branch, above: str) -> dict[str, Any]:
+    path = f"{above}/{branch.name}" if above else branch.name
+    facts: dict[str, Any] = {"path": path, "keys": branch.keys, "value_bytes": branch.value_bytes}
+    if branch.children:
+        facts["below"] = [_twig_plain(child, path) for child in branch.children.values()]
+    return facts

@@ -1,0 +1,166 @@
+"""Texts that several commands of the labs share: clocks, stories, judgements."""
+
+from __future__ import annotations
+
+import textwrap
+import time
+from collections.abc import Mapping
+from pathlib import Path
+
+from backstay.cli import invocation
+from backstay.cli.output.line_wrap import paragraph, width, wrapped
+from backstay.cli.output.reporter import Reporting
+from backstay.lab.current import Current
+from backstay.lab.definition import NAMES, Words
+from backstay.lab.isolation import process_marks
+from backstay.lab.judge import FactState, Judgement
+from backstay.lab.lifecycle import Practice
+from backstay.lab.state.attempt import Attempt, now
+from backstay.lab.state.directories import LabDirectory, labs_directory
+from backstay.lab.state.progress import Progress
+from backstay.telemetry import SilentProgress
+from backstay.text.plural import counted, plural
+
+WIDTH = 100
+_INDENT = "  "
+_SIGNS = {FactState.YES: "yes", FactState.NO: "NO"}
+
+
+class Steps(SilentProgress):
+    """Prints a line for each step.
+
+    A progress bar would need a thread, and a process with threads cannot enter a lab (`isolation/`).
+    """
+
+    def __init__(self, reporting: Reporting) -> None:
+        self._reporting = reporting
+
+    def begin(self, phase: str, total: int | None) -> None:
+        self._reporting.note(f"{phase[:1].upper()}{phase[1:]} ...")
+
+
+def practice() -> Practice:
+    """The labs of the current user."""
+    environment = invocation.current().environment
+    return Practice(labs_directory(environment), environment)
+
+
+def is_inside(lab_dir: LabDirectory) -> bool:
+    """Whether this process runs in the shell of the lab at `lab_dir`."""
+    return invocation.current().environment.get(process_marks.INSIDE) == str(lab_dir.behind)
+
+
+def typed(environment: Mapping[str, str]) -> str:
+    """The name of the command: `lab` in the shell of a lab, else `backstay lab`."""
+    return "lab" if process_marks.INSIDE in environment else "backstay lab"
+
+
+def command_name() -> str:
+    """The name of the command in the current shell."""
+    return typed(invocation.current().environment)
+
+
+def clock(seconds: float) -> str:
+    """Minutes and seconds, such as `6:10`."""
+    return f"{int(seconds) // 60}:{int(seconds) % 60:02}"
+
+
+def story(words: Words, *, is_blind: bool = False) -> str:
+    """The task. With `is_blind`, its title is left out."""
+    lines = words.story.strip().splitlines()
+    limit = width()
+    if limit is not None and any(len(line) + len(_INDENT) > limit for line in lines):
+        # Join the lines of each paragraph first. Otherwise, the end of each long line would get a line of its own.
+        blocks = (" ".join(part.split()) for part in words.story.strip().split("\n\n"))
+        lines = "\n\n".join("\n".join(wrapped(block, limit - len(_INDENT))) for block in blocks).splitlines()
+    told = [f"{_INDENT}{line}" if line else "" for line in lines]
+    return "\n".join(told if is_blind else [f"{words.name}: {words.title}", "", *told])
+
+
+def _room() -> int:
+    """The width of a line of text."""
+    return min(WIDTH, width() or WIDTH)
+
+
+def orientation(words: Words, attempt: Attempt) -> str:
+    """The lines below the story: where the files are, how to begin, and the other commands."""
+    others = "Others: lab check, hint, story, pause. Leave: exit"
+    lines = ["This directory is the host: /etc/kubernetes of a server is etc/kubernetes here."]
+    if not attempt.answered:
+        lines.append(f"To begin: {words.question[:1].lower()}{words.question[1:]}  {words.answer}")
+    return "\n".join(map(paragraph, [*lines, others]))
+
+
+def judgement_text(current: Current, judgement: Judgement, progress: Progress) -> str:
+    """The result of the judge."""
+    attempt, words = current.attempt, current.lab.words
+    if judgement.is_solved:
+        return solved_text(attempt, words, progress)
+    lines, waiting = [], 0
+    for row in judgement.rows:
+        if row.standing is FactState.WAITS:
+            waiting += 1
+            continue
+        lines.append(paragraph(f"{_SIGNS[row.standing]:<4} {row.text}", indent=" " * 5))
+        if row.why:
+            lines += textwrap.wrap(
+                row.why, _room(), initial_indent=" " * 5, subsequent_indent=" " * 5, break_on_hyphens=False
+            )
+    if waiting:
+        lines.append(f"...  {waiting} more {plural(waiting, 'waits', 'wait')} for this")
+    comfort = f" Nothing is lost: {judgement.still_safe}." if judgement.still_safe else ""
+    lines.append(paragraph(f"{judgement.held} of {len(judgement.rows)}.{comfort}"))
+    if judgement.unsolvable:
+        lines.append(
+            f"This cannot be solved from here: {judgement.unsolvable}. `{command_name()} reset` creates it again; your files in "
+            "notes/ stay."
+        )
+    return "\n".join(lines)
+
+
+def solved_text(attempt: Attempt, words: Words, progress: Progress) -> str:
+    """The text after a solved lab."""
+    spent = attempt.solved_after if attempt.solved_after is not None else attempt.seconds(now())
+    hints = f"with {counted(attempt.hints, 'hint')}" if attempt.hints else "without a hint"
+    seen = (
+        " (its solution was shown before, so it counts as seen until you solve it after a reset)"
+        if attempt.saw_solution
+        else ""
+    )
+    name = command_name()
+    return "\n".join(
+        [
+            f"Solved in {clock(spent)} {hints}{seen}. All facts hold.",
+            *textwrap.wrap(f"What to keep: {words.lesson}", _room(), break_on_hyphens=False),
+            f"Another way to do it: {name} solution",
+            f"{solved_count(progress)}   Next: {next_step(progress, name)}   Leave: exit",
+        ]
+    )
+
+
+def solved_count(progress: Progress) -> str:
+    """The number of solved labs, such as `Solved: 2 of 10.`"""
+    return f"Solved: {sum(progress.is_solved(name) for name in NAMES)} of {len(NAMES)}."
+
+
+def next_step(progress: Progress, name: str) -> str:
+    """The next command after this lab."""
+    following = next((lab_name for lab_name in NAMES if not progress.is_solved(lab_name)), "")
+    return f"{name} start {following}" if following else "backstay quiz"
+
+
+def moment(at: float) -> str:
+    """A time of day, with the date if it is not today."""
+    then, today = time.localtime(at), time.localtime(now())
+    is_today = (then.tm_year, then.tm_yday) == (today.tm_year, today.tm_yday)
+    return time.strftime("%H:%M" if is_today else "%Y-%m-%d %H:%M", then)
+
+
+def last_change(host: Path) -> str:
+    """A sentence about the file that was changed last, to remind the learner after a pause; empty if there is no file."""
+    newest, found = 0.0, ""
+    for part in ("etc", "opt", "notes", "backup", "cronjob"):
+        for path in (host / part).rglob("*"):
+            if path.is_file() and not path.is_symlink() and path.stat().st_mtime > newest:
+                newest, found = path.stat().st_mtime, str(path.relative_to(host))
+    return f"{found} was last changed at {moment(newest)}." if found else ""

@@ -1,0 +1,216 @@
+"""`backstay lab start`, `resume` and `reset`: create the broken state of a lab, and open a shell in it."""
+
+from __future__ import annotations
+
+import random
+import signal
+import subprocess
+import time
+from pathlib import Path
+
+import click
+
+from backstay import errors
+from backstay.cli import invocation
+from backstay.cli.commands.lab import output
+from backstay.cli.context import Call, own_command
+from backstay.cli.options.shared import Format
+from backstay.cluster.etcd_binary import EtcdProgram
+from backstay.formats.durations import read_length
+from backstay.lab.cluster.launcher import Supervisor, find_supervisor
+from backstay.lab.cluster.settings import BACKSTAY
+from backstay.lab.current import Current
+from backstay.lab.definition import NAMES, Lab, load
+from backstay.lab.lifecycle import Practice, Start
+from backstay.lab.shell import real_etcd, shell_command, shell_environment
+from backstay.lab.state.attempt import now
+from backstay.text.plural import counted
+
+USUAL = "90m"
+_ETCD = click.option(
+    "--etcd",
+    type=click.Path(path_type=Path),
+    metavar="FILE",
+    help="The etcd program for the lab; the one in PATH unless given.",
+)
+_FOR = click.option(
+    "--for",
+    "length",
+    default=USUAL,
+    metavar="DURATION",
+    help="The time after which the lab pauses by itself; 90m unless given.",
+)
+_NO_SHELL = click.option(
+    "--no-shell", is_flag=True, help="Do not open a shell in the lab; `backstay lab resume` opens one later."
+)
+
+
+@own_command(
+    examples="""
+    backstay lab start
+    backstay lab start exam
+    # for a GameDay: somebody else repairs it, and does not know what it is
+    backstay lab start --blind
+    backstay lab start quota --etcd /opt/etcd-3.6/etcd --for 2h
+    """,
+    asks=True,
+)
+@_ETCD
+@_FOR
+@_NO_SHELL
+@click.option("--blind", is_flag=True, help="Start a random lab, and do not show its title.")
+@click.argument("name", required=False)
+def start(call: Call, *, name: str | None, etcd: Path | None, length: str, no_shell: bool, blind: bool) -> None:
+    """Create the broken state of NAME, start the clock, and open a shell in it.
+
+    Without a name, it starts the next unsolved lab. Everything runs in one directory and on loopback, and stops by itself. The
+    shell has no access to your own clusters. Without a real etcd, the lab uses backstay's own store.
+    """
+    practice = output.practice()
+    lab = load(name or _chosen(practice, blind))
+    running = practice.current()
+    if running is not None and running.attempt.is_running:
+        what = "Start it again" if running.lab.name == lab.name else f"Pause it and start {lab.name}"
+        call.confirm(f"{running.lab.name} is running. {what}?")
+    elif (before := practice.left().get(lab.name)) is not None and before.held:
+        at = f"paused at {output.clock(before.spent)}, with {counted(before.held, 'fact')}"
+        call.confirm(f"{lab.name} is {at}; `backstay lab resume` continues it. Start it again?")
+    options = _start_options(etcd, length, is_owned=not no_shell, is_blind=blind)
+    _begin(practice, lab, options, call)
+
+
+@own_command(examples="backstay lab resume\nbackstay lab resume exam --for 2h")
+@_FOR
+@_NO_SHELL
+@click.argument("name", required=False)
+def resume(call: Call, *, name: str | None, length: str, no_shell: bool) -> None:
+    """Continue the last lab, or NAME, with the same files, hints and clock, also a day later."""
+    practice = output.practice()
+    before = practice.current()
+    if name and before is not None and before.lab.name != name:
+        before = None
+    is_inside = before is not None and output.is_inside(before.place)
+    options = _start_options(None, length, is_owned=not (no_shell or is_inside))
+    is_there = before is not None and find_supervisor(before.place) is not None
+    current, supervisor = practice.resume(options, name or "")
+    change = output.last_change(current.place.host)
+    told = f"Your clock is at {output.clock(current.attempt.seconds(now()))}. {change}".rstrip()
+
+    def text() -> str:
+        """The story and the clock. Called when the text is printed, because the width of the terminal is known only then."""
+        story = output.story(current.lab.words, is_blind=current.attempt.is_blind)
+        return "\n".join([story, "", told, output.orientation(current.lab.words, current.attempt)])
+
+    call.show(_data(current), text)
+    if not (no_shell or is_inside or call.output is not Format.TABLE):
+        _shell(practice, current, supervisor, is_owner=not is_there)
+
+
+@own_command(examples="backstay lab reset\nbackstay lab reset exam --yes", asks=True)
+@_ETCD
+@_FOR
+@click.argument("name", required=False)
+def reset(call: Call, *, name: str | None, etcd: Path | None, length: str) -> None:
+    """Create the broken state again, with the clock at 0:00. Your files in notes/ stay."""
+    practice = output.practice()
+    current = practice.current()
+    chosen = name or (current.lab.name if current is not None else "")
+    if not chosen:
+        raise errors.LAB_ABSENT.error("you have no lab to reset")
+    call.confirm("The broken state comes back and the clock starts at 0:00. Sure?")
+    if current is not None and find_supervisor(current.place) is not None:
+        current = practice.inside()  # the new lab uses the same isolation as the shell
+    before = current.settings if current is not None and current.lab.name == chosen else None
+    engine = _engine(etcd)
+    if before is not None and etcd is None and before.engine != BACKSTAY:
+        engine = _engine(Path(before.programs["etcd"][0]))
+    options = Start(engine, _until(length))
+    _begin(practice, load(chosen), options, call)
+
+
+def _chosen(practice: Practice, is_blind: bool) -> str:
+    """The name of the next unsolved lab. With `is_blind`, the name of a random lab."""
+    if is_blind:
+        return random.choice(NAMES)
+    progress = practice.progress
+    return next((name for name in NAMES if not progress.is_solved(name)), NAMES[0])
+
+
+def _start_options(etcd: Path | None, length: str, *, is_owned: bool, is_blind: bool = False) -> Start:
+    return Start(_engine(etcd), _until(length), is_blind=is_blind, is_owned=is_owned)
+
+
+def _engine(etcd: Path | None) -> EtcdProgram | None:
+    return real_etcd(etcd, invocation.current().environment)
+
+
+def _until(length: str) -> float:
+    try:
+        seconds = read_length(length).seconds or 0
+    except ValueError as problem:
+        raise errors.USAGE.error(
+            str(problem), where="--for", next_step="write a duration, such as 90m or 2h"
+        ) from problem
+    if seconds < 60:
+        raise errors.USAGE.error(
+            "a lab must last at least a minute", where="--for", next_step="write a duration, such as 90m or 2h"
+        )
+    return now() + seconds
+
+
+def _begin(practice: Practice, lab: Lab, options: Start, call: Call) -> None:
+    begun = time.monotonic()
+    current, supervisor = practice.begin(lab, options, output.Steps(call.reporting))
+    took = time.monotonic() - begun
+    call.show(_data(current), lambda: _opening(current, supervisor, took))
+    if options.is_owned and call.output is Format.TABLE:
+        _shell(practice, current, supervisor, is_owner=True)
+
+
+def _opening(current: Current, supervisor: Supervisor, took: float) -> str:
+    """The first screen of a lab."""
+    settings, attempt = current.settings, current.attempt
+    who = "backstay's own store instead of etcd" if settings.engine == BACKSTAY else f"etcd {settings.version}"
+    lines = [f"The cluster is up ({took:.0f} s, {who}). Nothing of this machine is touched."]
+    if supervisor.refused:
+        lines.append("The tools of this lab refuse other addresses, but this kernel cannot stop other programs.")
+    if current.lab.disk_mebibytes and not supervisor.has_disk:
+        lines.append("This kernel does not allow a small test disk, so a quota of etcd replaces it.")
+    lines += ["", output.story(current.lab.words, is_blind=attempt.is_blind), ""]
+    lines.append(output.orientation(current.lab.words, attempt))
+    return "\n".join(lines)
+
+
+def _shell(practice: Practice, current: Current, supervisor: Supervisor, *, is_owner: bool) -> None:
+    """Open a shell in the lab. If `is_owner` is true, the lab is paused when the user leaves this shell."""
+    environment = shell_environment(current.lab, current.place, current.settings, invocation.current().environment)
+    if current.attempt.is_blind:
+        environment["LAB_NAME"] = "lab"
+    before = signal.signal(signal.SIGINT, signal.SIG_IGN)  # Ctrl-C is for the programs in the shell
+    try:
+        subprocess.run(shell_command(current.place), cwd=current.place.host, env=environment, check=False)
+    finally:
+        signal.signal(signal.SIGINT, before)
+        latest = practice.current() if is_owner else None
+        if latest is not None and latest.lab.name == current.lab.name and practice.pause() is not None:
+            at = output.clock(latest.attempt.seconds(now()))
+            is_solved = latest.attempt.solved_after is not None
+            step = "backstay lab" if is_solved else "backstay lab resume"
+            click.echo(
+                f"{latest.lab.name} is {'over' if is_solved else f'paused at {at}'}, and its processes are stopped. Next: {step}"
+            )
+
+
+def _data(current: Current) -> dict[str, object]:
+    """The data that a program needs to use the lab."""
+    settings = current.settings
+    environment = shell_environment(current.lab, current.place, settings, {})
+    return {
+        "lab": current.lab.name,
+        "directory": str(current.place.host),
+        "engine": settings.engine,
+        "version": settings.version,
+        "endpoint": settings.endpoint,
+        "environment": environment,
+        "question": current.lab.words.question,
+    }

@@ -1,0 +1,166 @@
+"""`backstay list`: the backups of a repository, and the times that its archive covers."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from backstay.cli.options.repository import RepositoryCall, cluster_option, repository_command
+from backstay.cli.options.shared import Format, switch_option
+from backstay.cli.output.backups import (
+    SEALED,
+    Verified,
+    all_tags,
+    point_plain,
+    say_other_clusters,
+    say_shared_names,
+    time_plain,
+    verified_text,
+)
+from backstay.cli.output.json_yaml import Plain
+from backstay.cli.output.reporter import Reporting
+from backstay.cli.output.tables import columns
+from backstay.errors import ExitStatus
+from backstay.repository.archive.spans import ArchivedSpan, archived_spans, gap_ends
+from backstay.repository.archive.timeline import Timeline
+from backstay.repository.lineage.catalogue import read_catalogue, readable_facts
+from backstay.repository.lineage.manifest import Manifest, PointFacts
+from backstay.repository.notes.tags import read_tags, tags_by_point
+from backstay.repository.notes.verification_results import newest_by_point, read_facts
+from backstay.repository.repository import Repository
+from backstay.restore.verify_archive import ARCHIVE_DAMAGED
+from backstay.retention.policy_check import leaving_points, notice
+from backstay.text.values import size_text
+
+
+@repository_command(
+    examples="""
+    backstay list /mnt/backups
+    backstay list s3://bucket/etcd --identity operator.key --cluster prod-1
+    backstay list /mnt/backups -o json | jq '.[-1].id'
+    """
+)
+@cluster_option
+@switch_option(
+    "--expired", help="List the backups that are marked for deletion; `retention undelete` can still keep them."
+)
+@switch_option("--archive", help="List the periods in which any second can be restored, and the gaps between them.")
+def list_backups(call: RepositoryCall, *, cluster: str, expired: bool, archive: bool) -> int:
+    """List the backups in REPO, oldest first. Other commands take an id from this list as POINT.
+
+    Without an identity you see times and sizes, but no revisions and no number of keys. The exit status is 6 when the
+    signed list of backups is broken; the backups that can be trusted are listed first.
+    """
+    with call.opened() as opened:
+        catalogue = read_catalogue(opened)
+        chosen = leaving_points(opened, catalogue) if expired else catalogue.points
+        points = [manifest for manifest in chosen if cluster in ("", manifest.cluster)]
+        if archive:
+            found = spans_of(opened, points, call.reporting, needs_key=True)
+            call.show(spans_plain(found), lambda: spans_table(found))
+            return ExitStatus.OK
+        spans = spans_of(opened, points, call.reporting) if call.output is Format.TABLE else None
+        verified = newest_by_point(read_facts(opened))
+        tags = tags_by_point(read_tags(opened))
+        told = notice(opened, catalogue)
+        say_shared_names(opened, points, call.reporting)
+        known = [
+            (point, readable_facts(opened, point), verified.get(point.id), tags.get(point.id, ())) for point in points
+        ]
+    call.show(
+        []
+        if call.output is Format.TABLE
+        else [point_plain(*backup) for backup in known],  # slow for thousands of backups, and a table does not need it
+        lambda: (
+            _backups_table(known, "Nothing is marked." if expired else "No backups yet.")
+            + (f"\n\n{spans_table(spans)}" if spans else "")
+        ),
+    )
+    say_other_clusters(catalogue, cluster, call.reporting)
+    if known and call.access.is_given and all(facts is None for _, facts, _, _ in known):
+        call.reporting.warn("none of the given keys can decrypt these backups: check the passphrase or the identity")
+    if told:
+        call.reporting.warn(
+            f"{told}; to see these backups, run `backstay list REPO --expired`; to keep them, run `backstay retention "
+            "undelete REPO --all --reason TEXT`"
+        )
+    for problem in catalogue.damage:
+        raise problem
+    return ExitStatus.OK
+
+
+def _backups_table(known: list[tuple[Manifest, PointFacts | None, Verified, tuple[str, ...]]], nothing: str) -> str:
+    if not known:
+        return nothing
+    return columns(
+        ("ID", "TIME", "CLUSTER", "REVISION", "KEYS", "NEEDS", "VERIFIED", "TAGS"),
+        [
+            (
+                manifest.id,
+                time_plain(manifest.time),
+                manifest.cluster,
+                facts.revision if facts is not None else SEALED,
+                facts.keys if facts is not None else SEALED,
+                size_text(manifest.stored_bytes),
+                verified_text(verified),
+                ",".join(all_tags(facts, tags)),
+            )
+            for manifest, facts, verified, tags in known
+        ],
+    )
+
+
+# --- the archive ---
+#
+# Shows the times that the archive covers, and the gaps between them, for `backstay list`.
+
+
+def spans_of(
+    repository: Repository, points: Sequence[Manifest], reporting: Reporting, *, needs_key: bool = False
+) -> Sequence[ArchivedSpan]:
+    """The times that the archive covers. Warns of damage. With `needs_key`, raises `KEY_UNAVAILABLE` if nothing is readable."""
+    timeline = Timeline(repository, points)
+    found = archived_spans(timeline)
+    for problem in timeline.problems:
+        reporting.warn(f"{problem}, so later changes cannot be restored; {ARCHIVE_DAMAGED.remedy}")
+    if timeline.missing_key is not None and found:
+        reporting.warn(f"a part of the archive is not listed: {timeline.missing_key}")
+    elif timeline.missing_key is not None and needs_key:
+        raise timeline.missing_key
+    return found
+
+
+def spans_plain(spans: Sequence[ArchivedSpan]) -> list[dict[str, Plain]]:
+    """The covered times for JSON and YAML; keys are stable. `hole_until` is the end of the gap after a span, or null."""
+    return [
+        {
+            "cluster": span.cluster,
+            "lineage": span.lineage,
+            "from": time_plain(span.begin),
+            "to": time_plain(span.end),
+            "first_revision": span.start,
+            "last_revision": span.last,
+            "hole_until": None if until is None else time_plain(until),
+        }
+        for span, until in zip(spans, gap_ends(spans), strict=True)
+    ]
+
+
+def spans_table(spans: Sequence[ArchivedSpan]) -> str:
+    """The covered times as a table for people."""
+    if not spans:
+        return "There is no archive."
+    rows = spans_plain(spans)
+    headings = ("ANY SECOND FROM", "TO", "CLUSTER", "REVISIONS", "THEN A GAP UNTIL")
+    return columns(
+        headings,
+        [
+            (
+                row["from"],
+                row["to"],
+                row["cluster"],
+                f"{row['first_revision']}-{row['last_revision']}",
+                row["hole_until"] or "-",
+            )
+            for row in rows
+        ],
+    )

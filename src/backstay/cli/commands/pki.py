@@ -1,0 +1,159 @@
+"""`backstay pki init` creates the certificates of an etcd in kubeadm's layout; `backstay pki show` lists and checks them."""
+
+from __future__ import annotations
+
+import os
+from dataclasses import dataclass
+from pathlib import Path
+
+import click
+
+from backstay.cli.context import Call, own_command
+from backstay.cli.output.findings import exit_status, findings_plain, findings_table
+from backstay.cli.output.json_yaml import Plain, plain
+from backstay.cli.output.tables import columns, printable
+from backstay.cluster.certificates import Action, Algorithm, PkiOptions, PkiPlan, TlsFiles, files_for, make_plan
+from backstay.cluster.certificates import write_certificates as write
+from backstay.doctor.pki import ShownCertificate, check_directory
+from backstay.durable import LocalDisk
+from backstay.errors import ExitStatus
+from backstay.errors.findings import Finding
+
+
+@dataclass(frozen=True, slots=True)
+class PkiReport:
+    """The result for JSON and YAML: the plan, whether it was carried out, and the flags with which programs use the files."""
+
+    written: bool
+    plan: PkiPlan
+    flags: TlsFiles
+
+
+@own_command(
+    examples="""
+    backstay pki init pki --hosts etcd.example.com,10.0.0.5
+    backstay pki init pki --hosts 10.0.0.5 --dry-run -o json
+    # certificates have expired: etcd reads the new ones at its next handshake
+    sudo backstay pki init /etc/kubernetes/pki --renew
+    # as kubeadm makes them
+    backstay pki init /etc/kubernetes/pki --hosts control-plane-1,10.0.0.5 --key-algorithm rsa-2048
+    """,
+    changes=True,
+)
+@click.option(
+    "--hosts",
+    default="",
+    metavar="LIST",
+    help="Names and addresses of the servers, comma-separated; localhost is always included.",
+)
+@click.option(
+    "--days", type=int, default=365, show_default=True, metavar="N", help="How long the certificates are valid."
+)
+@click.option("--ca-days", type=int, default=3650, show_default=True, metavar="N", help="How long a new CA is valid.")
+@click.option(
+    "--key-algorithm",
+    type=click.Choice([algorithm.value for algorithm in Algorithm]),
+    default=Algorithm.ECDSA_P256.value,
+    show_default=True,
+    help="The algorithm of new keys.",
+)
+@click.option(
+    "--renew",
+    is_flag=True,
+    help="Renew certificates that have expired, or will expire within 30 days. Their keys do not change.",
+)
+@click.argument("directory", type=click.Path(path_type=Path, file_okay=False), metavar="[DIR]", default=Path("pki"))
+def init(call: Call, *, directory: Path, hosts: str, days: int, ca_days: int, key_algorithm: str, renew: bool) -> int:
+    """Create what is missing in DIR (pki unless given): a CA, and certificates for servers, peers and clients.
+
+    An existing CA signs the missing certificates, and existing pairs stay. Only --renew replaces certificates that have expired or
+    will soon. Only the owner can read the keys.
+    """
+    named = tuple(part for part in hosts.split(",") if part.strip())
+    options = PkiOptions(directory.absolute(), named, days, ca_days, Algorithm(key_algorithm), renew)
+    plan = make_plan(options, call.now())
+    if not call.dry_run:
+        write(plan, LocalDisk(), os.urandom)
+    for notice in plan.notices:
+        call.reporting.warn(notice)
+    report = PkiReport(not call.dry_run, plan, files_for(plan.directory))
+    call.show(report, lambda: _written_text(report))
+    return ExitStatus.WARNINGS if plan.notices else ExitStatus.OK
+
+
+def _written_text(report: PkiReport) -> str:
+    """The plan or the result, and the flags to paste."""
+    plan = report.plan
+    made = "created" if report.written else "would create"
+    renewed = "renewed" if report.written else "would renew"
+    words = {Action.CREATE: made, Action.KEEP: "kept", Action.RENEW: renewed}
+    table = columns(
+        ("CERTIFICATE", "", "SUBJECT", "USAGES", "EXPIRES", "HOSTS"),
+        [
+            (
+                certificate.certificate.relative_to(plan.directory),
+                words[certificate.action],
+                certificate.subject,
+                ",".join(certificate.usages),
+                f"{certificate.not_after:%Y-%m-%d}",
+                ",".join(certificate.hosts),
+            )
+            for certificate in plan.certificates
+        ],
+    )
+    head = f"{plan.directory}" if report.written else f"Plan (nothing was changed) for {plan.directory}"
+    flags = report.flags
+    uses = (
+        ("etcd", flags.etcd),
+        ("backstay serve", flags.serve),
+        ("etcdctl, backstay", flags.client),
+        ("kube-apiserver", flags.api_server),
+    )
+    return "\n\n".join([printable(head), table, *(_flags(who, paths) for who, paths in uses)])
+
+
+def _flags(who: str, flags: tuple[str, ...]) -> str:
+    lines = " \\\n".join(f"    {printable(flag)}" for flag in flags)
+    return f"{who}:\n{lines}"
+
+
+@own_command(
+    examples="""
+    backstay pki show /etc/kubernetes/pki
+    backstay pki show pki -o json | jq '.certificates[].days_left'
+    """
+)
+@click.argument("directory", type=click.Path(path_type=Path), metavar="[DIR]", default=Path("pki"))
+def show(call: Call, *, directory: Path) -> int:
+    """Show the certificates of etcd in DIR (pki unless given), in the layout of kubeadm and `backstay pki init`.
+
+    The exit status is 0 when all are valid, 3 with warnings, and 4 when a certificate does not work.
+    """
+    shown, found = check_directory(directory, call.now())
+    data: dict[str, Plain] = {
+        "directory": str(directory),
+        "certificates": [plain(certificate) for certificate in shown],
+        "findings": findings_plain(found),
+    }
+    call.show(data, lambda: _shown_text(shown, found))
+    return exit_status(found)
+
+
+def _shown_text(shown: list[ShownCertificate], found: list[Finding]) -> str:
+    """The table, and the findings below it."""
+    table = columns(
+        ("CERTIFICATE", "SUBJECT", "USAGES", "EXPIRES", "DAYS", "KEY", "HOSTS"),
+        [
+            (
+                certificate.name,
+                certificate.subject,
+                ",".join(certificate.usages),
+                f"{certificate.not_after:%Y-%m-%d}" if certificate.not_after is not None else "unreadable",
+                "" if certificate.days_left is None else certificate.days_left,
+                "yes" if certificate.has_key else "no",
+                ",".join(certificate.hosts),
+            )
+            for certificate in shown
+        ],
+    )
+    return "\n\n".join(part for part in (table, findings_table(found)) if part)

@@ -1,0 +1,141 @@
+"""The dialogue of `backstay recover`: the plan, the question, and the report."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import click
+
+from backstay.cli.commands.recover import reports as texts
+from backstay.cli.context import Call
+from backstay.cli.output.result import show_text
+from backstay.host import LocalHost
+from backstay.recover import (
+    JoinOptions,
+    JoinReport,
+    LeaveReport,
+    RecoverOptions,
+    Recovery,
+    RollbackReport,
+    StandByReport,
+    gather_facts,
+    gather_host,
+    gather_join,
+    leave,
+    look_again,
+    make_plan,
+    plan_join,
+    plan_leave,
+    plan_stand_by,
+    refuse_healthy_member,
+    refuse_unasked,
+    wants_name,
+)  # fmt: skip
+from backstay.recover.standby import later_than, refuse_unknown_founder
+from backstay.recover.votes import NO_ANSWERS, Answers
+from backstay.telemetry import Progress
+
+
+@dataclass(frozen=True, slots=True)
+class Conversation:
+    """Shows the plan, asks the user, carries out the plan, and shows the report, for each kind of recovery."""
+
+    call: Call
+    recovery: Recovery
+    host: LocalHost
+    progress: Progress
+    cluster_name: str
+
+    def found(self, options: RecoverOptions) -> None:
+        """Start a new cluster on this host from a backup."""
+        # The time is taken first, so that any later recovery makes this plan invalid.
+        began = later_than(options.seen, self.recovery.moment())
+        with self.recovery.planning():
+            facts = gather_facts(options, self.host, self.call.clock, self.progress, self.recovery.stopped())
+            plan = make_plan(facts, options, began, self.host.root)
+        if self._planned(plan, lambda: texts.plan_text(plan)):
+            typed = self._typed_name(facts.cluster_name, is_wanted=wants_name(facts))
+            refuse_unasked(facts, typed, options.gone)
+            if not self.call.yes:
+                self.call.confirm("Do this now?")
+                refuse_unasked(look_again(facts, self.call.clock), typed, options.gone)
+            self.tell(self.recovery.begin(plan, facts.source))
+
+    def join(self, options: JoinOptions) -> None:
+        """Join a running cluster."""
+        began = self.recovery.moment()
+        with self.recovery.planning():
+            facts = gather_join(options, self.host, self.call.clock, self.progress, self.recovery.stopped())
+            plan = plan_join(facts, began, self.host.root)
+        if self._planned(plan, lambda: texts.join_plan_text(plan)):
+            refuse_healthy_member(facts, self._typed_name(facts.cluster_name, is_wanted=bool(facts.why_healthy)))
+            self.call.confirm("Do this now?")
+            self.tell(self.recovery.join(plan))
+
+    def stand_by(
+        self, data_dir: Path | None, leaving: str = "", founder: str = "", answers: Answers = NO_ANSWERS
+    ) -> None:
+        """Stop the control plane of this host, which then waits until `founder` has recovered the cluster.
+
+        `leaving` is a member to remove from the cluster first. If this member is on another host, nothing is stopped on this host.
+        """
+        began = later_than(answers.seen, self.recovery.moment())
+        facts = gather_host(data_dir, self.host, self.call.clock, self.recovery.stopped(), shall_start=False)
+        leave_plan = plan_leave(facts, leaving, self.call.clock) if leaving else None
+        if leave_plan is not None and not leave_plan.is_here:
+            if self._planned(leave_plan, lambda: texts.leave_plan_text(leave_plan)):
+                self.call.confirm("Do this now?")
+                self.tell(leave(leave_plan, facts.etcd.credentials, self.call.clock))
+            return
+        if founder:
+            refuse_unknown_founder(founder, facts)
+            self.recovery.refuse_founding()
+        bound = self.recovery.voter(facts.cluster_name).founder
+        plan = plan_stand_by(
+            facts, began, self.host.root, self.recovery.aside(), leave_plan, self.recovery.recovered(), founder or bound,
+            is_founding=self.recovery.is_founding(),
+        )  # fmt: skip
+        if self._planned(plan, lambda: texts.stand_by_plan_text(plan)):
+            self.call.confirm("Do this now?")
+            self.tell(self.recovery.stand_by(plan, answers))
+
+    def tell(self, report: Any) -> None:
+        """Show the report."""
+        self.progress.finish()
+        self.call.show(report, lambda: _text_of(report))
+
+    def _planned(self, plan: Any, text: Callable[[], str]) -> bool:
+        """Show the plan. Returns whether to carry it out."""
+        self.progress.finish()
+        if self.call.dry_run:
+            self.call.show(plan, lambda: f"Plan (nothing was changed)\n\n{text()}")
+        elif not self.call.yes or not self.call.reporting.quiet:
+            show_text(lambda: f"Plan\n\n{text()}\n", err=True)
+        return not self.call.dry_run
+
+    def _typed_name(self, name: str, *, is_wanted: bool) -> str:
+        """The name of the cluster from the options, or typed by the user."""
+        if self.cluster_name or not is_wanted or not sys.stdin.isatty():
+            return self.cluster_name
+        typed: str = click.prompt(
+            f"This replaces data of a running cluster. To confirm, type the name of the cluster ({name})",
+            default="",
+            err=True,
+        )
+        return typed
+
+
+def _text_of(report: Any) -> str:
+    if isinstance(report, RollbackReport):
+        return texts.rollback_text(report)
+    if isinstance(report, JoinReport):
+        return texts.join_text(report)
+    if isinstance(report, LeaveReport):
+        return texts.leave_text(report)
+    if isinstance(report, StandByReport):
+        return texts.stand_by_text(report)
+    return texts.report_text(report)

@@ -1,0 +1,182 @@
+"""The plans and reports of `backstay recover` for people."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from backstay.cli.output.tables import bullets, columns, pairs, printable
+from backstay.errors.suggest import options
+from backstay.recover import (
+    JoinPlan,
+    JoinReport,
+    LeavePlan,
+    LeaveReport,
+    Loss,
+    PlannedStep,
+    RecoverPlan,
+    RecoverReport,
+    RollbackReport,
+    StandByPlan,
+    StandByReport,
+)
+from backstay.recover.first_member import VALID_SECONDS
+
+_RESOURCES_SHOWN = 12
+
+
+def plan_text(plan: RecoverPlan) -> str:
+    """The plan for a person."""
+    head = pairs(
+        [
+            ("Cluster", f"{plan.cluster_name} at {plan.client_url}"),
+            ("Snapshot", plan.snapshot),
+            ("Revision", f"{plan.revision_before}, raised to {plan.revision_after}"),
+            ("Data", f"{plan.data_directory}, owner {plan.owner.uid}:{plan.owner.gid}, mode {plan.owner.mode:04o}"),
+            ("Old data", f"kept as {', '.join(str(exchange.kept) for exchange in plan.exchanges)}"),
+            ("Seconds", f"about {plan.seconds:.0f}"),
+        ]
+    )
+    parts = [head, _steps(plan.steps), "Changed in the data:\n" + bullets(plan.changes)]
+    if plan.notices:
+        parts.append("Note:\n" + bullets(plan.notices))
+    return "\n\n".join(parts)
+
+
+def join_plan_text(plan: JoinPlan) -> str:
+    """The plan of a join for a person."""
+    rows: list[tuple[str, object]] = [
+        ("Joins", f"{plan.url} (cluster {plan.cluster})"),
+        ("As", f"{plan.cluster_name} at {', '.join(plan.peer_urls)}"),
+    ]
+    if plan.replaced:
+        rows.append(("In place of", f"{plan.replaced_name} (member {plan.replaced})"))
+    rows += [
+        ("Old data", f"kept as {', '.join(str(exchange.kept) for exchange in plan.exchanges)}"),
+        ("Seconds", f"about {plan.seconds:.0f}"),
+    ]
+    parts = [pairs(rows), _steps(plan.steps)]
+    if plan.notices:
+        parts.append("Note:\n" + bullets(plan.notices))
+    return "\n\n".join(parts)
+
+
+def leave_plan_text(plan: LeavePlan) -> str:
+    """The plan to remove a member, for people."""
+    head = pairs([("Leaves", f"{plan.name} (member {plan.member})"), ("Remain", ", ".join(plan.remaining))])
+    return f"{head}\n\nNote:\n{bullets(plan.notices)}"
+
+
+def leave_text(report: LeaveReport) -> str:
+    """The report of a removed member, for people."""
+    return pairs([("Left", f"{report.name} (member {report.member})"), ("Remain", ", ".join(report.remaining))])
+
+
+def stand_by_plan_text(plan: StandByPlan) -> str:
+    """The plan of `recover --stand-by` for people."""
+    return f"{_steps(plan.steps)}\n\nNote:\n{bullets(plan.notices)}"
+
+
+def report_text(report: RecoverReport) -> str:
+    """The report for people. The next step comes last."""
+    who = "a real etcd" if report.proven_by.startswith("etcd") or not report.proven_by else report.proven_by
+    proof = f"{who} in quarantine" if report.proof == "quarantine" else "offline only"
+    head = pairs(
+        [
+            ("Recovered", f"{report.cluster_name} from {report.snapshot}"),
+            ("Ready after", f"{report.seconds_to_ready:.1f} s"),
+            ("Revision", f"{report.revision_before} before, {report.revision_after} now"),
+            ("Keys", report.keys),
+            ("Proven by", proof),
+            ("Journal", report.journal),
+        ]
+    )
+    spent = columns(("STEP", "SECONDS"), [(name, f"{seconds:.1f}") for name, seconds in report.seconds.items()])
+    shown = list(report.resources.items())[:_RESOURCES_SHOWN]
+    parts = [head, spent]
+    if shown:
+        parts.append(columns(("RESOURCE", "KEYS"), shown))
+    parts.append(loss_text(report.loss))
+    if report.notes:
+        parts.append("\n".join(f"Note: {printable(note)}" for note in report.notes))
+    parts.append("Now:\n" + bullets(report.reminders))
+    if report.next_hosts:
+        parts.append(_next(report.next_hosts, report.next_command))
+    return "\n\n".join(parts)
+
+
+def join_text(report: JoinReport) -> str:
+    """The report of a join for a person; the command for the next host comes last."""
+    same = "not compared, because etcd requires a user"
+    if report.hash is not None:
+        same = f"{report.hash} at revision {report.revision}, the same on {len(report.members)} members"
+    rows: list[tuple[str, object]] = [
+        ("Joined", f"{report.joined}, through {report.url}"),
+        ("Voter after", f"{report.seconds_to_voter:.1f} s"),
+        ("Ready after", f"{report.seconds_to_ready:.1f} s"),
+        ("HashKV", same),
+    ]
+    if report.kept:
+        rows.append(("Old data", ", ".join(report.kept)))
+    rows.append(("Journal", report.journal))
+    members = columns(
+        ("MEMBER", "ROLE", "ID", "ENDPOINT"),
+        [(member["name"], member["role"], member["id"], member["url"]) for member in report.members],
+    )
+    parts = [pairs(rows), members, *(f"Note: {printable(note)}" for note in report.notes)]
+    if report.next_hosts:
+        parts.append(_next(report.next_hosts, report.next_command))
+    return "\n\n".join(parts)
+
+
+def stand_by_text(report: StandByReport) -> str:
+    """The stopped parts, and the line for the host that recovers the cluster."""
+    rows = [("Stands by", report.host), ("Manifests", f"wait in {report.aside}"), ("Journal", report.journal)]
+    if report.founder == report.host:
+        return (
+            f"{pairs(rows)}\n\nNow create the new cluster here with `backstay recover --from`, and the --seen options that the "
+            "other hosts printed"
+        )
+    where = "Where the cluster is recovered,"
+    if report.founder:
+        where = f"On {report.founder}, within {VALID_SECONDS // 60} minutes,"
+    line = f"{where} add to `backstay recover --from`:\n {options('--seen', [report.survivor])}"
+    return f"{pairs(rows)}\n\n{line}"
+
+
+def loss_text(loss: Loss) -> str:
+    """The lost changes, for people."""
+    if loss.why_unknown:
+        where = f"\n  the old data is {loss.old_directory}" if loss.old_directory else ""
+        return f"Lost: unknown, because {printable(loss.why_unknown)}{where}"
+    lines = [f"Lost: revisions written after the snapshot: {loss.revisions} ({loss.old_directory})"]
+    kinds = (
+        ("created, now gone", loss.created),
+        ("changed, now older", loss.changed),
+        ("deleted, now back", loss.deleted),
+    )
+    for what, keys in kinds:
+        lines.append(f"  keys {what}: {keys.count}")
+        lines += [f"    {printable(key)}" for key in keys.listed]
+        if keys.count > len(keys.listed):
+            lines.append(f"    and {keys.count - len(keys.listed)} more")
+    return "\n".join(lines)
+
+
+def rollback_text(report: RollbackReport) -> str:
+    """The report of a rollback for a person."""
+    rows: list[tuple[str, object]] = [("Rolled back", report.id), ("Old data", ", ".join(report.restored) or "none")]
+    if report.kept:
+        rows.append(("Kept", f"the data of the recovery, in {', '.join(report.kept)}"))
+    rows += [("Started", ", ".join(report.started) or "nothing"), ("Journal", report.journal)]
+    return "\n\n".join([pairs(rows), *(f"Note: {printable(note)}" for note in report.notes)])
+
+
+def _steps(steps: Iterable[PlannedStep]) -> str:
+    rows = [(number, f"~{step.seconds:.0f}", step.title) for number, step in enumerate(steps, start=1)]
+    return columns(("", "SECONDS", "STEP"), rows)
+
+
+def _next(hosts: tuple[str, ...], command: str) -> str:
+    """The command for the next host, on its own line for copying."""
+    others = f", then on {', '.join(hosts[1:])}" if hosts[1:] else ""
+    return f"Next, on {hosts[0]}{others}:\n  {command}"

@@ -1,0 +1,1 @@
+"""`backstay restore`: the command, its plan, and its targets."""

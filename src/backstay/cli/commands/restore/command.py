@@ -1,0 +1,362 @@
+"""`backstay restore`: restore a backup as a snapshot file or as a data directory, and verify the result."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+from typing import NamedTuple
+
+import click
+
+from backstay import errors
+from backstay.cli.commands.restore.companions import CompanionsRestore
+from backstay.cli.commands.restore.data_dir import DirectoryOptions, directory_options
+from backstay.cli.options.repository import RepositoryCall, cluster_option, repository_command
+from backstay.cli.options.time_zone import utc_remark
+from backstay.cli.output.backups import say_shared_names, state_plain, state_rows, state_time, time_plain
+from backstay.cli.output.json_yaml import Plain
+from backstay.cli.output.reporter import Reporting
+from backstay.cli.output.tables import bullets, pairs
+from backstay.durable import LocalDisk
+from backstay.errors import ExitStatus
+from backstay.errors.suggest import suggest
+from backstay.formats.times import lacks_offset, read_time
+from backstay.recover.host.ownership import give_restored
+from backstay.repository.archive.moments import open_chosen
+from backstay.repository.archive.timeline import State
+from backstay.repository.lineage.manifest import Manifest
+from backstay.repository.points.candidates import read_candidates
+from backstay.repository.points.reader import PointReader
+from backstay.repository.points.selection import LATEST, choose, choose_newest
+from backstay.repository.points.store_keys import store_keys
+from backstay.repository.repository import Repository
+from backstay.resolve.decryption_keys import decryption_of
+from backstay.restore.pin import kept_from_deletion
+from backstay.restore.restore import DataDirOptions, PointPlan, RestoredPoint, plan_restore, restore
+from backstay.restore.verify_archive import ARCHIVE_DAMAGED
+from backstay.snapshot.restore.plan import encryption_notice
+from backstay.telemetry import Progress
+from backstay.text.values import size_text
+
+
+@repository_command(
+    examples="""
+    backstay restore /mnt/backups --to restored.db --identity operator.key
+    backstay restore s3://bucket/etcd --to /var/lib/etcd-new/ --at 2026-11-25T00:10 --identity operator.key
+    # any second, if `backstay archive` was running then
+    backstay restore /mnt/backups --to restored.db --at 2026-11-25T14:07:11 --identity operator.key
+    # the revision right before the deletion of a key, if a backup has it
+    backstay restore /mnt/backups --to restored.db --at before-delete:/registry/namespaces/shop -i operator.key
+    # a forecast: the restored objects, the time, and what no backup of etcd has
+    backstay restore /mnt/backups --plan --identity operator.key
+    # the certificates, manifests and tokens that were stored with it
+    backstay restore /mnt/backups --companions brought-back/ --identity operator.key
+    # all members of a new cluster, a directory for each
+    backstay restore /mnt/backups --to new/ --all-members --initial-cluster a=http://h1:2380,b=http://h2:2380
+    """,
+    changes=True,
+)
+@click.option(
+    "--to",
+    "target",
+    default="",
+    metavar="FILE|DIR/",
+    help="Where to restore: a new snapshot file, or a new data directory if the name ends with /.",
+)
+@click.option(
+    "--plan",
+    "only_plan",
+    is_flag=True,
+    help="Restore nothing; show how long a restore takes, which objects the backup has, and what it lacks, such as volumes.",
+)
+@click.option(
+    "--encryption-config",
+    type=click.Path(path_type=Path, dir_okay=False),
+    metavar="FILE",
+    help="With --plan: the EncryptionConfiguration of the API server, to read the objects that it encrypted.",
+)
+@click.option(
+    "--companions",
+    type=click.Path(path_type=Path),
+    metavar="DIR",
+    help="Restore the certificates and other files of `backup --with-companions` to the new directory DIR; --to is then optional.",
+)
+@click.option(
+    "--at",
+    metavar="POINT",
+    help="Which state: latest (the last backup), a tag, an id, a revision, a time such as yesterday or 2h (ago), or "
+    "before-delete:KEY. Without it, the newest state, also from the archive.",
+)
+@cluster_option
+@directory_options
+def command(
+    call: RepositoryCall,
+    *,
+    target: str,
+    companions: Path | None,
+    at: str | None,
+    cluster: str,
+    directory: DirectoryOptions,
+    only_plan: bool,
+    encryption_config: Path | None,
+) -> int:
+    """Restore a backup of REPO: to FILE, a snapshot file, or to DIR/, a data directory on which etcd starts. The
+    slash decides.
+
+    Without --at, it restores the newest state: the last backup and the changes that the archive has after it. The
+    exit status is 3 if a gap in the archive hides newer changes.
+
+    --at chooses another state: `yesterday`, a time, an id from `backstay list`, a revision between two backups, or
+    `before-delete:KEY`. If exactly that state is not stored, the command names the nearest ones and restores
+    nothing. It overwrites nothing. The result appears only after every hash in it was compared with the recorded one.
+
+    `before-delete:KEY` is the last state before the deletion began, in which a Kubernetes object is not Terminating
+    yet. The exit status is 3 if its namespace is, or if an encrypted value does not show it.
+
+    In a data directory with Kubernetes' keys the revision is raised, so that controllers list all objects again.
+
+    --companions DIR also restores the files that `backup --with-companions` stored, each at its path below DIR.
+
+    --plan writes nothing: it shows how long a restore takes, the objects in the backup, each volume with its handle,
+    and what no backup of etcd holds. If the signed list of backups is broken (exit status 6), a backup that `list`
+    still names can be restored by its full id.
+    """
+    if not target and not only_plan and companions is None:
+        raise errors.USAGE.error(
+            "--to is missing",
+            why="--to names the file or directory for the restored data",
+            next_step="add `--to restored.db` for a snapshot file, or `--to restored/` for a data directory",
+        )
+    if encryption_config is not None and not only_plan:
+        raise errors.USAGE.error(
+            "--encryption-config works only together with --plan",
+            where="--encryption-config",
+            next_step="leave out --encryption-config: a restore copies encrypted objects unchanged",
+        )
+    if remark := utc_remark(at or "", call.now()):
+        call.reporting.note(remark)
+    options = directory.directory_options(target) if target else None
+    with call.progress() as progress, call.opened() as opened:
+        choice = _choose(call, opened, at, cluster)
+        state, point = choice.state, open_chosen(opened, choice.state)
+        beside = None
+        if companions is not None and not only_plan:
+            beside = CompanionsRestore(PointReader(opened, choice.backup), companions, call.access)
+        plan = plan_restore(point, Path(target), directory=options, revision=state.revision) if target else None
+        if only_plan:
+            data, text = _forecast(opened, point, state, target, encryption_config, progress)
+        elif plan is None:
+            assert beside is not None
+            if not call.dry_run:
+                beside.run()
+            data, text = _data(beside), beside.as_text()
+        elif call.dry_run:
+            data, text = {**_plan_data(plan, state), **_data(beside)}, _plan_text(plan, state) + _text(beside)
+        else:
+            restored = _restore(call, opened, choice, point, plan, progress, beside)
+            data, text = {**as_data(restored, state), **_data(beside)}, as_text(restored, state) + _text(beside)
+    call.show(data, lambda: text)
+    if state.doubt:
+        call.reporting.warn(state.doubt)
+        return ExitStatus.WARNINGS
+    if choice.problem is None or not (target or only_plan):
+        return ExitStatus.OK
+    until = time_plain(state_time(state) or state.point.time)
+    call.reporting.warn(
+        f"this is the state of {until}, and newer changes cannot be restored: {choice.problem}; {ARCHIVE_DAMAGED.remedy}",
+        code=ARCHIVE_DAMAGED.code,
+    )
+    return ExitStatus.WARNINGS
+
+
+class _Choice(NamedTuple):
+    """The state to restore, and the `backup` whose companions belong to it."""
+
+    state: State
+    backup: Manifest
+    since: int
+    """The newest manifest of the lineage that was read."""
+    problem: errors.BackstayError | None = None
+    """The damage of the archive that hides newer changes."""
+
+
+def _choose(call: RepositoryCall, repository: Repository, at: str | None, cluster: str) -> _Choice:
+    catalogue = read_candidates(repository, LATEST if at is None else at, cluster)
+    if at is not None and catalogue.damage and catalogue.is_named(at):
+        call.reporting.warn(
+            f"the repository is damaged: {catalogue.damage[0]}; the restore continues, because backstay "
+            "verifies this backup separately"
+        )
+    else:
+        catalogue.require_sound()
+    points = catalogue.of_cluster(cluster)
+    say_shared_names(repository, points, call.reporting)
+    if at is None:
+        state, problem = choose_newest(repository, points)
+        return _Choice(state, points[-1], catalogue.last_of(state.point.lineage), problem)
+    say_zone(at, call.reporting)
+    state = choose(repository, points, at)
+    return _Choice(state, state.point, catalogue.last_of(state.point.lineage))
+
+
+def _forecast(
+    repository: Repository,
+    point: PointReader,
+    state: State,
+    target: str,
+    encryption_config: Path | None,
+    progress: Progress,
+) -> tuple[dict[str, Plain], str]:
+    from backstay.cli.commands.restore.plan import RestorePreview
+
+    progress.begin("reading keys", None)
+    outlook = RestorePreview(repository, point, state, decryption_of(encryption_config))
+    return outlook.as_data(target), outlook.as_text(target)
+
+
+def _restore(
+    call: RepositoryCall,
+    repository: Repository,
+    choice: _Choice,
+    point: PointReader,
+    plan: PointPlan,
+    progress: Progress,
+    beside: CompanionsRestore | None,
+) -> RestoredPoint:
+    call.reporting.note(_announcement(plan))
+    with kept_from_deletion(
+        repository, choice.state.point, clock=call.clock, entropy=os.urandom, progress=progress, since=choice.since
+    ) as watched:
+        restored = restore(point, plan, disk=LocalDisk(), clock=call.clock, entropy=os.urandom, progress=watched)
+        if plan.directory is not None:
+            give_restored(plan.directory.targets[0].directory, *_target_directories(plan.directory))
+        if beside is not None:
+            beside.run()
+    return restored
+
+
+def say_zone(at: str, reporting: Reporting) -> None:
+    """If this host is not in UTC, say how a time without an offset was understood, because it may be meant as a local time."""
+    span = read_time(at) if lacks_offset(at) else None
+    local = None if span is None else span.begin.replace(tzinfo=None).astimezone()
+    if local is not None and local.utcoffset():
+        wanted = suggest("--at {}", f"{at}{local:%z}")
+        reporting.note(f"`{at}` is a time in UTC; for the local time of this host, write `{wanted}`")
+
+
+def _data(beside: CompanionsRestore | None) -> dict[str, Plain]:
+    return {} if beside is None else {"companions": beside.as_data()}
+
+
+def _text(beside: CompanionsRestore | None) -> str:
+    return "" if beside is None else f"\n\n{beside.as_text()}"
+
+
+def as_data(restored: RestoredPoint, state: State) -> dict[str, Plain]:
+    """The result for JSON and YAML; keys are stable."""
+    plan, directory = restored.plan, restored.directory
+    return {
+        **state_plain(state, plan.facts, restored.rebuilt.keys),
+        "target": str(plan.target),
+        "sha256": restored.sha256,
+        "records": restored.rebuilt.records,
+        "hash": restored.rebuilt.file.hash,
+        "hash_kv": restored.rebuilt.hash_kv,
+        "compact_revision": restored.compact_revision,
+        "seconds": round(restored.seconds, 3),
+        "data_directory": None
+        if directory is None
+        else {
+            "revision": directory.hash_revision,
+            "compact_revision": directory.compact_revision,
+            "hash_kv": directory.hash,
+            "keys": directory.live_key_count,
+        },
+    }
+
+
+def as_text(restored: RestoredPoint, state: State) -> str:
+    """The result for people."""
+    plan = restored.plan
+    proven = "SHA-256 of all pages, HASH, HashKV, and read back from the disk"
+    if plan.manifest.is_state_only:
+        proven = "digest of the state and of the other buckets, and read back from the disk; its history was deleted"
+    elif plan.is_archived:
+        proven = "SHA-256 of each object, and the signed notes of the archive; read back from the disk"
+    elif plan.is_of_history:
+        proven = (
+            f"digests of all records; those up to revision {plan.revision} were restored, and read back from the disk"
+        )
+    rows: list[tuple[str, object]] = [
+        *state_rows(state, plan.facts, restored.rebuilt.keys),
+        ("Restored", f"{plan.target}, {'a snapshot file' if plan.directory is None else 'a data directory for etcd'}"),
+        ("SHA-256", restored.sha256),
+        ("Proven", proven),
+        *((("HashKV", restored.rebuilt.hash_kv),) if plan.is_of_history else ()),
+    ]
+    if restored.directory is not None:
+        made = restored.directory
+        rows.append(("Server", f"must answer HashKV {made.hash} at revision {made.hash_revision}"))
+    text = pairs([*rows, ("Seconds", f"{restored.seconds:.1f}")])
+    notes = [_OF_HISTORY] if plan.is_of_history else []
+    if restored.compact_revision > plan.facts.compact_revision:
+        notes.append(f"the history before revision {restored.compact_revision} is left out: etcd may have compacted it")
+    directory_plan, keys = restored.directory_plan, store_keys(plan.facts.source)
+    if directory_plan is not None:
+        notes += [*directory_plan.changes, *directory_plan.notices]
+    elif keys:
+        notes.append(encryption_notice(keys))
+    parts = [text, *([f"Note:\n{bullets(notes)}"] if notes else [])]
+    if directory_plan is not None:
+        from backstay.cli.commands.snapshot.restore import next_steps
+
+        parts.append(next_steps(directory_plan))
+    else:
+        recover = suggest("sudo backstay recover --from {}", plan.target)
+        unpack = suggest("backstay snapshot restore {} --data-dir NEW", plan.target)
+        for_etcd = f"on a control plane, `{recover}`; elsewhere, `{unpack}` makes a data directory for etcd"
+        parts.append(f"Next: `{unpack}` makes a data directory for `backstay serve`" if keys else f"Next: {for_etcd}")
+    return "\n\n".join(parts)
+
+
+_OF_HISTORY = "users, roles, alarms and leases are those of the backup: only keys have a history"
+
+
+def _announcement(plan: PointPlan) -> str:
+    if plan.directory is None:
+        return f"restoring to {plan.target}, a snapshot file (for a data directory, end the name with a slash)"
+    return f"restoring to {plan.target}, {_directories(plan.directory)} for etcd"
+
+
+def _plan_data(plan: PointPlan, state: State) -> dict[str, Plain]:
+    return {
+        **state_plain(state, plan.facts),
+        "target": str(plan.target),
+        "read_objects": plan.read_objects,
+        "read_bytes": plan.read_bytes,
+        "written_bytes": plan.written_bytes,
+    }
+
+
+def _plan_text(plan: PointPlan, state: State) -> str:
+    kind = "a snapshot file" if plan.directory is None else _directories(plan.directory)
+    return pairs(
+        [
+            *state_rows(state, plan.facts),
+            ("Would read", f"{plan.read_objects} objects, {size_text(plan.read_bytes)}"),
+            ("Would write", f"{plan.target}, {kind}, {size_text(plan.written_bytes)}"),
+        ]
+    )
+
+
+def _target_directories(options: DataDirOptions) -> tuple[Path | None, ...]:
+    """The directories that a restore creates."""
+    return (
+        (options.targets[0].directory, options.targets[0].wal_directory)
+        if options.parent is None
+        else (options.parent,)
+    )
+
+
+def _directories(options: DataDirOptions) -> str:
+    return "a data directory" if options.parent is None else f"{len(options.targets)} data directories"

@@ -1,0 +1,77 @@
+"""`backstay restore --companions DIR`: restore the files that were stored with a backup, below a new directory."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+from backstay.cli.output.json_yaml import Plain
+from backstay.cli.output.tables import columns, printable
+from backstay.durable import LocalDisk
+from backstay.repository.points.companions import Companion
+from backstay.repository.points.reader import PointReader
+from backstay.resolve.repositories import Access
+from backstay.restore.companions import require_companions, restore_companions
+from backstay.text.values import size_text
+
+
+class CompanionsRestore:
+    """Restores the companions of one backup to one directory. Raises `COMPANIONS_MISSING`, `TARGET_EXISTS`."""
+
+    def __init__(self, point: PointReader, directory: Path, access: Access) -> None:
+        self._point, self._directory, self._access = point, directory, access
+        self._files = require_companions(point, directory)
+        self._done = False
+        self._owners_kept = False
+
+    def run(self) -> None:
+        """Write the files, all or none. Raises the errors of `restore_companions`."""
+        brought = restore_companions(
+            self._point, self._directory, self._access.identities(), disk=LocalDisk(), as_root=os.geteuid() == 0
+        )
+        self._done, self._owners_kept = True, brought.owners_kept
+
+    def as_data(self) -> dict[str, Plain]:
+        """The files, and whether they were restored, for JSON and YAML."""
+        return {
+            "directory": str(self._directory),
+            "changed": self._done,
+            "owners_kept": self._owners_kept if self._done else None,
+            "files": [companion_plain(file) for file in self._files],
+        }
+
+    def as_text(self) -> str:
+        """The files, and whether they were restored, for people."""
+        word = "Companions in" if self._done else "Would write companions to"
+        text = f"{word} {self._directory}:\n\n{companions_table(self._files)}"
+        if self._done and not self._owners_kept:
+            text += "\n\nThe files belong to you, because only root can restore their owners."
+        return text
+
+
+def companion_plain(file: Companion) -> Plain:
+    """One file for JSON and YAML, without its content."""
+    return {
+        "path": file.path,
+        "kind": file.kind,
+        "mode": f"{file.mode:04o}",
+        "owner": file.owner or str(file.uid),
+        "group": file.group or str(file.gid),
+        "size": file.size,
+        "link": file.link or None,
+    }
+
+
+def companions_table(files: tuple[Companion, ...]) -> str:
+    """The files as a table."""
+    rows = [
+        (
+            file.kind,
+            f"{file.mode:04o}",
+            f"{printable(file.owner) or file.uid}:{printable(file.group) or file.gid}",
+            size_text(file.size),
+            printable(file.path) + (f" -> {printable(file.link)}" if file.link else ""),
+        )
+        for file in files
+    ]
+    return columns(("KIND", "MODE", "OWNER", "SIZE", "PATH"), rows)

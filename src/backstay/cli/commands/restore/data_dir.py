@@ -1,0 +1,108 @@
+"""The options of `backstay restore` for data directories.
+
+@directory_options      -> directory: DirectoryOptions
+directory.directory_options("DIR/")  the argument for `plan_restore`; None for a file
+"""
+
+from __future__ import annotations
+
+import functools
+from dataclasses import dataclass
+from pathlib import Path
+
+import click
+
+from backstay import errors
+from backstay.cli.command_groups import Option, SwitchOption
+from backstay.cli.options.option_groups import CommandBody, Family, attach
+from backstay.errors.suggest import suggest
+from backstay.restore.restore import DataDirOptions, is_directory_target
+from backstay.snapshot.restore import Changes, LeaseTreatment, members
+from backstay.snapshot.restore.targets import all_targets, own_target
+
+SECTION = "Data directory"
+_MOST = (1 << 63) - 1
+
+
+@dataclass(frozen=True, slots=True)
+class DirectoryOptions:
+    """The given options. An option that was not given is None or False."""
+
+    name: str | None
+    initial_cluster: str | None
+    initial_cluster_token: str | None
+    initial_advertise_peer_urls: str | None
+    wal_dir: str | None
+    all_members: bool
+    bump_revision: int | None
+    keep_revision: bool
+    leases: str | None
+    clear_alarms: bool
+
+    def directory_options(self, target: str) -> DataDirOptions | None:
+        """The directories to create for `--to target`; None if `target` is a file. Raises `USAGE`, `MEMBERSHIP_INVALID`."""
+        if not is_directory_target(target) and not self.all_members:
+            self._refuse_any(target)
+            return None
+        if self.keep_revision and self.bump_revision:
+            raise errors.USAGE.error(
+                "--keep-revision and --bump-revision cannot be used together",
+                next_step="leave out one of the two options",
+            )
+        cluster = members.new_cluster(
+            f"{members.DEFAULT_NAME}={members.DEFAULT_PEER_URLS}"
+            if self.initial_cluster is None
+            else self.initial_cluster,
+            members.DEFAULT_TOKEN if self.initial_cluster_token is None else self.initial_cluster_token,
+        )
+        changes = Changes(
+            bump=self.bump_revision,
+            keep_revision=self.keep_revision,
+            clear_alarms=self.clear_alarms,
+            leases=LeaseTreatment(self.leases or LeaseTreatment.KEEP.value),
+        )
+        if not self.all_members:
+            target_of_one = own_target(cluster, self.name, target, self.wal_dir, self.initial_advertise_peer_urls)
+            return DataDirOptions(cluster, (target_of_one,), changes)
+        if any(option is not None for option in (self.name, self.wal_dir, self.initial_advertise_peer_urls)):
+            raise errors.USAGE.error(
+                "--all-members cannot be used together with --name, --wal-dir or --initial-advertise-peer-urls",
+                next_step="to restore only one member, leave out --all-members; else leave out the other options",
+            )
+        parent = Path(target)
+        return DataDirOptions(cluster, all_targets(cluster, parent), changes, parent)
+
+    def _refuse_any(self, target: str) -> None:
+        options = [
+            f"--{name.replace('_', '-')}"
+            for name in self.__slots__
+            if (value := getattr(self, name)) is not None and value is not False
+        ]
+        if options:
+            raise errors.USAGE.error(
+                f"--to names a snapshot file, but these options work only for a data directory: {', '.join(options)}",
+                where=target,
+                next_step=f"to restore a data directory, write `{suggest('--to {}/', Path(target))}`; to restore a file, leave out "
+                "these options",
+            )
+
+
+def directory_options(function: CommandBody) -> CommandBody:
+    """Add these options to a command; its body gets them as `directory`."""
+
+    add = functools.partial(Option, section=SECTION)
+    parameters: list[click.Parameter] = [
+        add(["--name"], metavar="TEXT", help=f"The member; {members.DEFAULT_NAME} unless given."),
+        add(["--initial-cluster"], metavar="NAME=URL,...", help="All members of the new cluster."),
+        add(["--initial-cluster-token"], metavar="TEXT", help="Gives the new cluster its own ids."),
+        add(["--initial-advertise-peer-urls"], metavar="URL,...", help="This member's URLs, as in --initial-cluster."),
+        add(["--wal-dir"], metavar="DIR", help="The directory for its log; DIR/member/wal unless given."),
+        SwitchOption(["--all-members"], default=False, section=SECTION, help="Create one directory NAME.etcd for each member."),
+        add(["--bump-revision"], type=click.IntRange(0, _MOST), metavar="NUMBER",
+            help="Raise the revision, and compact the older ones; 1000000000 for Kubernetes, else 0, unless given."),
+        SwitchOption(["--keep-revision"], default=False, section=SECTION, help="Do not raise the revision."),
+        add(["--leases", "--lease"], type=click.Choice([treatment.value for treatment in LeaseTreatment]),
+            help="keep; refresh to their full time; drop, and keep their keys for ever; drop-keys: delete their keys too."),
+        SwitchOption(["--clear-alarms"], default=False, section=SECTION, help="Do not restore active alarms."),
+    ]  # fmt: skip
+    return attach(function, parameters, Family("directory", DirectoryOptions))

@@ -1,0 +1,127 @@
+"""`backstay restore --plan`: the bytes to read and write, the time, the Kubernetes objects, and what no backup of etcd has."""
+
+from __future__ import annotations
+
+import os
+import tempfile
+from pathlib import Path
+
+from backstay.cli.output.backups import state_plain, state_rows, time_plain
+from backstay.cli.output.json_yaml import Plain
+from backstay.cli.output.tables import Align, columns, pairs, printable
+from backstay.kube.encryption import Decryption
+from backstay.kube.objects import Settings, open_objects
+from backstay.repository.archive.timeline import State
+from backstay.repository.lineage.manifest import Manifest, PointFacts
+from backstay.repository.notes.verification_results import read_facts
+from backstay.repository.points.key_reader import PointView
+from backstay.repository.points.reader import PointReader
+from backstay.repository.repository import Repository
+from backstay.restore.forecast import NOT_IN_ETCD, Duration, RestoredContent, duration, look_ahead
+from backstay.sources.repository import RepositorySource
+from backstay.text.plural import counted
+from backstay.text.values import size_text
+
+
+class RestorePreview:
+    """The forecast of a restore."""
+
+    def __init__(
+        self, repository: Repository, point: PointReader, state: State, decryption: Decryption | None = None
+    ) -> None:
+        self.manifest: Manifest = point.manifest
+        self.facts: PointFacts = point.facts
+        self.state = state
+        self.duration: Duration = duration(point.manifest, point.facts, read_facts(repository))
+        source = RepositorySource(
+            PointView(point),
+            state.revision,
+            location=repository.store.location,
+            spill=Path(tempfile.gettempdir()),
+            entropy=os.urandom,
+        )
+        with open_objects(source, Settings(decryption=decryption)) as objects:
+            self.seen: RestoredContent = look_ahead(objects)
+        self._keys = sum(self.seen.resources.values()) + self.seen.other_keys
+
+    def as_data(self, target: str) -> dict[str, Plain]:
+        """The forecast for JSON and YAML; keys are stable."""
+        seen = self.seen
+        return {
+            **state_plain(self.state, self.facts, self._keys),
+            "target": target or None,
+            "read_objects": len(self.manifest.runs),
+            "read_bytes": self.manifest.stored_bytes,
+            "written_bytes": self.facts.file.size,
+            "seconds": round(self.duration.seconds, 1),
+            "seconds_measured": None if self.duration.measured is None else time_plain(self.duration.measured),
+            "kubernetes": {
+                "release": seen.release,
+                "resources": dict(seen.resources),
+                "namespaces": dict(seen.namespaces),
+                "other_keys": seen.other_keys,
+            },
+            "volumes": [
+                {
+                    "name": volume.name,
+                    "capacity": volume.capacity,
+                    "claim": volume.claim or None,
+                    "storage_class": volume.storage_class or None,
+                    "reclaim_policy": volume.reclaim_policy,
+                    "driver": volume.driver or None,
+                    "handle": volume.handle or None,
+                    "problem": volume.problem or None,
+                }
+                for volume in seen.volumes
+            ],
+            "not_in_etcd": list(NOT_IN_ETCD),
+        }
+
+    def as_text(self, target: str) -> str:
+        """The forecast for people."""
+        seen, took = self.seen, self.duration
+        how = (
+            f"as its verification took on {time_plain(took.measured)}" if took.measured else "estimated from its bytes"
+        )
+        rows: list[tuple[str, object]] = [
+            *state_rows(self.state, self.facts, self._keys),
+            ("Would read", f"{len(self.manifest.runs)} objects, {size_text(self.manifest.stored_bytes)}"),
+            ("Would write", f"{size_text(self.facts.file.size)}{f' to {target}' if target else ''}"),
+            ("Minutes", f"{took.seconds / 60:.1f}, {how}"),
+        ]
+        parts = [pairs(rows)]
+        if seen.resources:
+            total = sum(seen.resources.values())
+            parts.append(
+                f"Kubernetes {seen.release} will have {total} objects in {_namespaces(seen)}:\n"
+                + columns(("RESOURCE", "OBJECTS"), list(seen.resources.items()), aligns=(Align.LEFT, Align.RIGHT))
+            )
+            parts.append(
+                columns(("NAMESPACE", "OBJECTS"), list(seen.namespaces.items()), aligns=(Align.LEFT, Align.RIGHT))
+            )
+        if seen.other_keys:
+            parts.append(f"Keys that do not belong to Kubernetes: {seen.other_keys}.")
+        if seen.volumes:
+            parts.append(
+                "Volumes, whose contents are not in etcd:\n"
+                + columns(
+                    ("VOLUME", "SIZE", "CLAIM", "RECLAIM", "DRIVER", "HANDLE"),
+                    [
+                        (
+                            volume.name,
+                            volume.capacity,
+                            volume.claim,
+                            volume.reclaim_policy,
+                            volume.driver,
+                            volume.handle or volume.problem,
+                        )
+                        for volume in seen.volumes
+                    ],
+                )
+            )
+        parts.append("No backup of an etcd has:\n" + "\n".join(f"  - {printable(line)}" for line in NOT_IN_ETCD))
+        return "\n\n".join([*parts, "Nothing was changed."])
+
+
+def _namespaces(seen: RestoredContent) -> str:
+    return counted(len(seen.namespaces), "namespace")

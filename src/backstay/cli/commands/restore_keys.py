@@ -1,0 +1,132 @@
+"""`backstay restore-keys`: restore keys that were deleted from a running etcd, while clients continue to write to it."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+
+import click
+
+from backstay import errors
+from backstay.cli.context import Call, own_command
+from backstay.cli.options.sources import source_options
+from backstay.cli.output.json_yaml import Plain
+from backstay.cli.output.tables import printable
+from backstay.resolve.sources import Sources
+from backstay.restore.keys import KeyAction, KeyStep, plan_keys, write_keys
+from backstay.sources import Selection, key_bytes, key_text
+from backstay.text.plural import counted
+from backstay.text.values import Revision, size_text
+
+_MOST_NAMED = 10
+_REASONS = {
+    KeyAction.KEEP: "as in the backup",
+    KeyAction.LEAVE: "their leases have ended, so their owners are gone",
+    KeyAction.CONFLICT: "different now: they stay, unless you add --overwrite KEY",
+}
+
+
+@own_command(
+    examples="""
+    backstay restore-keys backup.db --prefix /shop/prices/ --dry-run
+    backstay restore-keys backup.db /shop/config /shop/limits
+    backstay restore-keys live --revision 81234 --prefix /shop/
+    backstay restore-keys /mnt/backups@monday /shop/config --overwrite /shop/config
+    """,
+    changes=True,
+    asks=True,
+)
+@source_options
+@click.option(
+    "--revision",
+    "--rev",
+    type=click.IntRange(min=0),
+    default=0,
+    help="Restore the keys as they were at this revision of SOURCE; 0 is the newest revision.",
+)
+@click.option("--prefix", multiple=True, metavar="PREFIX", help="Restore all keys that begin with PREFIX; repeatable.")
+@click.option(
+    "--overwrite",
+    multiple=True,
+    metavar="KEY",
+    help="Replace KEY in the running etcd if its value differs from the one in SOURCE; repeatable.",
+)
+@click.argument("source")
+@click.argument("keys", metavar="[KEY]...", nargs=-1)
+def command(
+    call: Call,
+    *,
+    source: str,
+    keys: tuple[str, ...],
+    prefix: tuple[str, ...],
+    overwrite: tuple[str, ...],
+    revision: int,
+    sources: Sources,
+) -> None:
+    """Put the keys of SOURCE that a running etcd lacks back into it. --endpoints and the other connection options choose that etcd.
+
+    Keys that are different now stay as they are, unless you name them with --overwrite; the exit status is then 3. A key that
+    somebody writes in the meantime is never overwritten. Keys of Kubernetes are refused: `backstay kube restore` restores them.
+    """
+    if not keys and not prefix:
+        raise errors.USAGE.error(
+            "no keys to restore were specified",
+            next_step="add the names of keys, or --prefix PREFIX for all keys that begin with PREFIX",
+        )
+    at, replaced = Revision(revision), frozenset(map(key_bytes, overwrite))
+    selections = [_exactly(key_bytes(key)) for key in keys] + [Selection(key_bytes(text)) for text in prefix]
+    with sources.open(source, call.reporting) as opened, sources.connect(call.reporting) as client:
+        with call.reporting.waiting("comparing with the running etcd"):
+            steps = plan_keys(opened, selections, at, client, replaced)
+        where = f"{source}, revision {at or opened.revision}  ->  {', '.join(map(str, client.options.endpoints))}"
+        if call.dry_run:
+            call.show(_plain(steps), lambda: f"{printable(where)}\n\n{_text(steps)}")
+            return
+        writing = [step for step in steps if step.action in (KeyAction.CREATE, KeyAction.OVERWRITE)]
+        written = 0
+        if writing:
+            click.echo(f"{printable(where)}\n\n{_text(steps)}\n", err=True)
+            call.confirm(f"Write {counted(len(writing), 'key')}?")
+            with call.progress() as progress:
+                progress.begin("restoring", sum(step.size for step in writing))
+                written = write_keys(steps, opened, selections, at, client, progress.advance)
+        call.show(_plain(steps), lambda: f"{counted(written, 'key')} restored")
+    conflicts = [key_text(step.key) for step in steps if step.action is KeyAction.CONFLICT]
+    if conflicts:
+        more = f" and {len(conflicts) - _MOST_NAMED} more" if len(conflicts) > _MOST_NAMED else ""
+        raise errors.RESTORE_CONFLICT.error(
+            "1 key was not restored, because its value in the running etcd differs from the backup"
+            if len(conflicts) == 1
+            else f"{len(conflicts)} keys were not restored, because their values in the running etcd differ from "
+            "the backup",
+            why="not restored: " + ", ".join(conflicts[:_MOST_NAMED]) + more,
+            next_step="to replace the value in the running etcd, repeat the command with --overwrite KEY for "
+            "each of these keys",
+        )
+
+
+def _exactly(key: bytes) -> Selection:
+    """Selects only `key`, not the longer keys that begin with it."""
+    return Selection(key, re.compile(re.escape(key), re.DOTALL))
+
+
+def _plain(steps: Sequence[KeyStep]) -> dict[str, Plain]:
+    return {
+        "keys": [{"key": key_text(step.key), "action": step.action.value, "size": step.size} for step in steps],
+    }
+
+
+def _text(steps: Sequence[KeyStep]) -> str:
+    """For each action, the number of keys and the names of the first few."""
+    lines = []
+    for action in KeyAction:
+        found = [step for step in steps if step.action is action]
+        if not found:
+            continue
+        size = size_text(sum(step.size for step in found))
+        reason = f", {_REASONS[action]}" if action in _REASONS else ""
+        lines.append(f"{action.value.upper():<10} {counted(len(found), 'key')} of {size}{reason}")
+        if action is not KeyAction.KEEP:
+            lines += [f"  {printable(key_text(step.key))}" for step in found[:_MOST_NAMED]]
+            lines += [f"  and {len(found) - _MOST_NAMED} more"] * (len(found) > _MOST_NAMED)
+    return "\n".join(lines) or "SOURCE has no such keys."

@@ -1,0 +1,66 @@
+"""`backstay retention apply`: mark the backups that the policy does not keep."""
+
+from __future__ import annotations
+
+import re
+
+import click
+
+from backstay import errors
+from backstay.cli.commands.retention.plan import WHY_REFUSED, as_plain, as_text
+from backstay.cli.commands.retention.policy import RetentionOptions, policy_options
+from backstay.cli.options.repository import RepositoryCall, repository_command
+from backstay.retention.mark import apply
+
+_HASH = re.compile(r"[0-9a-f]{8,64}")
+
+
+@repository_command(
+    examples="""
+    backstay retention apply /mnt/backups --plan 3f0c9d51
+    backstay retention apply /mnt/backups --keep 1h:30d --all-within 2d --plan 3f0c9d51 --dry-run
+    """,
+    changes=True,
+)
+@policy_options
+@click.option(
+    "--plan", "wanted", required=True, metavar="HASH", help="The hash that `backstay retention plan` printed."
+)
+def apply_plan(call: RepositoryCall, *, retention: RetentionOptions, wanted: str) -> None:
+    """Mark the backups that a plan drops. HASH is the one that `retention plan` printed; give the same options again.
+
+    The plan is computed again and refused with status 9 if it has changed. The first 8 digits of the hash are enough.
+    Nothing is deleted yet: `retention undelete` removes the marks until `retention sweep` deletes the backups, a day
+    later at the earliest.
+    """
+    now, wanted = call.now(), wanted.strip().lower()
+    if not _HASH.fullmatch(wanted):
+        raise errors.USAGE.error(
+            f"`{wanted}` is not the hash of a plan",
+            where="--plan",
+            why="a hash consists of the digits 0-9 and a-f, and at least the first 8 of them are needed",
+            next_step="copy the hash from the last line of `backstay retention plan REPO`",
+        )
+    with call.opened() as opened:
+        plan, policy_source = retention.plan(opened, call.access, call.reporting, now)
+        if not plan.hash.startswith(wanted):
+            raise errors.RETENTION_CHANGED.error(
+                f"`{wanted}` is not the hash of the current plan",
+                where=call.location,
+                why=f"the current plan has the hash {plan.hash}",
+            )
+        if plan.refused:
+            raise errors.RETENTION_REFUSED.error(
+                "a safety check refused the plan, so nothing was marked for deletion",
+                where=call.location,
+                why="; ".join(f"{WHY_REFUSED[guard]} ({guard.value})" for guard in plan.refused),
+            )
+        if not call.dry_run:
+            apply(opened, plan, call.state(opened).maintaining_key(), now=now)
+    word = "Would mark" if call.dry_run else "Marked"
+    count, fading = len(plan.decision.drop), len(plan.fading)
+    faded = f", and {'would drop' if call.dry_run else 'dropped'} the history of {fading}" if fading else ""
+    call.show(
+        {**as_plain(plan, policy_source), "changed": not call.dry_run and count + fading > 0},
+        lambda: f"{as_text(plan, policy_source)}\n{word} {count} backups{faded}",
+    )

@@ -1,0 +1,29 @@
+"""`backstay retention break-lease`: take the maintenance lock from a host that hangs."""
+
+from __future__ import annotations
+
+import click
+
+from backstay.cli.options.repository import RepositoryCall, repository_command
+from backstay.repository.retention.maintenance_lock import break_lease
+
+
+@repository_command(
+    examples="""
+    backstay retention break-lease /mnt/backups 7
+    """,
+    changes=True,
+)
+@click.argument("number", metavar="NUMBER", type=click.IntRange(1))
+def take_lease(call: RepositoryCall, *, number: int) -> None:
+    """Take the maintenance lock from another host. NUMBER is in the message of the command that was refused; the
+    repository keeps a record of this.
+
+    A host that is alive stops before it deletes anything more. You need not do this for a dead one: its lock ends
+    after a minute.
+    """
+    with call.opened() as opened:
+        if not call.dry_run:
+            break_lease(opened.store, number, now=call.now())
+    word = "Would break" if call.dry_run else "Broke"
+    call.show({"number": number, "changed": not call.dry_run}, lambda: f"{word} lease {number}")

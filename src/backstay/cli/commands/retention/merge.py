@@ -1,0 +1,70 @@
+"""`backstay retention merge`: merge the data files that only later backups need."""
+
+from __future__ import annotations
+
+import os
+
+from backstay.cli.commands.retention.sweep import report_merges
+from backstay.cli.options.repository import RepositoryCall, cluster_option, repository_command
+from backstay.repository.lineage.catalogue import read_catalogue
+from backstay.retention.merge import Merged, merge, plan_merge
+from backstay.text.values import size_text
+
+
+@repository_command(
+    examples="""
+    backstay retention merge /mnt/backups --identity operator.key
+    backstay retention merge /mnt/backups --dry-run
+    """,
+    changes=True,
+)
+@cluster_option
+def merge_runs(call: RepositoryCall, *, cluster: str) -> int:
+    """Merge old stored files of REPO that later backups still need into smaller ones.
+
+    Each remaining backup restores exactly as before, with its history. The merged file is read back and compared
+    before it is used, and a later sweep deletes the old ones. The command needs an identity.
+    """
+    with call.progress() as progress, call.opened() as opened:
+        if call.dry_run:
+            largest = opened.store.features().create_limit_bytes
+            plan = plan_merge(read_catalogue(opened).require_sound().lineages, cluster, largest)
+            done = Merged(
+                sum(len(rows) for rows in plan.rows.values()),
+                len(plan.runs),
+                sum(run.size for run in plan.runs),
+            )
+        else:
+            clock, state = call.clock, call.state(opened)
+            done = merge(
+                opened,
+                state.maintaining_key(),
+                clock=clock,
+                epoch=state.epoch(opened, clock.now(), os.urandom),
+                entropy=os.urandom,
+                spill=call.access.scratch(),
+                progress=progress,
+                cluster=cluster,
+                proven=state.proven_merges(),
+            )
+            state.remember_merges(done.merges.rows)
+    call.show(
+        {
+            "rows": done.rows,
+            "replaced": done.replaced,
+            "before_bytes": done.before_bytes,
+            "after_bytes": None if call.dry_run else done.after_bytes,
+            "changed": not call.dry_run and done.rows > 0,
+        },
+        lambda: _merged_text(done, dry_run=call.dry_run),
+    )
+    return report_merges(done.merges, call.reporting)
+
+
+def _merged_text(done: Merged, *, dry_run: bool) -> str:
+    if not done.rows:
+        return "Nothing to merge."
+    before = f"{done.replaced} runs, {size_text(done.before_bytes)}"
+    if dry_run:
+        return f"Would merge {before}, into {done.rows}"
+    return f"Merged {before}, into {done.rows}, {size_text(done.after_bytes)}; the next sweep deletes the old ones"

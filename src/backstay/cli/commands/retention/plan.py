@@ -1,0 +1,121 @@
+"""`backstay retention plan`: show which backups a policy keeps and deletes."""
+
+from __future__ import annotations
+
+import click
+
+from backstay.cli.commands.retention.policy import RetentionOptions, policy_options
+from backstay.cli.options.repository import RepositoryCall, repository_command
+from backstay.cli.options.shared import given_time
+from backstay.cli.output.backups import time_plain
+from backstay.cli.output.json_yaml import Plain
+from backstay.cli.output.tables import columns
+from backstay.errors import ExitStatus
+from backstay.errors.suggest import suggest
+from backstay.policy.retention.guards import Guard
+from backstay.retention.plan import HEAD_LEVEL, Plan, policy_text
+from backstay.text.values import size_text
+
+WHY_REFUSED = {
+    Guard.WINDOW_REDUCED: "the policy keeps backups for a shorter time than before",
+    Guard.HISTORY_REDUCED: "every revision is kept for a shorter time than before",
+    Guard.MANY_POINTS: "more than a fifth of all backups would be deleted",
+    Guard.YOUNG_POINTS: "backups younger than 24 hours would be deleted",
+    Guard.HEAD_SHRANK: "the newest backup has lost more than half of the keys",
+    Guard.HEAD_UNVERIFIED: f"the newest backup was never verified up to `{HEAD_LEVEL}`",
+}
+
+
+@repository_command(
+    examples="""
+    backstay retention plan /mnt/backups --identity operator.key
+    backstay retention plan /mnt/backups --keep 15m:2d --keep 1d:90d --all-within 2d
+    backstay retention plan /mnt/backups --now 2027-03-01 -o json | jq .freed_bytes
+    """
+)
+@policy_options
+@click.option("--now", default="", metavar="TIME", help="Make the plan for this time instead of now.")
+def plan(call: RepositoryCall, *, retention: RetentionOptions, now: str) -> int:
+    """Show which backups of REPO a policy keeps, with every reason, and which it drops. Nothing is changed.
+
+    A rule such as `15m:7d` keeps the last backup of every 15 minutes for 7 days, counted from the newest backup.
+    Protected backups, the newest ones, and the newest well verified ones stay in any case. A backup that is older
+    than --all-within keeps its state, but not the revisions between it and the one before; the plan calls this `fade`.
+    With a dropped or faded backup, the archived seconds before and after it go too. The exit status is 9 when
+    the plan looks like a mistake and is refused.
+    """
+    time = given_time(now, "--now") if now else call.now()
+    with call.opened() as opened:
+        plan, policy_source = retention.plan(opened, call.access, call.reporting, time)
+    call.show(as_plain(plan, policy_source), lambda: as_text(plan, policy_source))
+    return ExitStatus.REFUSED if plan.refused else ExitStatus.OK
+
+
+def as_plain(plan: Plan, policy_source: str) -> dict[str, Plain]:
+    """A plan for JSON and YAML."""
+    decision = plan.decision
+    fading = {point.id for point in plan.fading}
+    return {
+        "hash": plan.hash,
+        "policy": policy_text(plan.policy),
+        "policy_from": policy_source,
+        "points": [
+            {
+                "id": point.id,
+                "cluster": point.cluster,
+                "time": time_plain(decision.times[point.id]),
+                "keep": bool(decision.reasons[point.id]),
+                "reasons": list(decision.reasons[point.id]),
+                "loses_history": point.id in fading,
+            }
+            for point in decision.points
+        ],
+        "kept": len(decision.keep),
+        "dropped": len(decision.drop),
+        "faded": len(fading),
+        "freed_objects": len(plan.frees),
+        "freed_bytes": plan.freed_bytes,
+        "link_objects": len(plan.links),
+        "link_bytes": plan.link_bytes,
+        "merges": plan.merges,
+        "guards": [guard.value for guard in plan.guards],
+        "refused": [guard.value for guard in plan.refused],
+    }
+
+
+def as_text(plan: Plan, policy_source: str) -> str:
+    """A plan for people."""
+    decision = plan.decision
+    if not decision.points:
+        return "No backups yet."
+    fading = {point.id for point in plan.fading}
+    rows = [
+        (
+            point.id,
+            time_plain(decision.times[point.id]),
+            point.cluster,
+            "fade" if point.id in fading else "keep" if decision.reasons[point.id] else "drop",
+            "; ".join(decision.reasons[point.id]),
+        )
+        for point in decision.points
+    ]
+    lines = [
+        columns(("ID", "TIME", "CLUSTER", "", "WHY"), rows),
+        "",
+        f"{len(decision.keep)} backups stay, {f'{len(fading)} of them without their history, ' if fading else ''}"
+        f"{len(decision.drop)} can be deleted; that frees {len(plan.frees)} objects, {size_text(plan.freed_bytes)}",
+        *_links(plan),
+        *(f"refused: {WHY_REFUSED[guard]} ({suggest('--allow {}', guard.value)})" for guard in plan.refused),
+        f"policy {', '.join(map(str, plan.policy.rules))}, from {policy_source}",
+        f"plan {plan.hash}",
+    ]
+    return "\n".join(lines)
+
+
+def _links(plan: Plan) -> list[str]:
+    if not plan.links:
+        return []
+    return [
+        f"{len(plan.links)} objects, {size_text(plan.link_bytes)}, are kept only because later backups build on "
+        f"them; `backstay retention merge` would replace them with {plan.merges}"
+    ]

@@ -1,0 +1,166 @@
+"""The policy that the retention commands use, from their options or from backstay.toml, and the plan that follows from it.
+
+@policy_options    -> retention: RetentionOptions     (--keep, --all-within, --minimum-points, --zone, --allow, --requires-copy)
+retention.plan(repository, access, reporting, now)    the plan, and where its policy comes from
+
+If REPO is a name in backstay.toml, the policy comes from the tier of its cluster, unless --keep is given.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime, timedelta, tzinfo
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
+
+import click
+
+from backstay import errors
+from backstay.cli.command_groups import Option
+from backstay.cli.options.option_groups import CommandBody, Family, attach
+from backstay.cli.output.backups import say_other_clusters
+from backstay.cli.output.reporter import Reporting
+from backstay.policy.retention.guards import Guard
+from backstay.policy.retention.periods import Period
+from backstay.policy.retention.policy import DEFAULT, Policy, read_rules
+from backstay.repository.lineage.catalogue import Catalogue, read_catalogue, readable_facts
+from backstay.repository.notes.verification_results import read_facts
+from backstay.repository.repository import Repository
+from backstay.repository.retention.holds import read_holds
+from backstay.repository.retention.pins import pinned_points
+from backstay.resolve.repositories import Access, opened_repository
+from backstay.resolve.retention_policy import ConfiguredPolicy, configured_policy, copied_points
+from backstay.retention.other_copies import held_by
+from backstay.retention.plan import Plan, make_plan
+
+POLICY = "Policy"
+
+
+@dataclass(frozen=True, slots=True)
+class RetentionOptions:
+    """The options of a policy. An option that was not given is None.
+
+    An empty `cluster` means all clusters. If `requires_copy` names a repository, a backup is deleted only if that repository has
+    it too.
+    """
+
+    keep: tuple[str, ...]
+    all_within: str | None
+    minimum_points: int | None
+    zone: str | None
+    cluster: str
+    allowed: tuple[Guard, ...]
+    requires_copy: str
+
+    def plan(self, repository: Repository, access: Access, reporting: Reporting, now: datetime) -> tuple[Plan, str]:
+        """The plan at `now`, and the origin of its policy. Raises the errors of reading `repository` and its second copy."""
+        configured = None if self.keep else configured_policy(access, self.cluster)
+        policy = self._policy(DEFAULT if configured is None else configured.policy)
+        cluster = self.cluster if configured is None else configured.cluster.name
+        catalogue = read_catalogue(repository)
+        say_other_clusters(catalogue, cluster, reporting)
+        plan = make_plan(
+            repository,
+            catalogue,
+            read_facts(repository),
+            read_holds(repository),
+            policy,
+            now=now,
+            readable=lambda manifest: readable_facts(repository, manifest),
+            cluster=cluster,
+            allowed=self.allowed,
+            pinned=pinned_points(repository.store, now),
+            copied=self._copied(repository, catalogue, configured, access, reporting),
+        )
+        policy_source = "--keep" if self.keep else "the default" if configured is None else configured.policy_source
+        return plan, policy_source
+
+    def check(self) -> None:
+        """Raise `USAGE` for an invalid policy, before opening anything."""
+        self._policy(DEFAULT)
+
+    def _policy(self, base: Policy) -> Policy:
+        """`base`, with the values of the given options instead of its own. Raises `USAGE`."""
+        try:
+            return replace(
+                base,
+                rules=tuple(rule for spec in self.keep for rule in read_rules(spec)) or base.rules,
+                all_within=base.all_within
+                if self.all_within is None
+                else parse_period(self.all_within, "--all-within"),
+                minimum_points=base.minimum_points if self.minimum_points is None else self.minimum_points,
+                zone=base.zone if self.zone is None else _zone(self.zone),
+            )
+        except ValueError as problem:
+            raise errors.USAGE.error("the retention rules are not valid", why=str(problem)) from problem
+
+    def _copied(
+        self,
+        repository: Repository,
+        catalogue: Catalogue,
+        configured: ConfiguredPolicy | None,
+        access: Access,
+        reporting: Reporting,
+    ) -> Collection[str] | None:
+        """The backups that may be deleted because another repository has them; None if no second copy is required."""
+        if self.requires_copy:
+            with opened_repository(self.requires_copy, access, reporting) as other:
+                return held_by(catalogue.points, other)
+        return None if configured is None else copied_points(repository, configured, access, reporting)
+
+
+def policy_options(function: CommandBody) -> CommandBody:
+    """Add the options of a policy to a command; its body gets them as `retention`."""
+
+    parameters = [
+        Option(["--keep"], multiple=True, metavar="EVERY:FOR", section=POLICY,
+               help="Keep one backup per EVERY for the time FOR: 1d:7d keeps seven daily backups. May be repeated; "
+                    "default: backstay.toml, else 15m:7d 1h:30d 1d:90d 1mo:1y."),
+        Option(["--all-within"], metavar="PERIOD", section=POLICY,
+               help="Keep all backups younger than PERIOD, with every revision; default: 7d, or a shorter time in backstay.toml."),
+        Option(["--minimum-points"], type=click.IntRange(1), section=POLICY,
+               help=f"Keep at least this many backups; {DEFAULT.minimum_points} unless given."),
+        Option(["--zone"], metavar="NAME", section=POLICY,
+               help="The time zone in which days, weeks and months begin; UTC unless given."),
+        Option(["--allow"], multiple=True, type=click.Choice([guard.value for guard in Guard]), section=POLICY,
+               help="Ignore this safety check; may be repeated."),
+        Option(["--requires-copy"], default="", metavar="REPO", section=POLICY,
+               help="Delete a backup only if the repository REPO has a copy of it that was verified as `intact`."),
+        Option(["--cluster"], default="", metavar="NAME", section=POLICY, help="Only backups of this cluster."),
+    ]  # fmt: skip
+    return attach(function, parameters, Family("retention", _policy_options))
+
+
+def _policy_options(
+    *,
+    keep: tuple[str, ...],
+    all_within: str | None,
+    minimum_points: int | None,
+    zone: str | None,
+    cluster: str,
+    allow: tuple[str, ...],
+    requires_copy: str,
+) -> RetentionOptions:
+    guards = tuple(Guard(guard_name) for guard_name in allow)
+    options = RetentionOptions(keep, all_within, minimum_points, zone, cluster, guards, requires_copy)
+    options.check()
+    return options
+
+
+def parse_period(text: str, where: str) -> timedelta:
+    """The length of time in `text`, such as `24h`, `7d` or `0`. Raises `USAGE`."""
+    try:
+        return timedelta(0) if text == "0" else Period.parse(text).length
+    except ValueError as problem:
+        raise errors.USAGE.error(
+            f"`{text}` is not a length of time such as 24h or 7d", where=where, why=str(problem)
+        ) from problem
+
+
+def _zone(name: str) -> tzinfo:
+    if name == "UTC":
+        return UTC
+    try:
+        return ZoneInfo(name)
+    except (ZoneInfoNotFoundError, OSError) as problem:
+        raise ValueError(f"this host has no time zone called {name!r}; write a name such as Europe/Berlin") from problem

@@ -1,0 +1,136 @@
+"""`backstay retention sweep`: prune a repository. It deletes the data that no remaining backup needs."""
+
+from __future__ import annotations
+
+import click
+
+from backstay.cli.commands.retention.policy import parse_period
+from backstay.cli.options.repository import RepositoryCall, repository_command
+from backstay.cli.options.shared import switch_option
+from backstay.cli.output.json_yaml import Plain
+from backstay.cli.output.reporter import Reporting
+from backstay.errors import ExitStatus
+from backstay.resolve.retention_policy import copied_points, only_configured_policy
+from backstay.retention.merge_proof import MERGE_WRONG, Proven
+from backstay.retention.sweep import SweepPlan, Swept, plan_sweep, sweep
+from backstay.text.values import size_text
+
+
+def report_merges(merges: Proven, reporting: Reporting) -> ExitStatus:
+    """Warn about merged files that are wrong or could not be decrypted. Returns the exit status."""
+    if merges.unread:
+        count = len(merges.unread)
+        reporting.warn(
+            f"backstay could not decrypt all merged files to verify them (not verified: {count}), so it keeps the original "
+            "files too; to delete the original files, add --identity FILE"
+        )
+    for found in merges.findings:
+        reporting.warn(f"{found}; {found.remedy}", code=found.code)
+    if any(found.code == MERGE_WRONG.code for found in merges.findings):
+        return ExitStatus.TAMPERED
+    return ExitStatus.VERIFICATION_FAILED if merges.findings else ExitStatus.OK
+
+
+@repository_command(
+    examples="""
+    backstay retention sweep /mnt/backups --dry-run
+    backstay retention sweep s3://bucket/etcd --grace 7d
+    backstay retention sweep /mnt/copy --only-declared
+    """,
+    changes=True,
+)
+@click.option(
+    "--grace",
+    default="24h",
+    show_default=True,
+    metavar="PERIOD",
+    help="Delete only backups that were marked for deletion at least this long ago.",
+)
+@switch_option("--allow-many", help="Allow the deletion of more than a fifth of all backups.")
+@switch_option(
+    "--only-declared", help="For a copy of a repository: delete only what `retention sweep` deleted in the original."
+)
+def sweep_marked(call: RepositoryCall, *, grace: str, allow_many: bool, only_declared: bool) -> int:
+    """Delete from REPO what nobody needs: backups that were marked a day ago, files that were merged, and leftovers
+    of interrupted backups.
+
+    The command first records what it will delete in a signed commit. It never deletes what a remaining backup, a
+    protection or a running restore needs, and leaves locked objects. It does not trust marks alone, because somebody
+    may have made them with a stolen key: if you call REPO by its name in backstay.toml, only backups that the tier
+    does not keep are deleted. Otherwise the exit status is 9 when more than a fifth of all backups would be deleted at once.
+
+    No identity is needed, unless another host has merged files. The exit status is 11 while another host maintains
+    the repository, and 6 when a merged file is not what it should be.
+    """
+    length = parse_period(grace, "--grace")
+    clock, progress = call.clock, call.reporting.watch()
+    try:
+        with call.opened() as opened:
+            configured = only_configured_policy(call.access)
+            policy, cluster = (None, "") if configured is None else (configured.policy, configured.cluster.name)
+            copied = None if configured is None else copied_points(opened, configured, call.access, call.reporting)
+            state = call.state(opened)
+            if call.dry_run:
+                plan = plan_sweep(
+                    opened, now=clock.now(), grace=length, policy=policy, cluster=cluster,
+                    copied=copied, proven=state.proven_merges(),
+                )  # fmt: skip
+                call.show(_plan_plain(plan), lambda: _plan_text(plan))
+                return report_merges(plan.merges, call.reporting)
+            key = None if only_declared else state.maintaining_key()
+            swept = sweep(
+                opened, key, clock=clock, grace=length, progress=progress, policy=policy, cluster=cluster,
+                copied=copied, proven=state.proven_merges(), allow_many=allow_many,
+            )  # fmt: skip
+            state.remember_merges(swept.merges.rows)
+    finally:
+        progress.finish()
+    call.show(_swept_plain(swept), lambda: _swept_text(swept))
+    return report_merges(swept.merges, call.reporting)
+
+
+def _plan_plain(plan: SweepPlan) -> dict[str, Plain]:
+    return {
+        "points": [
+            point.id for lineage_sweep in plan.lineages for point in (*lineage_sweep.going, *lineage_sweep.again)
+        ],
+        "faded": [point.id for lineage_sweep in plan.lineages for point in lineage_sweep.fading],
+        "waiting": [{"id": name, "why": why} for lineage_sweep in plan.lineages for name, why in lineage_sweep.waiting],
+        "runs": [blob.name for lineage_sweep in plan.lineages for blob in lineage_sweep.runs],
+        "manifests": [name for lineage_sweep in plan.lineages for name in lineage_sweep.manifests],
+        "batches": [blob.name for blob in plan.batches],
+        "others": [*plan.orphans, *plan.leftovers],
+        "freed_bytes": plan.freed_bytes,
+        "changed": False,
+    }
+
+
+def _plan_text(plan: SweepPlan) -> str:
+    runs = sum(len(lineage_sweep.runs) for lineage_sweep in plan.lineages)
+    points = sum(len(lineage_sweep.going) + len(lineage_sweep.again) for lineage_sweep in plan.lineages)
+    others = len(plan.orphans) + len(plan.leftovers)
+    waiting = [f"{name} waits: {why}" for lineage_sweep in plan.lineages for name, why in lineage_sweep.waiting]
+    fading = sum(len(lineage_sweep.fading) for lineage_sweep in plan.lineages)
+    history = f" and the history of {fading}" if fading else ""
+    batches = f"{len(plan.batches)} files of the archive that no listed moment needs, " if plan.batches else ""
+    first = (
+        f"Would remove {points} backups{history} for good: {runs} runs, {batches}{size_text(plan.freed_bytes)}, "
+        f"and {others} small objects"
+    )
+    return "\n".join([first, *waiting])
+
+
+def _swept_plain(swept: Swept) -> dict[str, Plain]:
+    return {
+        "points": list(swept.points),
+        "removed": swept.removed,
+        "manifests": swept.manifests,
+        "freed_bytes": swept.freed_bytes,
+        "retained_by_lock": list(swept.locked),
+        "changed": swept.removed > 0 or bool(swept.points),
+    }
+
+
+def _swept_text(swept: Swept) -> str:
+    text = f"{len(swept.points)} backups were deleted; removed {swept.removed} objects, {size_text(swept.freed_bytes)}"
+    return text if not swept.locked else f"{text}\n{len(swept.locked)} objects are retained by a lock of the storage"

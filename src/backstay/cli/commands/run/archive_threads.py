@@ -1,0 +1,196 @@
+"""Stores every change in etcd for `backstay run` and `backstay archive`. Each cluster has one thread for each repository."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import threading
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+
+from backstay import errors
+from backstay.agent.alerts import Trouble
+from backstay.agent.repository_destination import RepositoryCopy
+from backstay.backup.archive.follower import FollowerStatus, Pace
+from backstay.backup.archive.service import ArchiveJob, keep_archive
+from backstay.backup.archive.status_files import ArchiveReport, put_report, read_reports, resent_text
+from backstay.cli.options.shared import ask_password
+from backstay.cli.output.reporter import Reporting
+from backstay.config.model import Cluster
+from backstay.etcd.connection_options import ConnectionOptions
+from backstay.resolve.clusters import host_root, reach
+from backstay.resolve.connection_options import ConnectionSettings
+from backstay.resolve.destinations import ConfiguredCopy
+from backstay.resolve.repositories import Access
+from backstay.resolve.repository_names import connection_to
+from backstay.runtime.clock import Clock
+from backstay.runtime.closeable import Closing
+from backstay.runtime.workers import unexpected
+
+_RETRY_SECONDS = 60.0
+_REPORT_SECONDS = 10.0
+_ALERT_SECONDS = 10.0
+"""A problem causes an alert when it has lasted this long. An election of a leader is shorter."""
+
+
+def reached_options(cluster: Cluster, connection: ConnectionSettings, access: Access) -> ConnectionOptions:
+    """How to reach a cluster of the configuration. Flags of the command take precedence."""
+    settings = ask_password(connection_to(cluster, connection))
+    return reach(settings, root=host_root(access.environment)).options
+
+
+class Archives(Closing):
+    """One thread for each archive, until `close`. If an archive fails, its thread reports the error and retries after a minute."""
+
+    def __init__(self, reporting: Reporting, clock: Clock, *, scale: float = 1.0) -> None:
+        self._reporting, self._clock, self._scale = reporting, clock, scale
+        self._is_over = threading.Event()
+        self._threads: dict[tuple[str, str], threading.Thread] = {}
+        self._reports: dict[str, list[_Reports]] = {}
+        self._tell: dict[str, Callable[[Trouble], None]] = {}
+        # Alerts have their own thread, because a slow receiver must not delay a follower.
+        self._alerting = threading.Thread(target=self._alert, name="archive-alerts", daemon=True)
+        self._alerting.start()
+
+    def keep(
+        self,
+        cluster: str,
+        copies: Sequence[ConfiguredCopy],
+        options: Callable[[], ConnectionOptions],
+        state: Path,
+        tell: Callable[[Trouble], None],
+    ) -> None:
+        """Start an archive of `cluster` in each of `copies` that is a repository, unless that archive is already running.
+
+        `state` is the state directory of this host. `tell` sends the alert that is due, if any.
+        """
+        self._tell[cluster] = tell
+        for copy in copies:
+            if isinstance(copy, RepositoryCopy) and (cluster, copy.name) not in self._threads:
+                reports = _Reports(cluster, copy.name, state, self._reporting, self._clock)
+                self._reports.setdefault(cluster, []).append(reports)
+                work = partial(self._work, cluster, copy, options, reports)
+                thread = threading.Thread(target=work, name=f"archive-{copy.name}", daemon=True)
+                self._threads[cluster, copy.name] = thread
+                thread.start()
+
+    def require_trusted(self) -> None:
+        """Raise `WRITER_REVOKED` if every archive has stopped because the key of this host was revoked."""
+        problems = [reports.problem for own in self._reports.values() for reports in own]
+        if problems and all(isinstance(problem, errors.WriterRevoked) for problem in problems):
+            assert problems[0] is not None
+            raise problems[0]
+
+    def close(self) -> None:
+        """End all threads, and wait for them."""
+        self._is_over.set()
+        for thread in (*self._threads.values(), self._alerting):
+            thread.join()
+
+    def _alert(self) -> None:
+        """Tell each change of trouble at once, and repeat it every minute: the last message may have failed, or be a day old."""
+        told: dict[str, tuple[tuple[str, ...], float]] = {}
+        is_over = False
+        while not is_over:
+            is_over, now = self._is_over.wait(1 / self._scale), self._clock.monotonic()
+            for cluster, own in list(self._reports.items()):
+                trouble = _trouble_of(own, now - _ALERT_SECONDS / self._scale)
+                codes, at = told.get(cluster, (None, now))
+                if trouble is not None and (trouble.codes != codes or now - at >= _RETRY_SECONDS):
+                    told[cluster] = (trouble.codes, now)
+                    self._tell[cluster](trouble)
+
+    def _work(
+        self, cluster: str, copy: RepositoryCopy, options: Callable[[], ConnectionOptions], reports: _Reports
+    ) -> None:
+        while not self._is_over.is_set():
+            try:
+                pace = Pace().faster(self._scale)
+                job = ArchiveJob(cluster, copy.opened, copy.state_of, options(), copy.tools.spill, pace)
+                keep_archive(
+                    job, self._is_over.is_set, clock=self._clock, entropy=os.urandom, report=reports.status,
+                    backed_up=reports.backup, began=reports.first_backup,
+                )  # fmt: skip
+            except Exception as defect:  # any error: the other archives and the backups must continue
+                problem = defect if isinstance(defect, errors.BackstayError) else unexpected(defect)
+                reports.stopped(problem)
+                self._is_over.wait(_RETRY_SECONDS / self._scale)
+
+
+def _trouble_of(archives: Sequence[_Reports], before: float) -> Trouble | None:
+    """The problems that began `before` that time. None if there are none, but not every archive is known to work."""
+    failing = [reports for reports in archives if reports.failing_since <= before]
+    lines = [
+        line
+        for reports in failing
+        if (problem := reports.problem) is not None
+        for line in (f"the archive in {reports.copy} fails: {problem}", f"Next: {problem.next_step}")
+    ]
+    if not lines and not all(reports.is_working for reports in archives):
+        return None
+    return Trouble(tuple(f"{reports.copy} archive-failing" for reports in failing if lines), tuple(lines))
+
+
+class _Reports:
+    """Reports one archive: problems to the user, and the state to the file for metrics and `status`."""
+
+    def __init__(self, cluster: str, copy: str, state: Path, reporting: Reporting, clock: Clock) -> None:
+        self._cluster, self.copy, self._state = cluster, copy, state
+        self._reporting, self._clock = reporting, clock
+        self._reported = set[str]()
+        """The problems since the archive last worked. With several members, they alternate."""
+        self._put: tuple[float, str] = (float("-inf"), "")
+        """When the last report was written, and the problem in it."""
+        before = read_reports(state, cluster).get(copy)
+        self._last = before or ArchiveReport()
+        self._holes = self._last.holes
+        self._status: FollowerStatus | None = None
+        self.problem: errors.BackstayError | None = None
+        self.failing_since = float("inf")
+        """When the present problems began, by the monotonic clock."""
+        self.is_working = False
+        """Whether the archive has no problem, and has stored a batch."""
+
+    def first_backup(self, point: str) -> None:
+        """Report the backup with which the archive begins."""
+        self._reporting.note(f"the archive of {self._cluster} (copy {self.copy}) begins with the backup {point}")
+
+    def backup(self, point: str) -> None:
+        """Report a new backup, which was needed because the archive could not continue."""
+        self._holes += 1
+        self._reporting.note(
+            f"the archive of {self._cluster} (copy {self.copy}) now continues from the new backup {point}"
+        )
+
+    def status(self, status: FollowerStatus) -> None:
+        """Warn of each new problem once, and write a report every ten seconds."""
+        if resent := resent_text(self._status, status):
+            self._reporting.warn(f"{self._cluster} (copy {self.copy}): {resent}", code=errors.OBJECT_MISSING.code)
+        self._status, self.problem = status, status.problem
+        self.is_working = status.problem is None and status.until is not None
+        problem = "" if status.problem is None else str(status.problem)
+        self.failing_since = min(self.failing_since, self._clock.monotonic()) if problem else float("inf")
+        if not problem:
+            self._reported.clear()
+        elif problem not in self._reported:
+            self._reported.add(problem)
+            self._reporting.warn(f"the archive of {self._cluster} (copy {self.copy}) has a problem: {problem}")
+        now, (put_at, known) = self._clock.monotonic(), self._put
+        if now - put_at >= _REPORT_SECONDS or bool(problem) != bool(known):
+            self._put = (now, problem)
+            self._last = ArchiveReport(status.until, status.waiting_bytes, self._holes, problem)
+            self._put_report()
+
+    def stopped(self, problem: errors.BackstayError) -> None:
+        """Warn that the archive has stopped. It is started again after a minute."""
+        what = f"the archive of {self._cluster} (copy {self.copy}) stopped, and restarts in a minute"
+        self._reporting.warn(f"{what}: {problem}", code=problem.kind.code)
+        self.problem, self.failing_since, self.is_working = problem, float("-inf"), False
+        self._last = replace(self._last, problem=str(problem))
+        self._put_report()
+
+    def _put_report(self) -> None:
+        with contextlib.suppress(errors.BackstayError):  # a report must not end the archive
+            put_report(self._state, self._cluster, self.copy, self._last)

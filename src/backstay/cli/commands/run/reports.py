@@ -1,0 +1,186 @@
+"""The output of `backstay run` for a plan, an agent and a maintainer: as plain data with stable keys, and for people."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import TYPE_CHECKING
+
+from backstay import errors
+from backstay.agent.maintainer import MaintenanceOutcome, MaintenanceReport
+from backstay.agent.scheduler import AgentPlan, AgentReport, CopyOutcome
+from backstay.cli.output.backups import time_plain
+from backstay.cli.output.findings import findings_plain
+from backstay.cli.output.json_yaml import Plain
+from backstay.cli.output.tables import columns
+from backstay.errors.findings import Severity
+from backstay.text.values import size_text
+
+if TYPE_CHECKING:
+    from backstay.restore.restore import RestoredPoint
+
+
+def plan_plain(plan: AgentPlan) -> dict[str, Plain]:
+    """The plan of a run for JSON and YAML."""
+    return {
+        "now": time_plain(plan.now),
+        "due": bool(plan.serve),
+        "next_run": time_plain(plan.next_start),
+        "copies": [
+            {
+                "name": name,
+                "start": time_plain(next_run.start),
+                "why": next_run.why.value,
+                "served": name in plan.serve,
+                "deadline": None if next_run.deadline is None else time_plain(next_run.deadline),
+                "problem": str(plan.unreachable[name]) if name in plan.unreachable else None,
+            }
+            for name, next_run in plan.plans.items()
+        ],
+    }
+
+
+def plan_text(plan: AgentPlan) -> str:
+    """The plan of a run for people."""
+    head = (
+        f"Would save now: {', '.join(plan.serve)}"
+        if plan.serve
+        else f"Nothing is due before {plan.next_start:%H:%M:%S} UTC"
+    )
+    rows = [(name, time_plain(next_run.start), next_run.why.value) for name, next_run in plan.plans.items()]
+    problems = [f"{name} does not answer: {problem}" for name, problem in plan.unreachable.items()]
+    return "\n".join([head, "", columns(("COPY", "DUE", "WHY"), rows), *problems])
+
+
+def agent_plain(report: AgentReport, restored: RestoredPoint | None = None) -> dict[str, Plain]:
+    """The run of an agent for JSON and YAML; keys are stable. `restored` is the restore of `run --test`."""
+    failure = report.source_failure
+    return {
+        **({} if restored is None else {"restored": _restored_plain(restored)}),
+        "cluster": report.cluster,
+        "started": time_plain(report.started),
+        "seconds": round(report.seconds, 3),
+        "due": {name: why.value for name, why in report.due.items()},
+        "source_problem": None if failure is None else _problem_plain(failure),
+        "copies": [_outcome_plain(outcome) for outcome in report.outcomes],
+        "next_run": time_plain(report.next_start),
+    }
+
+
+def _restored_plain(restored: RestoredPoint) -> dict[str, Plain]:
+    facts = restored.plan.facts
+    return {
+        "keys": facts.keys,
+        "revision": facts.revision,
+        "sha256": restored.sha256,
+        "seconds": round(restored.seconds, 3),
+    }
+
+
+def _outcome_plain(outcome: CopyOutcome) -> dict[str, Plain]:
+    stored, care = outcome.stored, outcome.care
+    problem = outcome.failure or outcome.care_failure
+    return {
+        "name": outcome.name,
+        "point": None if stored is None else stored.point,
+        "bytes": None if stored is None else stored.bytes,
+        "note": "" if stored is None else stored.note,
+        "verified": None if care is None else care.verified,
+        "marked": None if care is None else care.removed,
+        "findings": findings_plain(outcome.findings),
+        "problem": None if problem is None else _problem_plain(problem),
+    }
+
+
+def _problem_plain(problem: errors.BackstayError) -> dict[str, Plain]:
+    return {"code": problem.kind.code, "what": str(problem), "next_step": problem.next_step}
+
+
+def agent_text(report: AgentReport, restored: RestoredPoint | None = None) -> str:
+    """The run of an agent for people. `restored` is the restore of `run --test`."""
+    following = f"next run {report.next_start:%Y-%m-%d %H:%M:%S} UTC"
+    if not report.due:
+        # After a failure, nothing is due for a while. Report the failure again, because "nothing is due" sounds like a success.
+        waiting = {name: problem for name in report.copies if (problem := report.memory.of(name).problem)}
+        if problem := report.memory.source_problem or next(iter(waiting.values()), ""):
+            kind = errors.catalogue().get(problem)
+            cause = problem if kind is None else f"{problem}: {kind.meaning}"
+            return (
+                f"{report.cluster}: the last run failed, and the next one starts after a pause; {following}\n  {cause}\n"
+                "  `backstay run --now` tries again at once"
+            )
+        if any(report.memory.of(name).is_elsewhere for name in report.copies):
+            found = "another host has made a backup"
+            return f"{report.cluster}: nothing is due, because {found}; {following}"
+        return f"{report.cluster}: nothing is due (`--now` makes a backup anyway); {following}"
+    saved = sum(copy_outcome.stored is not None for copy_outcome in report.outcomes)
+    lines = [f"{report.cluster}: saved to {saved} of {len(report.due)} places; {following}"]
+    if report.source_failure is not None:
+        lines.append(f"  the cluster could not be read: {report.source_failure}")
+    if restored is not None:
+        keys = f"{restored.plan.facts.keys} keys at revision {restored.plan.revision}"
+        lines.append(f"  restored as a test: {keys}, in {restored.seconds:.1f} s")
+    for outcome in report.outcomes:
+        if outcome.failure is not None:
+            lines.append(f"  {outcome.name}: not saved: {outcome.failure}")
+            continue
+        assert outcome.stored is not None
+        note = f" ({outcome.stored.note})" if outcome.stored.note else ""
+        lines.append(f"  {outcome.name}: {outcome.stored.point}, {size_text(outcome.stored.bytes)}{note}")
+        if outcome.care is not None:
+            lines.append(f"    verified: {outcome.care.verified}; old ones marked for deletion: {outcome.care.removed}")
+        lines += [f"    {found}" for found in outcome.findings if found.severity > Severity.NOTE]
+        if outcome.care_failure is not None:
+            lines.append(f"    saved, but not verified, and no old one marked: {outcome.care_failure}")
+    return "\n".join(lines)
+
+
+def maintenance_plain(report: MaintenanceReport) -> dict[str, Plain]:
+    """The run of a maintainer for JSON and YAML; keys are stable."""
+    return {
+        "cluster": report.cluster,
+        "started": time_plain(report.started),
+        "seconds": round(report.seconds, 3),
+        "copies": [_maintenance_as_plain(outcome) for outcome in report.outcomes],
+    }
+
+
+def _maintenance_as_plain(outcome: MaintenanceOutcome) -> dict[str, Plain]:
+    result, failure = outcome.result, outcome.failure
+    return {
+        "name": outcome.name,
+        "verified": None if result is None else result.care.verified,
+        "rebuilt_seconds": None if result is None else result.care.rebuilt_seconds,
+        "merged": None if result is None else result.merged,
+        "swept": None if result is None else result.swept,
+        "freed_bytes": None if result is None else result.freed_bytes,
+        "findings": [] if result is None else findings_plain(result.findings),
+        "problem": None if failure is None else _problem_plain(failure),
+    }
+
+
+def maintenance_text(report: MaintenanceReport) -> str:
+    """The run of a maintainer for people."""
+    lines = [f"{report.cluster}: maintained in {report.seconds:.1f} s"]
+    for outcome in report.outcomes:
+        if outcome.result is None:
+            lines.append(f"  {outcome.name}: {outcome.failure}")
+            continue
+        care = outcome.result.care
+        rebuilt = f", the newest rebuilt in {care.rebuilt_seconds:.1f} s" if care.rebuilt_seconds is not None else ""
+        swept = f"{outcome.result.swept} deleted, {size_text(outcome.result.freed_bytes)} freed"
+        lines.append(f"  {outcome.name}: {care.verified} verified{rebuilt}; {outcome.result.merged} merged; {swept}")
+        lines += [f"    {found}" for found in outcome.result.findings if found.severity > Severity.NOTE]
+    return "\n".join(lines)
+
+
+def rebuilds_plain(rebuilds: Mapping[str, bool]) -> dict[str, Plain]:
+    """The plan of a maintainer: for each copy, whether it would rebuild the newest backup."""
+    return {"copies": [{"name": name, "rebuild": wanted} for name, wanted in rebuilds.items()]}
+
+
+def rebuilds_text(rebuilds: Mapping[str, bool]) -> str:
+    """The plan of a maintainer for people."""
+    return "\n".join(
+        f"{name}: would verify{' and rebuild the newest point' if wanted else ''}, merge, sweep"
+        for name, wanted in rebuilds.items()
+    )

@@ -1,0 +1,31 @@
+"""The signing keys for a host without a state directory of its own, such as a pod."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+
+from backstay import errors
+from backstay.crypto.pasted_keys import SIGNING_KEY
+from backstay.crypto.signatures import SigningKey, read_signing_keys
+
+_KEY_VARIABLE = "BACKSTAY_SIGNING_KEY"
+
+
+def signing_keys(files: Sequence[Path], environment: Mapping[str, str]) -> tuple[SigningKey, ...]:
+    """The signing keys in the files, one on each line, or in the environment. Each repository has its own key."""
+    variable = environment.get(_KEY_VARIABLE, "")
+    if not files and SIGNING_KEY in variable.upper():
+        return read_signing_keys(variable, _KEY_VARIABLE)
+    found: list[SigningKey] = []
+    for path in files or ((Path(variable),) if variable else ()):
+        try:
+            found += read_signing_keys(path.read_text(encoding="utf-8", errors="replace"), str(path))
+        except OSError as problem:
+            raise errors.SIGNING_KEY_INVALID.error(
+                "cannot read the signing key",
+                where=str(path),
+                why=problem.strerror or str(problem),
+                next_step="allow this user to read the file, or specify another file with --signing-key or BACKSTAY_SIGNING_KEY",
+            ) from problem
+    return tuple(found)

@@ -1,0 +1,224 @@
+"""`backstay serve`: read the settings from flags, variables or a file, and serve the store until a signal arrives.
+
+The settings are checked before anything is opened. If a port is in use, a certificate is invalid or the directory is locked, the
+command ends without changes. While the command serves, it writes a log in etcd's format to stderr.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import gc
+import logging
+import sys
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import click
+
+import backstay
+from backstay import errors
+from backstay.cli import invocation
+from backstay.cli.command_groups import command_of
+from backstay.cli.commands.serve.encryption import StoreEncryption
+from backstay.cli.commands.serve.flags import ServeCommand, given_flags
+from backstay.cli.commands.serve.from_backup import ServedBackup
+from backstay.cli.options.packed_snapshots import adopt_log_option
+from backstay.cli.options.repository import repository_options
+from backstay.cli.options.shared import Format, dry_run_option, output_options
+from backstay.resolve.repositories import Access
+from backstay.runtime import native
+from backstay.server.settings import Notice, Resolved, ServerSettings, gather, resolve
+from backstay.telemetry.log import FIELDS, fields
+
+_LARGEST_FILE = 4 << 20
+
+_log = logging.getLogger(__name__)
+
+
+@command_of(
+    ServeCommand,
+    examples="""
+    backstay serve --data-dir /var/lib/backstay
+    # TLS with a new self-signed certificate; `backstay pki init` creates trusted ones
+    backstay serve --data-dir data --listen-client-urls https://0.0.0.0:2379 --auto-tls
+    # a backup as a read-only etcd, at once
+    backstay serve --from backup.db --at-revision 4711
+    backstay serve --from s3://bucket/etcd --at 2026-11-25T00:10 --identity operator.key
+    backstay serve --config-file /etc/etcd/etcd.yaml
+    """,
+)
+@click.option(
+    "--from",
+    "source",
+    metavar="FILE|DIRECTORY|REPO",
+    help="Serve a backup read-only: a snapshot, a data directory, or a backup in a repository.",
+)
+@click.option("--at-revision", type=click.IntRange(min=1), metavar="N", help="With --from: the revision to serve.")
+@click.option(
+    "--at",
+    default="",
+    metavar="POINT",
+    help="With --from REPO, which backup: latest, a tag, an id, a revision, a time, before-delete:KEY.",
+)
+@click.option("--cluster", default="", metavar="NAME", help="With --from REPO: only backups of this cluster.")
+@click.option(
+    "--scratch",
+    type=click.Path(path_type=Path, file_okay=False),
+    metavar="DIR",
+    help="With --from REPO: the directory for the temporary file with the restored data.",
+)
+@adopt_log_option
+@click.option(
+    "--encryption-config",
+    type=click.Path(path_type=Path, dir_okay=False),
+    metavar="FILE",
+    help="Encrypt all values with the keys in FILE; `backstay encryption new-key FILE` creates this file.",
+)
+@click.option(
+    "--without-key",
+    multiple=True,
+    metavar="KEY",
+    help="Start although this encryption key is lost. The values encrypted with this key cannot be read any more.",
+)
+@repository_options
+@click.option("--print-systemd-unit", is_flag=True, help="Print a systemd unit for these flags, and exit.")
+@click.option("--version", is_flag=True, help="Print the version of etcd that clients see, and exit.")
+@output_options
+@dry_run_option
+def command(
+    *,
+    source: str | None,
+    at_revision: int | None,
+    at: str,
+    cluster: str,
+    scratch: Path | None,
+    adopt_log: bool,
+    encryption_config: Path | None,
+    without_key: tuple[str, ...],
+    access: Access,
+    print_systemd_unit: bool,
+    version: bool,
+    dry_run: bool,
+    output: Format,
+    **etcd_flags: Any,
+) -> None:
+    """Run the embedded store: an etcd v3 server in one process.
+
+    It accepts etcd's flags and ETCD_* variables, or its --config-file. The data directory has etcd's own format: real etcd 3.4
+    to 3.7 starts on it, and this command starts on the directory of a single etcd. Clients see etcd 3.7.3.
+
+    With --from, the server is read-only. A backup of a repository is first rebuilt and verified, in an unnamed file that
+    disappears with the process.
+
+    With --encryption-config, every value is encrypted on disk, in backups and in snapshots; clients notice nothing.
+
+    SIGTERM and SIGINT finish running calls and stop; SIGHUP reads the certificates and keys again. -o is the format of --dry-run.
+    """
+    flags = given_flags(etcd_flags)
+    if version:
+        from backstay.server.etcd_version import VERSION
+
+        click.echo(f"etcd Version: {VERSION}\nbackstay Version: {backstay.__version__}")
+        return
+    for flag, given_too in (
+        ("--at-revision", at_revision is not None),
+        ("--at", bool(at)),
+        ("--cluster", bool(cluster)),
+        ("--adopt-log", adopt_log),
+    ):
+        if given_too and source is None:
+            raise errors.USAGE.error(
+                f"{flag} works only together with --from",
+                where=flag,
+                next_step=f"add --from with a backup, or remove {flag}",
+            )
+    encryption = StoreEncryption.given(encryption_config, without_key)
+    backup = None if source is None else ServedBackup(source, at, at_revision, access, scratch, cluster, adopt_log)
+    environment = invocation.current().environment
+    given, notices = gather(flags, environment, _read_file)
+    resolved = resolve(given)
+    resolved = Resolved(resolved.settings, (*notices, *resolved.notices))
+    if print_systemd_unit:
+        from backstay.cli.commands.serve.dry_run import program_of, systemd_unit
+
+        options = [f"--{name}={text}" for name, text in flags.items()]
+        program = program_of(sys.argv, sys.executable)
+        options = [*(backup.arguments if backup else ()), *(encryption.arguments if encryption else ()), *options]
+        click.echo(systemd_unit(program, ["serve", *options], Path.cwd(), has_keys=encryption is not None), nl=False)
+    elif dry_run:
+        from backstay.cli.commands.serve.dry_run import show_plan
+        from backstay.store.durable import check_store
+
+        if backup is None:
+            check_store(resolved.settings.data_directory, encryption.checked() if encryption else None)
+        else:
+            backup.check()
+        show_plan(resolved, source, output)
+    else:
+        _serve(resolved, backup, encryption)
+
+
+def _serve(resolved: Resolved, backup: ServedBackup | None, encryption: StoreEncryption | None) -> None:
+    gc.disable()  # imported modules and loaded data stay for ever, so garbage collection of them would waste time
+    try:
+        from backstay.cli.commands.serve.log import http2_debugging, logging_to, still
+        from backstay.cli.commands.serve.process import prepare_process, serve
+        from backstay.resolve.servers import open_server
+
+        prepare_process()
+        settings = resolved.settings
+        environment = invocation.current().environment
+        with logging_to(settings.log), http2_debugging(environment):
+            for notice in resolved.notices:
+                _say(notice)
+            _log.info("starting an etcd server", extra=_described(settings, backup.source if backup else None))
+            keys = encryption.read() if encryption else None
+            with still("opening"):
+                opened = backup.open(settings, keys) if backup else open_server(settings, keys=keys)
+            try:
+                for finding in opened.findings:
+                    _log.warning(finding.evidence, extra=fields(code=finding.code, subject=finding.subject))
+                gc.freeze()
+                gc.enable()
+                reload_keys = partial(encryption.change_keys, opened) if encryption else None
+                asyncio.run(serve(opened, environment, reload_keys))
+            finally:
+                opened.close()
+    finally:
+        gc.enable()
+
+
+def _say(notice: Notice) -> None:
+    _log.log(logging.WARNING if notice.warns else logging.INFO, notice.message, extra={FIELDS: dict(notice.fields)})
+
+
+def _described(settings: ServerSettings, source: str | None) -> Any:
+    return fields(
+        backstay_version=backstay.__version__,
+        implementation=native.IMPLEMENTATION,
+        **({"implementation_reason": native.absent} if native.absent else {}),
+        name=settings.name,
+        **({"backup": source} if source else {"data_dir": str(settings.data_directory)}),
+        listen_client_urls=[url.text for url in settings.listen_client_urls],
+        advertise_client_urls=list(settings.advertise_client_urls),
+        snapshot_count=settings.snapshot_count,
+        quota_backend_bytes=settings.quota_bytes,
+        v2_deprecation="write-only",  # the value that etcd logs if it does not serve the v2 API
+    )
+
+
+def _read_file(path: str) -> bytes:
+    try:
+        with Path(path).open("rb") as file:
+            content = file.read(_LARGEST_FILE + 1)
+    except OSError as problem:
+        kind = errors.SOURCE_NOT_FOUND if isinstance(problem, FileNotFoundError) else errors.SOURCE_UNREADABLE
+        why = problem.strerror or str(problem)
+        step = "specify a YAML file with etcd's settings that this user can read, or leave out --config-file"
+        raise kind.error(f"the --config-file `{path}` cannot be read", where=path, why=why, next_step=step) from problem
+    if len(content) > _LARGEST_FILE:
+        raise errors.SETTING_INVALID.error(
+            f"the --config-file `{path}` is larger than {_LARGEST_FILE >> 20} MiB", where=path
+        )
+    return content

@@ -1,0 +1,87 @@
+"""The options of `backstay serve` for encryption at rest: the file with the keys, and the keys that are lost."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import resource
+import time
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from backstay import errors
+from backstay.telemetry.log import fields
+
+if TYPE_CHECKING:  # these modules import `cryptography`, which takes time, and few stores are encrypted
+    from backstay.server.startup import OpenedServer
+    from backstay.store.durable import StoreOptions
+
+_PLUGIN_SECONDS, _RETRY_SECONDS = 60.0, 2.0
+
+_log = logging.getLogger(__name__)
+
+
+@dataclass(frozen=True, slots=True)
+class StoreEncryption:
+    """The file that --encryption-config names, and the names of the lost keys, which --without-key lists."""
+
+    file: Path
+    given_up: tuple[str, ...] = ()
+
+    @classmethod
+    def given(cls, file: Path | None, given_up: tuple[str, ...]) -> StoreEncryption | None:
+        """The options of the command; None if no file is given. Raises `USAGE` for --without-key alone."""
+        if file is None and given_up:
+            raise errors.USAGE.error(
+                "--without-key works only together with --encryption-config",
+                where="--without-key",
+                next_step="add --encryption-config with a file that has a new encryption key",
+            )
+        return cls(file, given_up) if file is not None else None
+
+    @property
+    def arguments(self) -> tuple[str, ...]:
+        """These options as arguments for a systemd unit."""
+        return f"--encryption-config={self.file}", *(f"--without-key={name}" for name in self.given_up)
+
+    def checked(self) -> StoreOptions:
+        """The keys, for checking a store without opening it. Raises the errors of `read_store_keys`."""
+        from backstay.resolve.store_keys import read_store_keys
+        from backstay.store.durable import StoreOptions
+
+        return StoreOptions(sealing=read_store_keys(self.file), given_up=self.given_up)
+
+    async def change_keys(self, server: OpenedServer) -> None:
+        """Read the file again, and make a running server use it. Raises `STORE_KEY_MISSING` and the errors of `read_store_keys`."""
+        from backstay.resolve.store_keys import read_store_keys
+
+        # On another thread, because a KMS plugin may take seconds to answer.
+        server.change_keys(await asyncio.to_thread(read_store_keys, self.file))
+
+    def read(self) -> StoreOptions:
+        """The keys. Also turns off core dumps of this process, which would contain the keys. Waits up to a minute for a KMS plugin.
+
+        Raises the errors of `read_store_keys`.
+        """
+        from backstay.resolve.store_keys import is_readable_by_others
+
+        resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+        end = time.monotonic() + _PLUGIN_SECONDS
+        while True:
+            try:
+                keys = self.checked()
+                break
+            except errors.KmsPluginFailed as problem:
+                if time.monotonic() > end:
+                    raise
+                _log.warning("waiting for the KMS plugin", extra=fields(error=str(problem)))
+                time.sleep(_RETRY_SECONDS)
+        assert keys.sealing is not None
+        names = keys.sealing.writer_names
+        _log.info("encrypting values at rest" if names else "storing values as plain text", extra=fields(keys=names))
+        if is_readable_by_others(self.file):
+            _log.warning(
+                "other users of this host can read the file with the encryption keys", extra=fields(file=str(self.file))
+            )
+        return keys

@@ -1,0 +1,108 @@
+"""`backstay serve --from`: serve a file or a directory directly, or a backup of a repository after rebuilding it.
+
+Messages go to the server's log. The repository is closed before the server starts.
+"""
+
+from __future__ import annotations
+
+import logging
+import os
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from backstay import errors
+from backstay.cli.output.reporter import Reporting
+from backstay.repository.archive.moments import open_chosen
+from backstay.repository.points.candidates import read_candidates
+from backstay.repository.points.selection import LATEST, choose
+from backstay.resolve.repositories import Access, opened_repository
+from backstay.resolve.sources import find_repository
+from backstay.restore.pin import kept_from_deletion
+from backstay.runtime.clock import SystemClock
+from backstay.server.settings import ServerSettings
+from backstay.snapshot.opened import open_store
+from backstay.telemetry import SilentProgress
+from backstay.telemetry.log import fields
+
+if TYPE_CHECKING:
+    from backstay.server.startup import OpenedServer
+    from backstay.store.durable import StoreOptions
+
+_log = logging.getLogger(__name__)
+
+
+@dataclass(frozen=True, slots=True)
+class ServedBackup:
+    """The options for the backup to serve."""
+
+    source: str
+    at: str
+    at_revision: int | None
+    access: Access
+    scratch: Path | None
+    cluster: str = ""
+    adopt_log: bool = False
+
+    @property
+    def arguments(self) -> tuple[str, ...]:
+        """These options as arguments for a systemd unit. Secrets stay in files and in the environment."""
+        options = [f"--from={self.source}"]
+        options += [f"--at={self.at}"] if self.at else []
+        options += [f"--at-revision={self.at_revision}"] if self.at_revision is not None else []
+        options += [f"--cluster={self.cluster}"] if self.cluster else []
+        options += [f"--identity={name}" for name in self.access.identity_files]
+        options += [f"--scratch={self.scratch}"] if self.scratch is not None else []
+        options += ["--adopt-log"] if self.adopt_log else []
+        return tuple(options)
+
+    def check(self) -> None:
+        """Check that a file or a directory can be opened. A repository is not checked."""
+        if find_repository(self.source, self.access) is None:
+            unpacking = self.access.unpacking(scratch=self.scratch, adopt_log=self.adopt_log)
+            open_store(Path(self.source), refuse_in_use=False, unpacking=unpacking).close()
+
+    def open(self, settings: ServerSettings, keys: StoreOptions | None = None) -> OpenedServer:
+        """Open the server. `keys` has the keys of an encrypted store.
+
+        Raises the errors of `open_backup`, `open_point_server` and of opening a repository.
+        """
+        from backstay.resolve.servers import open_backup, open_point_server
+
+        found = find_repository(self.source, self.access)
+        if found is None:
+            if self.at or self.cluster:
+                raise errors.USAGE.error(
+                    f"--at and --cluster work only with a repository, and `{self.source}` is not a repository",
+                    where=self.source,
+                    next_step="remove --at and --cluster; to serve an older state of a file, add --at-revision N",
+                )
+            unpacking = self.access.unpacking(scratch=self.scratch, adopt_log=self.adopt_log)
+            return open_backup(settings, Path(self.source), self.at_revision, unpacking=unpacking, keys=keys)
+        location, at, access = found
+        if at and self.at:
+            raise errors.USAGE.error(
+                f"you named two backups: `{at}` after the @, and `{self.at}` with --at",
+                where="--at",
+                next_step="remove one of the two",
+            )
+        scratch = access.scratch(self.scratch)
+        with opened_repository(location, access, Reporting(quiet=True)) as repository:
+            wanted = at or self.at or LATEST
+            catalogue = read_candidates(repository, wanted, self.cluster).require_sound()
+            chosen = choose(repository, catalogue.of_cluster(self.cluster), wanted)
+            revision = self.at_revision if self.at_revision is not None else chosen.revision
+            _log.info("rebuilding a backup", extra=fields(point=chosen.point.id, scratch=str(scratch)))
+            if not repository.is_sealed:
+                _log.warning(
+                    "the repository is not encrypted: anyone who can read the storage can read every Secret",
+                    extra=fields(repository=repository.store.location),
+                )
+            clock, silent = SystemClock(), SilentProgress()
+            with kept_from_deletion(
+                repository, chosen.point, clock=clock, entropy=os.urandom, progress=silent,
+                since=catalogue.last_of(chosen.point.lineage),
+            ) as progress:  # fmt: skip
+                return open_point_server(
+                    settings, open_chosen(repository, chosen), revision, scratch=scratch, progress=progress, keys=keys
+                )

@@ -1,0 +1,172 @@
+"""The serving process: its limits, its signals, and its notifications to systemd.
+
+SIGTERM, SIGINT    running calls finish, streams end, the directory is closed, and the exit status is 0;
+                   a second signal ends the process at once
+SIGHUP             the certificates, and the keys of an encrypted store, are read again; if the new files cannot be used, the
+                   server continues with the old certificates and keys
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+import resource
+import signal
+import sys
+from collections.abc import Callable, Coroutine, Mapping
+from typing import Protocol
+
+from backstay.errors import BackstayError
+from backstay.runtime.malloc import SERVER_KEPT_BYTES, keep_small_blocks
+from backstay.server import sd_notify
+from backstay.telemetry.log import fields
+
+SWITCH_SECONDS = 0.0005
+"""The longest time for which the store's thread waits for another Python thread. The default of 5 ms would delay every call."""
+
+
+def prepare_process() -> None:
+    """Switch threads often, keep some freed memory, and allow as many open files as possible: each connection needs three."""
+    sys.setswitchinterval(SWITCH_SECONDS)
+    keep_small_blocks(SERVER_KEPT_BYTES)
+    _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    with contextlib.suppress(OSError, ValueError):  # some systems report a hard limit that cannot be set
+        resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
+
+
+GRACE_SECONDS = 5.0
+"""After a stop signal, running calls have this much time to finish."""
+
+_log = logging.getLogger(__name__)
+
+
+class Served(Protocol):
+    """An opened server, which listens from `start` to `stop`."""
+
+    @property
+    def traffic(self) -> tuple[tuple[str, str, bool], ...]:
+        """For each address: the protocol (`grpc+http`), the address, and whether it uses TLS. Known after `start`."""
+        ...
+
+    async def start(self) -> None:
+        """Begin to listen. Raises `LISTENING_FAILED` and `SERVER_CERTIFICATE_UNUSABLE`."""
+        ...
+
+    async def wait(self) -> None:
+        """Wait until the server stops. Raises the error that stopped it."""
+        ...
+
+    async def stop(self, grace_seconds: float) -> None:
+        """Let running calls finish for at most `grace_seconds`, then close everything."""
+        ...
+
+    def reload_certificates(self) -> None:
+        """Read certificates again. Raises `SERVER_CERTIFICATE_UNUSABLE`."""
+        ...
+
+
+async def serve(
+    served: Served, environment: Mapping[str, str], reload_keys: Callable[[], Coroutine[None, None, None]] | None = None
+) -> None:
+    """Serve until a signal arrives. Raises the error of the store if the store cannot continue."""
+    loop = asyncio.get_running_loop()
+    told = asyncio.Event()
+    signals: list[signal.Signals] = []
+
+    reloading: set[asyncio.Task[None]] = set()
+
+    def reload() -> None:
+        _reload(served, environment)
+        if reload_keys is not None:
+            task = asyncio.ensure_future(_change_keys(reload_keys()))
+            reloading.add(task)  # without a reference, Python could delete the task before it ends
+            task.add_done_callback(reloading.discard)
+
+    def stop(number: signal.Signals) -> None:
+        signals.append(number)
+        told.set()
+
+    for number in (signal.SIGTERM, signal.SIGINT):
+        loop.add_signal_handler(number, stop, number)
+    if signal.getsignal(signal.SIGHUP) is not signal.SIG_IGN:  # `nohup` ignores SIGHUP, and it must stay ignored
+        loop.add_signal_handler(signal.SIGHUP, reload)
+    try:
+        await served.start()
+        _announce(served, environment)
+        over, ended = asyncio.ensure_future(served.wait()), asyncio.ensure_future(told.wait())
+        await asyncio.wait((over, ended), return_when=asyncio.FIRST_COMPLETED)
+        ended.cancel()
+        if over.done():
+            _say_failure(over)
+        else:
+            name = signal.strsignal(signals[0])
+            _log.info("received signal; shutting down", extra=fields(signal=(name or signals[0].name).lower()))
+        sd_notify.notify(environment, sd_notify.STOPPING)
+        told.clear()
+        await _stopped(served, told, hurry=over.done())
+        await over
+    finally:
+        for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
+            loop.remove_signal_handler(number)
+
+
+async def _stopped(served: Served, told: asyncio.Event, *, hurry: bool) -> None:
+    """Stop the server. Running calls can finish first, unless `hurry` is true or a second signal arrives."""
+    _log.info("closing etcd server")
+    stopping = asyncio.ensure_future(served.stop(0.0 if hurry else GRACE_SECONDS))
+    again = asyncio.ensure_future(told.wait())
+    await asyncio.wait((stopping, again), return_when=asyncio.FIRST_COMPLETED)
+    again.cancel()
+    if not stopping.done():
+        await served.stop(0.0)
+    await stopping
+    _log.info("closed etcd server")
+
+
+def _announce(served: Served, environment: Mapping[str, str]) -> None:
+    _log.info("ready to serve client requests")
+    for traffic, address, secure in served.traffic:
+        if secure:
+            _log.info("serving client traffic securely", extra=fields(traffic=traffic, address=address))
+        else:
+            message = "serving client traffic insecurely; this is strongly discouraged!"
+            _log.info(message, extra=fields(traffic=traffic, address=address))
+    addresses = ",".join(address for _, address, _ in served.traffic)
+    if sd_notify.notify(
+        environment, sd_notify.READY, f"STATUS=serving on {addresses}", f"{sd_notify.ADDRESSES}={addresses}"
+    ):
+        _log.info("notified init daemon", extra=fields(state="ready"))
+
+
+def _reload(served: Served, environment: Mapping[str, str]) -> None:
+    sd_notify.notify(environment, *sd_notify.reloading())
+    try:
+        served.reload_certificates()
+    except BackstayError as problem:
+        _log.error(
+            "cannot reload the certificates; the server continues with the old certificates",
+            extra=fields(error=str(problem)),
+        )
+    else:
+        _log.info("certificates reloaded")
+    sd_notify.notify(environment, sd_notify.READY)
+
+
+async def _change_keys(change: Coroutine[None, None, None]) -> None:
+    try:
+        await change
+    except BackstayError as problem:
+        _log.error(
+            "cannot use the changed file with the encryption keys; the server continues with the old keys",
+            extra=fields(error=str(problem)),
+        )
+
+
+def _say_failure(over: asyncio.Future[None]) -> None:
+    problem = None if over.cancelled() else over.exception()
+    if isinstance(problem, BackstayError):
+        message = "the store cannot continue; it acknowledges nothing more"
+        _log.critical(message, extra=fields(error=str(problem), code=problem.kind.code))
+    elif problem is not None:
+        _log.critical("the server failed", exc_info=problem)

@@ -1,0 +1,261 @@
+"""`backstay snapshot rotate`: save a backup as an ordinary file to one or more places, and delete old backups in these places."""
+
+from __future__ import annotations
+
+import random
+import re
+from collections.abc import Mapping
+from contextlib import ExitStack
+from datetime import timedelta
+from pathlib import Path
+
+import click
+
+from backstay.blobs import open_store, parse_location
+from backstay.blobs.wrappers.retry import RetryingStore
+from backstay.cli.context import Call, own_command
+from backstay.cli.options.shared import ask_password, connection_options, switch_option
+from backstay.cli.output.json_yaml import Plain
+from backstay.cli.output.reporter import Reporting
+from backstay.crypto import read_recipients
+from backstay.durable import LocalDisk, scratch_place
+from backstay.errors import ExitStatus
+from backstay.errors.suggest import suggest
+from backstay.formats.sizes import read_size
+from backstay.policy.plain_retention import DEFAULT_KEEP_LAST, Reason, Retention
+from backstay.policy.retention.periods import Period
+from backstay.resolve.clusters import host_root, reach
+from backstay.resolve.connection_options import ConnectionSettings, duration_seconds
+from backstay.resolve.identities import with_recipient_files
+from backstay.rotate.cleanup import Cleanup, clean
+from backstay.rotate.compress_encrypt import Sealing
+from backstay.rotate.destination import Destination
+from backstay.rotate.run import Arrival, RotateOptions, Rotation, rotate
+from backstay.runtime.clock import SystemClock
+from backstay.snapshot.save.member_choice import running_source
+from backstay.text.values import size_text
+
+_FOREVER = timedelta(days=366_000)
+
+
+@own_command(
+    examples="""
+    backstay snapshot rotate /mnt/backups --keep 30d
+    backstay snapshot rotate /mnt/backups --keep 30d --compress --encrypt-to age1... --copy-to s3://bucket/etcd
+    backstay snapshot rotate sftp://backup@host/srv/etcd --keep 4w --keep-last 5 --dry-run
+    """,
+    changes=True,
+)
+@connection_options
+@click.option(
+    "--keep",
+    required=True,
+    metavar="DURATION",
+    help="Delete backups that are older than this, such as 30d, 4w, 36h or 3mo.",
+)
+@click.option(
+    "--keep-last",
+    type=click.IntRange(1),
+    default=DEFAULT_KEEP_LAST,
+    show_default=True,
+    metavar="N",
+    help="Never delete the newest N undamaged backups, however old they are.",
+)
+@switch_option(
+    "--remove-unrecorded",
+    help="Also delete old backups by other scripts, which have no .json file, if their names have the same form.",
+)
+@click.option("--min-size", default="0", metavar="SIZE", help="Refuse a snapshot smaller than this, such as 1MiB.")
+@click.option(
+    "--encrypt-to",
+    multiple=True,
+    metavar="RECIPIENT",
+    help="Encrypt the backup for this public key (age, SSH or gpg); may be repeated.",
+)
+@switch_option("--compress", help="Compress with zstd.")
+@click.option(
+    "--copy-to",
+    multiple=True,
+    metavar="LOCATION",
+    help="Also store the backup in this directory or bucket; may be repeated.",
+)
+@switch_option("--verify-copy", help="Read the backup back from every directory and bucket, even if it is large.")
+@click.argument("location", metavar="DIR|s3://...|az://...|gs://...|sftp://...")
+def command(
+    call: Call,
+    *,
+    location: str,
+    keep: str,
+    keep_last: int,
+    remove_unrecorded: bool,
+    min_size: str,
+    encrypt_to: tuple[str, ...],
+    compress: bool,
+    copy_to: tuple[str, ...],
+    verify_copy: bool,
+    connection: ConnectionSettings,
+) -> int:
+    """Save a verified backup as an ordinary file with its date in the name and a .json beside it, and delete old ones.
+
+    Names are in UTC. The command deletes an old backup only if it is older than --keep, the new one is stored in the same place,
+    and newer verified ones remain. It deletes only its own backups, which have a .json. With --remove-unrecorded it also deletes
+    those of other scripts with the same names. It never touches other files.
+    """
+    environment, clock = call.environment, call.clock
+    retention = Retention(_kept_for(keep, call.reporting), keep_last, remove_unrecorded)
+    sealing = Sealing(compress, read_recipients(with_recipient_files(encrypt_to), environment))
+    options = RotateOptions(retention, sealing, _size_bytes(min_size), verify_copy)
+    with ExitStack() as stack:
+        destinations = tuple(
+            _open(destination, environment, stack) for destination in dict.fromkeys((location, *copy_to))
+        )
+        if call.dry_run:
+            cleanups = [
+                (destination, clean(destination, clock.now(), retention, dry_run=True)) for destination in destinations
+            ]
+            plan: dict[str, Plain] = {
+                "places": [_cleanup_plain(destination.store.location, cleanup) for destination, cleanup in cleanups]
+            }
+            call.show(plan, lambda: "\n".join(_plan_line(destination, cleanup) for destination, cleanup in cleanups))
+            return ExitStatus.OK
+        reached = reach(ask_password(connection), root=host_root(environment))
+        for reason in reached.reasons:
+            call.reporting.note(reason)
+        local = [
+            destination.directory
+            for destination in destinations
+            if destination.directory is not None and destination.directory.is_dir()
+        ]
+        parent = local[0] if local else scratch_place(environment)
+        with running_source(reached.options, clock=clock, with_others=True) as chosen:
+            call.reporting.note(chosen.why, endpoint=str(chosen.endpoint))
+            with call.progress() as progress:
+                rotation = rotate(
+                    destinations, chosen.source, options,
+                    staging_parent=parent, disk=LocalDisk(), clock=clock, progress=progress,
+                )  # fmt: skip
+    call.show(as_data(rotation), lambda: as_text(rotation))
+    for arrival in rotation.arrivals:
+        if arrival.failure is not None:
+            raise arrival.failure
+    failed = [result.cleanup_failure for result in rotation.arrivals if result.cleanup_failure is not None]
+    for problem in failed:
+        call.reporting.warn(
+            f"the new backup is complete, but old backups could not be deleted: {problem}", code=problem.kind.code
+        )
+    return ExitStatus.WARNINGS if failed else ExitStatus.OK
+
+
+def as_data(rotation: Rotation) -> dict[str, Plain]:
+    """The result for JSON and YAML; keys are stable."""
+    record = rotation.record
+    return {
+        "file": record.file,
+        "size": record.size,
+        "sha256": record.sha256,
+        "revision": record.revision,
+        "verified": str(rotation.saved.reached),
+        "places": [_arrival_plain(arrival) for arrival in rotation.arrivals],
+    }
+
+
+def as_text(rotation: Rotation) -> str:
+    """The result for people."""
+    record = rotation.record
+    head = f"{record.file}: {size_text(record.size)}, revision {record.revision}, verified: {rotation.saved.reached}"
+    return "\n".join([head, *(_arrival_line(arrival) for arrival in rotation.arrivals)])
+
+
+def _arrival_plain(arrival: Arrival) -> dict[str, Plain]:
+    problem = arrival.failure or arrival.cleanup_failure
+    result: dict[str, Plain] = {
+        "location": arrival.location,
+        "arrived": arrival.failure is None,
+        "problem": None if problem is None else str(problem),
+    }
+    return result if arrival.cleanup is None else {**_cleanup_plain(arrival.location, arrival.cleanup), **result}
+
+
+def _arrival_line(arrival: Arrival) -> str:
+    if arrival.failure is not None:
+        return f"  {arrival.location}: no verified backup was stored: {arrival.failure}"
+    removed = arrival.cleanup.removed if arrival.cleanup is not None else ()
+    head = f"  {arrival.location}: backup stored, old backups deleted: {len(removed)}"
+    strangers = () if arrival.cleanup is None else _strangers(arrival.cleanup)
+    return "\n".join([head, *(f"    {name}" for name in removed), *strangers])
+
+
+def _cleanup_plain(location: str, cleanup: Cleanup) -> dict[str, Plain]:
+    return {
+        "location": location,
+        "kept": list(cleanup.decision.keep),
+        "to_remove": list(cleanup.decision.remove),
+        "removed": list(cleanup.removed),
+        "why": {name: reason.value for name, reason in cleanup.decision.why.items()},
+        "not_good": dict(cleanup.flaws),
+    }
+
+
+def _plan_line(destination: Destination, cleanup: Cleanup) -> str:
+    rows = [f"{destination.store.location}: would save a backup"]
+    rows += [f"  would delete {name}: {cleanup.decision.why[name].value}" for name in cleanup.decision.remove]
+    rows += [f"  not good: {name}: {flaw}" for name, flaw in cleanup.flaws.items()]
+    return "\n".join([*rows, *_strangers(cleanup)])
+
+
+def _strangers(cleanup: Cleanup) -> list[str]:
+    """A line about old backups that stay, because they may belong to another cluster; empty if there are none."""
+    names = [
+        name for name, why in cleanup.decision.why.items() if why in (Reason.ANOTHER_CLUSTER, Reason.CLUSTER_UNKNOWN)
+    ]
+    return (
+        [f"    old backups that stay, because they may belong to another cluster: {len(names)}, for example {names[0]}"]
+        if names
+        else []
+    )
+
+
+def _open(text: str, environment: Mapping[str, str], stack: ExitStack) -> Destination:
+    where = parse_location(text)
+    store = open_store(where, environment)
+    stack.callback(store.close)
+    if where.scheme == "file":
+        return Destination(store, Path(where.path))
+    return Destination(RetryingStore(store, SystemClock(), random.Random()))
+
+
+def _kept_for(text: str, reporting: Reporting) -> timedelta:
+    """How long old backups stay.
+
+    `1m` can mean a minute or a month, and `0` means "no limit" in many tools. For such a value, the function
+    warns, and all old backups stay.
+    """
+    if re.fullmatch(r"\d+m", text, re.ASCII):
+        reporting.warn(
+            f"--keep {text} can mean minutes or months: no old backup is deleted until you write "
+            f"`{suggest('--keep {}', text + 'in')}` or `{suggest('--keep {}', text + 'o')}`",
+            code="keep-unclear",
+        )
+        return _FOREVER
+    source = click.get_current_context().get_parameter_source("keep_last")
+    if text.strip() == "0" and source is click.core.ParameterSource.DEFAULT:
+        reporting.warn(
+            "--keep 0 can mean all backups or none: no old backup is deleted until you write a time such as `--keep 30d`, "
+            "or add a number such as `--keep-last 5`",
+            code="keep-unclear",
+        )
+        return _FOREVER
+    try:
+        return Period.parse(text).length
+    except ValueError as problem:
+        try:
+            return timedelta(seconds=duration_seconds(text))  # Go's format, such as 90.5m, is also accepted
+        except ValueError:
+            raise click.BadParameter(str(problem), param_hint="--keep") from problem
+
+
+def _size_bytes(text: str) -> int:
+    try:
+        return read_size(text)
+    except ValueError as problem:
+        raise click.BadParameter(str(problem), param_hint="--min-size") from problem

@@ -1,0 +1,173 @@
+"""`backstay snapshot salvage`: rescue the readable keys of a damaged store, and report the missing keys."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from pathlib import Path
+
+import click
+
+from backstay.cli.context import Call, own_command
+from backstay.cli.options.packed_snapshots import unpacking_options
+from backstay.cli.options.shared import switch_option
+from backstay.cli.output.json_yaml import Plain
+from backstay.cli.output.tables import columns, pairs, printable
+from backstay.durable import LocalDisk
+from backstay.errors import ExitStatus
+from backstay.errors.suggest import suggest
+from backstay.snapshot.opened import Unpacking
+from backstay.snapshot.salvage import Missing, Origin, Salvage, examine, open_damaged, write
+from backstay.snapshot.save.target import check_target
+from backstay.sources import key_text
+from backstay.text.values import compaction_text
+
+_SHOWN = 20
+
+
+@own_command(
+    examples="""
+    backstay snapshot salvage damaged.db --to salvaged.db --dry-run
+    # the directory of a stopped member: its log has the newest writes, and often those that the database lost
+    sudo backstay snapshot salvage /var/lib/etcd --to /backup/salvaged.db
+    backstay snapshot salvage damaged.db --to salvaged.db -o json | jq '.missing[].key'
+    """,
+    changes=True,
+)
+@click.option(
+    "--to",
+    "target",
+    required=True,
+    type=click.Path(path_type=Path),
+    metavar="NEW",
+    help="The new file for the readable data.",
+)
+@switch_option("--without-doubtful", help="Leave out keys that may have been deleted or changed later.")
+@unpacking_options
+@click.argument("damaged", type=click.Path(path_type=Path, readable=False), metavar="DAMAGED")
+def command(call: Call, *, damaged: Path, target: Path, without_doubtful: bool, unpacking: Unpacking) -> int:
+    """Write the readable part of DAMAGED, a snapshot, a `db` file or a member's directory, to the new snapshot NEW.
+
+    Use this only if you have no undamaged backup. The command reads every page of DAMAGED and does not change it. It lists
+    missing data by key if possible, else by revision. etcd and `backstay serve` start on the result, but nobody can prove that
+    it is complete.
+
+    The exit status is 0 if nothing seems to be missing, and 3 if something is.
+    """
+    progress = call.reporting.watch()
+    sha256 = None
+    try:
+        with open_damaged(damaged, replace(unpacking, progress=progress)) as store:
+            check_target(
+                target,
+                len(store.database.buffer),
+                if_taken="specify another file: backstay does not overwrite this one",
+            )
+            salvage = examine(store, progress, without_doubtful=without_doubtful)
+            if not call.dry_run:
+                sha256 = write(salvage, target, disk=LocalDisk(), progress=progress)
+    finally:
+        progress.finish()
+    call.show(as_data(salvage, target, sha256), lambda: as_text(salvage, target, is_written=not call.dry_run))
+    return ExitStatus.OK if salvage.is_complete else ExitStatus.WARNINGS
+
+
+def as_data(salvage: Salvage, target: Path, sha256: str | None) -> dict[str, Plain]:
+    """The report for JSON and YAML; keys are stable. `sha256` is null if nothing was written."""
+    counts = salvage.tally.counts
+    return {
+        "source": str(salvage.damaged.path),
+        "file": str(target),
+        "sha256": sha256,
+        "revision": salvage.revision,
+        "compact_revision": salvage.compact_revision,
+        "keys": len(salvage.tally.leases),
+        "records": salvage.tally.record_count,
+        "found": {
+            "in_tree": counts[Origin.TREE],
+            "on_other_pages": counts[Origin.STRAY] + counts[Origin.DOUBTFUL],
+            "in_log": counts[Origin.LOG],
+            "corrected_by_log": salvage.corrected,
+        },
+        "complete": salvage.is_complete,
+        "missing": [_missing(missing) for missing in salvage.missing],
+        "missing_entries": [{"bucket": entry.bucket, "key": key_text(entry.key)} for entry in salvage.missing_entries],
+        "missing_log_entries": [{"first": entry.first, "last": entry.last} for entry in salvage.lost_entries],
+        "doubtful": [{"key": key_text(key), "revision": main} for key, main in sorted(salvage.tally.doubtful.items())],
+        "notes": list(salvage.notes),
+    }
+
+
+def _missing(missing: Missing) -> dict[str, Plain]:
+    return {
+        "first": missing.first,
+        "last": missing.last or None,
+        "key": key_text(missing.key) if missing.key else None,
+        "superseded": missing.superseded,
+        "found": missing.found,
+    }
+
+
+def as_text(salvage: Salvage, target: Path, *, is_written: bool) -> str:
+    """The report for a person."""
+    counts = salvage.tally.counts
+    found = [(counts[Origin.TREE], "in the database")]
+    found.append((counts[Origin.STRAY] + counts[Origin.DOUBTFUL], "on pages that the database no longer uses"))
+    found.append((counts[Origin.LOG], "in the log"))
+    head = pairs(
+        [
+            ("Salvaged" if is_written else "Would salvage", f"{salvage.damaged.description}"),
+            ("Into", target),
+            ("Revision", f"{salvage.revision} ({compaction_text(salvage.compact_revision)})"),
+            ("Keys", f"{len(salvage.tally.leases)} in {salvage.tally.record_count} records"),
+            ("Found", "; ".join(f"{number} {where}" for number, where in found if number) or "nothing"),
+            ("Read by", salvage.found_by),
+        ]
+    )
+    parts = [head, _lost(salvage), _doubtful(salvage), "\n".join(printable(f"Note: {note}") for note in salvage.notes)]
+    verdict = "Nothing seems to be missing. " if salvage.is_complete else ""
+    keys, restore = suggest("backstay keys {}", target), suggest("backstay snapshot restore {}", target)
+    next_step = f"`{keys}` lists the keys; `{restore}` creates a data directory."
+    if not is_written:
+        next_step = "Nothing was written."
+    parts.append(
+        f"{verdict}This is the readable part, not a verified backup: any undamaged backup is better.\n{next_step}"
+    )
+    return "\n\n".join(part for part in parts if part)
+
+
+def _lost(salvage: Salvage) -> str:
+    """The missing data: first keys without their newest version, then keys that lost only older versions."""
+    rows = [
+        (_revisions(missing), _name(missing))
+        for missing in sorted(salvage.missing, key=lambda missing: missing.superseded)
+    ]
+    rows += [("-", f"bucket {entry.bucket}, from {key_text(entry.key)!r} on") for entry in salvage.missing_entries]
+    rows += [("-", f"entries {entry.first} to {entry.last} of the log") for entry in salvage.lost_entries]
+    if not rows:
+        return ""
+    more = f"\nand {len(rows) - _SHOWN} more; `-o json` has all" if len(rows) > _SHOWN else ""
+    return columns(("REVISION", "MISSING"), rows[:_SHOWN]) + more
+
+
+def _name(missing: Missing) -> str:
+    if missing.found:
+        return f"perhaps some: {missing.found} records were found on other pages, and there may have been more"
+    if not missing.key:
+        return "unknown: a key is missing, or shows an older version"
+    return f"{key_text(missing.key)}" + (" (an older version; the newest one was found)" if missing.superseded else "")
+
+
+def _revisions(missing: Missing) -> str:
+    if not missing.last:
+        return f"{missing.first} and later"
+    return str(missing.first) if missing.first == missing.last else f"{missing.first} to {missing.last}"
+
+
+def _doubtful(salvage: Salvage) -> str:
+    doubtful = sorted(salvage.tally.doubtful.items())
+    if not doubtful:
+        return ""
+    rows = [(main, key_text(key)) for key, main in doubtful[:_SHOWN]]
+    more = f"\nand {len(doubtful) - _SHOWN} more; `-o json` has all" if len(doubtful) > _SHOWN else ""
+    heading = "Saved, but possibly deleted or changed later in etcd (--without-doubtful leaves these keys out):"
+    return f"{heading}\n{columns(('REVISION', 'KEY'), rows)}{more}"

@@ -1,0 +1,271 @@
+"""`backstay snapshot save`: etcdctl's command with its arguments, messages and exit statuses, and with verification.
+
+The command prints the same lines as etcdctl, and then the report of the verification. With `-o json` it prints only the report.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from pathlib import Path
+
+import click
+
+from backstay.cli import invocation
+from backstay.cli.command_groups import etcd_command
+from backstay.cli.options.packed_snapshots import unpacking_options
+from backstay.cli.options.shared import (
+    Duration,
+    EtcdFormat,
+    Format,
+    ask_password,
+    connection_options,
+    dry_run_option,
+    etcd_output_option,
+    reporting_options,
+    switch_option,
+)
+from backstay.cli.output.findings import findings_plain, findings_table
+from backstay.cli.output.json_yaml import Plain
+from backstay.cli.output.reporter import Reporting
+from backstay.cli.output.result import show, show_text
+from backstay.cli.output.tables import pairs
+from backstay.durable import LocalDisk
+from backstay.errors.findings import Finding, Severity
+from backstay.resolve.clusters import host_root, reach
+from backstay.resolve.connection_options import ConnectionSettings, duration_seconds
+from backstay.runtime.clock import SystemClock
+from backstay.snapshot.opened import Unpacking
+from backstay.snapshot.save import Comparison, SaveReport, Target, Verdict, check_target, resolve_target, save
+from backstay.snapshot.save.member_choice import ChosenMember, running_source
+from backstay.snapshot.save.offline import save_stored
+from backstay.text.values import compaction_text, hex_id, size_text
+
+_FORMATS = {EtcdFormat.JSON: Format.JSON, EtcdFormat.YAML: Format.YAML}
+
+
+@etcd_command(
+    failure=5,
+    interrupted=5,
+    examples="""
+    backstay snapshot save backup.db
+    # a directory: the file gets date and time as its name
+    backstay snapshot save /var/backups/etcd/
+    # every night the same name
+    backstay snapshot save /var/backups/etcd.db --replace
+    backstay --endpoints=https://10.0.0.1:2379,https://10.0.0.2:2379 snapshot save backup.db
+    backstay snapshot save backup.db --dry-run
+    backstay snapshot save backup.db -o json | jq .revision
+    """,
+)
+@connection_options
+@etcd_output_option()
+@reporting_options
+@dry_run_option
+@switch_option(
+    "--skip-other-members", help="Compare the hash of the keys (HashKV) only with the member that was copied."
+)
+@click.option(
+    "--stream-timeout",
+    type=Duration(),
+    metavar="DURATION",
+    help="Stop if etcd sends no data for this long; 30s unless given.",
+)
+@click.option(
+    "--from",
+    "source",
+    type=click.Path(path_type=Path, readable=False),
+    metavar="DIR",
+    help="Save the data directory of a stopped member, including its log.",
+)
+@switch_option("--replace", "replaces", help="Replace an existing snapshot after the new one is verified.")
+@unpacking_options
+@switch_option("--skip-hash-check", help="With --from: needed for a copy of `member/snap/db`, which has no SHA-256.")
+@click.argument("file", metavar="FILE|DIR/")
+def command(
+    *,
+    file: str,
+    source: Path | None,
+    unpacking: Unpacking,
+    skip_hash_check: bool,
+    stream_timeout: str | None,
+    skip_other_members: bool,
+    replaces: bool,
+    dry_run: bool,
+    connection: ConnectionSettings,
+    output: EtcdFormat,
+    reporting: Reporting,
+) -> None:
+    """Save a snapshot of a running etcd as FILE, or in DIR/ as etcd-backup-YYYYmmdd-HHMMSS.db (local time).
+
+    With several endpoints, the command copies a healthy follower. The file gets its name only after the SHA-256, the pages and the
+    revisions are verified, and HashKV is compared with the members; otherwise no file remains. An existing file is replaced only
+    with --replace, after the new one is verified. Without --endpoints, the etcd of this host is found automatically.
+    """
+    clock = SystemClock()
+    path = resolve_target(file, clock)
+    check_target(path, 0, replaces=replaces)
+    if source is not None:
+        _save_stored(source, path, unpacking, skip_hash_check, replaces, dry_run, output, reporting)
+        return
+    reached = reach(ask_password(connection), root=host_root(invocation.current().environment))
+    for reason in reached.reasons:
+        reporting.note(reason)
+    options = reached.options
+    if stream_timeout is not None:
+        options = replace(options, idle_timeout_seconds=duration_seconds(stream_timeout))
+    with running_source(options, clock=clock, with_others=not skip_other_members) as chosen:
+        reporting.note(chosen.why, endpoint=str(chosen.endpoint))
+        if chosen.members_unknown is not None:
+            reporting.warn(
+                f"the snapshot is not compared with other members, because etcd did not list them: {chosen.members_unknown}"
+            )
+        target = check_target(path, chosen.status.database_size_bytes, replaces=replaces)
+        if dry_run:
+            plan = _plan(target, chosen)
+            show(plan, _FORMATS.get(output, Format.TABLE), lambda: _plan_text(plan))
+            return
+        progress = reporting.watch()
+        try:
+            report = save(path, chosen.source, clock=clock, progress=progress, replaces=replaces)
+        finally:
+            progress.finish()
+    _warn(report.findings, reporting)
+    if output in _FORMATS:
+        show(as_data(report), _FORMATS[output], str)
+    else:
+        show_text(lambda: as_text(report, is_short=reporting.quiet))
+
+
+def _save_stored(
+    source: Path,
+    target: Path,
+    unpacking: Unpacking,
+    skip_hash_check: bool,
+    replaces: bool,
+    dry_run: bool,
+    output: EtcdFormat,
+    reporting: Reporting,
+) -> None:
+    form = _FORMATS.get(output, Format.TABLE)
+    if dry_run:
+        plan: dict[str, Plain] = {"file": str(target), "source": str(source)}
+        show(plan, form, lambda: pairs([("Would save", target), ("From", source)]))
+        return
+    progress = reporting.watch()
+    try:
+        report = save_stored(
+            source,
+            target,
+            unpacking=replace(unpacking, progress=progress),
+            skip_hash_check=skip_hash_check,
+            replaces=replaces,
+            disk=LocalDisk(),
+            progress=progress,
+        )
+    finally:
+        progress.finish()
+    rows = [("Size", size_text(report.size)), ("Revision", report.revision), ("From", report.source)]
+    show(report, form, lambda: f"Snapshot saved at {report.file}\n{pairs(rows)}")
+
+
+def as_data(report: SaveReport) -> dict[str, Plain]:
+    """The report for JSON and YAML; keys are stable."""
+    kv = report.hash_kv
+    return {
+        "file": str(report.path),
+        "size": report.size,
+        "mode": f"{report.mode:04o}",
+        "sha256": report.sha256,
+        "revision": report.revision,
+        "compact_revision": report.compact_revision,
+        "keys": report.keys,
+        "records": report.records,
+        "hash": report.hash,
+        "hash_kv": None if kv is None else kv.hash,
+        "version": report.storage_version,
+        "endpoint": report.endpoint,
+        "member": hex_id(report.member_id),
+        "etcd_version": report.etcd_version,
+        "seconds": round(report.seconds, 3),
+        "reached": str(report.reached),
+        "checks": [
+            {"level": str(check.level), "check": check.name, "looked_at": check.looked_at} for check in report.checks
+        ],
+        "members": [
+            {
+                "endpoint": comparison.endpoint,
+                "member": hex_id(comparison.member_id),
+                "hash_kv": comparison.verdict.value,
+                "why": comparison.why,
+            }
+            for comparison in report.comparisons
+        ],
+        "findings": findings_plain(report.findings),
+    }
+
+
+def as_text(report: SaveReport, *, is_short: bool) -> str:
+    """The lines of etcdctl, and the report of the verification."""
+    lines = [f"Snapshot saved at {report.path}"]
+    if report.storage_version:
+        lines.append(f"Server version {report.storage_version}")
+    if is_short:
+        return "\n".join(lines)
+    own, *others = report.comparisons
+    rows = [
+        ("Size", f"{report.size} bytes ({size_text(report.size)}), mode {report.mode:04o}"),
+        ("Revision", f"{report.revision} ({compaction_text(report.compact_revision)})"),
+        ("Keys", f"{report.keys} in {report.records} records"),
+        ("From", f"{report.endpoint}, member {hex_id(report.member_id)}, etcd {report.etcd_version}"),
+        ("SHA-256", report.sha256),
+        ("Verified", f"all {len(report.checks)} checks passed; `backstay snapshot verify` lists them"),
+        ("HashKV", _compared(own)),
+        *((f"  {comparison.endpoint}", _compared(comparison)) for comparison in others),
+    ]
+    text = "\n".join([*lines, pairs(rows)])
+    notes = findings_table(finding for finding in report.findings if finding.severity is not Severity.NOTE)
+    return f"{text}\n\n{notes}" if notes else text
+
+
+def _compared(comparison: Comparison) -> str:
+    if comparison.verdict is Verdict.SAME:
+        return f"{comparison.hash}, the same on member {hex_id(comparison.member_id)}"
+    return f"not compared with member {hex_id(comparison.member_id)}: {comparison.why}"
+
+
+def _warn(found: Sequence[Finding], reporting: Reporting) -> None:
+    for finding in found:
+        if finding.severity is Severity.WARNING and reporting.json_phases:
+            reporting.warn(f"{finding.subject}: {finding.evidence}", code=finding.code)
+
+
+def _plan(target: Target, chosen: ChosenMember) -> dict[str, Plain]:
+    return {
+        "file": str(target.path),
+        "endpoint": str(chosen.endpoint),
+        "why": chosen.why,
+        "etcd_version": chosen.status.version,
+        "revision": chosen.status.header.revision,
+        "needed_bytes": chosen.status.database_size_bytes,
+        "free_bytes": target.free_bytes,
+        "compared_with": [str(source) for source in chosen.source.others],
+    }
+
+
+def _plan_text(plan: dict[str, Plain]) -> str:
+    compared = plan["compared_with"]
+    return pairs(
+        [
+            ("Would save", plan["file"]),
+            ("From", f"{plan['endpoint']}, etcd {plan['etcd_version']}"),
+            ("Because", plan["why"]),
+            ("Revision", f"at least {plan['revision']}"),
+            ("Space", f"about {_size(plan['needed_bytes'])} of {_size(plan['free_bytes'])} free"),
+            ("Compared with", ", ".join(map(str, compared)) if isinstance(compared, list) and compared else "itself"),
+        ]
+    )
+
+
+def _size(value: Plain) -> str:
+    return size_text(value) if isinstance(value, int) else "unknown"

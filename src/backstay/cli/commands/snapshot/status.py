@@ -1,0 +1,100 @@
+"""`backstay snapshot status`: the numbers of a snapshot, printed as etcd's tools print them."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from pathlib import Path
+
+import click
+
+from backstay import errors
+from backstay.cli.command_groups import etcd_command
+from backstay.cli.options.packed_snapshots import unpacking_options
+from backstay.cli.options.shared import EtcdFormat, etcd_output_option, reporting_options
+from backstay.cli.output.reporter import Reporting
+from backstay.errors.suggest import suggest
+from backstay.snapshot.inspect import inspect
+from backstay.snapshot.opened import Unpacking, open_store, refuse_living
+from backstay.snapshot.opened.file_type import last_resort, other_copy
+from backstay.snapshot.status import DIALECTS, NEWEST, Dialect, Status, damage_of, doubts_about, status_of
+
+_SHOWN = 10
+HEADER = ("HASH", "REVISION", "TOTAL KEYS", "TOTAL SIZE", "VERSION")
+
+
+@etcd_command(
+    failure=1,
+    examples="""
+    backstay snapshot status backup.db
+    backstay snapshot status backup.db -w table
+    # the numbers of etcdutl 3.5, which counts keys differently
+    backstay snapshot status backup.db -w json --as 3.5
+    """,
+)
+@etcd_output_option()
+@reporting_options
+@click.option(
+    "--as",
+    "release",
+    type=click.Choice(list(DIALECTS)),
+    default=NEWEST.release,
+    help=f"Print the same output as etcd's own tool of this release; {NEWEST.release} unless given.",
+)
+@unpacking_options
+@click.argument("file", type=click.Path(path_type=Path, readable=False), metavar="FILE")
+def status(*, file: Path, release: str, unpacking: Unpacking, output: EtcdFormat, reporting: Reporting) -> None:
+    """Print hash, revision, number of keys, size and version of the snapshot FILE.
+
+    The command also checks the pages, records, revisions, and the SHA-256 if the file has one. For a damaged file it reports an
+    error and prints no numbers; `backstay snapshot verify` lists all problems.
+    """
+    # etcd's tool prints nothing to stderr with `-w json`, and scripts read both streams.
+    progress = replace(reporting, json_phases=False).watch()
+    try:
+        with open_store(file, refuse_in_use=False, unpacking=replace(unpacking, progress=progress)) as store:
+            inspection = inspect(store, progress=progress)
+    finally:
+        progress.finish()
+    damage = damage_of(inspection)
+    if damage:
+        refuse_living(file)
+        lines = [str(finding) for finding in damage[:_SHOWN]]
+        if len(damage) > _SHOWN:
+            lines.append(f"... and {len(damage) - _SHOWN} more")
+        raise errors.SNAPSHOT_INVALID.error(
+            f"snapshot file integrity check failed. {len(damage)} errors found.",
+            where=str(file),
+            why="\n".join(lines),
+            next_step=f"run `{suggest('backstay snapshot verify {}', file)}` for all findings, and {other_copy(file.name)}; "
+            + last_resort(file),
+        )
+    from backstay.cli.output.terminal import terminal_text
+
+    dialect = DIALECTS[release]
+    click.echo(terminal_text(rendered(status_of(inspection, dialect), dialect, output)))
+    if inspection.contents.sealed_with and output not in (EtcdFormat.JSON, EtcdFormat.YAML):
+        reporting.note(
+            f"the values are encrypted with these keys: {', '.join(inspection.contents.sealed_with)}; "
+            "keep the file that contains the keys, because nobody can read the values without it"
+        )
+    for doubt in doubts_about(inspection):
+        reporting.warn(f"{doubt.code}: {doubt.subject}: {doubt.evidence}", code=doubt.code)
+
+
+def rendered(status: Status, dialect: Dialect, output: EtcdFormat) -> str:
+    """`status` in one of etcd's formats."""
+    from backstay.cli.output import etcd_tables
+    from backstay.cli.output.json_yaml import etcd_json
+
+    if output is EtcdFormat.JSON:
+        return etcd_json(status.as_json())
+    if output is EtcdFormat.YAML:
+        from backstay.cli.output.json_yaml import yaml_text
+
+        return yaml_text(status.as_json())
+    if output is EtcdFormat.FIELDS:
+        return etcd_tables.fields(status.as_fields())
+    row = status.as_row()
+    if output is EtcdFormat.TABLE:
+        return etcd_tables.table(HEADER[: len(row)], [row], etcd_tables.style_of(dialect.release))
+    return etcd_tables.simple(row)

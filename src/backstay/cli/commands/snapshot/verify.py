@@ -1,0 +1,136 @@
+"""`backstay snapshot verify`: verify a snapshot up to a level, and report all checks and findings."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from pathlib import Path
+
+import click
+
+from backstay.cli.context import Call, own_command
+from backstay.cli.options.packed_snapshots import unpacking_options
+from backstay.cli.options.shared import Format
+from backstay.cli.output.findings import exit_status, findings_plain, findings_table
+from backstay.cli.output.json_yaml import Plain
+from backstay.cli.output.line_wrap import paragraph
+from backstay.cli.output.tables import columns, pairs
+from backstay.errors.findings import Severity, worst
+from backstay.errors.suggest import suggest
+from backstay.snapshot.opened import Unpacking, open_store, refuse_living
+from backstay.snapshot.opened.file_type import last_resort
+from backstay.snapshot.verify import Check, Level, Verification, verify
+from backstay.text.values import compaction_text, size_text
+
+LEVELS = {str(level): level for level in Level if level is not Level.NONE}
+
+
+@own_command(
+    examples="""
+    backstay snapshot verify backup.db
+    backstay snapshot verify backup.db --level rebuilt
+    backstay snapshot verify backup.db -o json | jq -r .reached
+    # check a copy of a member that may have lost writes
+    backstay snapshot verify copied.db --etcd-version 3.5.1
+    """
+)
+@click.option(
+    "--level",
+    type=click.Choice(list(LEVELS)),
+    default=str(Level.COHERENT),
+    help=f"Verify up to this level of the list above; {Level.COHERENT} unless given.",
+)
+@click.option("--etcd-version", default="", metavar="VERSION", help="The release of etcd that wrote FILE, if known.")
+@unpacking_options
+@click.argument("file", type=click.Path(path_type=Path, readable=False), metavar="FILE")
+def command(call: Call, *, file: Path, level: str, etcd_version: str, unpacking: Unpacking) -> int:
+    """Verify the snapshot, database file or data directory FILE, and print the level that it reaches.
+
+    \b
+    listed     it exists and can be read
+    intact     it is complete, and all its pages and keys are valid
+    authentic  the SHA-256 at its end is correct
+    coherent   it is a database of etcd without missing revisions, and all parts match
+    rebuilt    a new file, built from its records, has the same content
+
+    The exit status is 0 without problems, 3 with warnings, and 4 when the verification failed.
+    """
+    with (
+        call.progress() as progress,
+        open_store(file, refuse_in_use=False, unpacking=replace(unpacking, progress=progress)) as store,
+    ):
+        verification = verify(store, LEVELS[level], etcd_version=etcd_version, progress=progress)
+    if worst(verification.findings) is Severity.ERROR:
+        refuse_living(file)
+    call.show(as_data(file, verification), lambda: as_text(file, verification))
+    if call.output is Format.TABLE and worst(verification.findings) is Severity.ERROR:
+        call.reporting.note(f"Next: restore another backup instead of this file; {last_resort(file)}")
+    return exit_status(verification.findings)
+
+
+def as_data(file: Path, verification: Verification) -> dict[str, Plain]:
+    """The report for JSON and YAML; keys are stable."""
+    inspection = verification.inspection
+    kv = inspection.hash_kv
+    return {
+        "file": str(file),
+        "wanted": str(verification.wanted),
+        "reached": str(verification.reached),
+        "revision": inspection.current_revision,
+        "compact_revision": inspection.compact_revision,
+        "records": inspection.records.record_count,
+        "keys": inspection.records.live_key_count,
+        "file_size": inspection.file_size,
+        "data_size": inspection.data_size,
+        "hash": inspection.hash,
+        "hash_kv": None if kv is None else kv.hash,
+        "trailer": inspection.trailer.value,
+        "checks": [
+            {
+                "level": str(check.level),
+                "check": check.name,
+                "looked_at": check.looked_at,
+                "result": result_of(check),
+                "findings": findings_plain(check.findings),
+            }
+            for check in verification.checks
+        ],
+    }
+
+
+def as_text(file: Path, verification: Verification) -> str:
+    """The report for a person."""
+    inspection = verification.inspection
+    head = pairs(
+        [
+            ("File", f"{file} ({size_text(inspection.file_size)})"),
+            ("Level", f"{verification.reached}" + _short_of(verification)),
+            ("Revision", f"{inspection.current_revision} ({compaction_text(inspection.compact_revision)})"),
+            ("Keys", f"{inspection.records.live_key_count} in {inspection.records.record_count} records"),
+        ]
+    )
+    rows = [(str(check.level), check.name, result_of(check), check.looked_at) for check in verification.checks]
+    table = columns(("LEVEL", "CHECK", "RESULT", "LOOKED AT"), rows)
+    parts = [head, table, findings_table(verification.findings), verdict(file, verification)]
+    return "\n\n".join(part for part in parts if part)
+
+
+def verdict(file: Path, verification: Verification) -> str:
+    """The verdict in one sentence."""
+    severity = worst(verification.findings)
+    if severity is Severity.ERROR:
+        return paragraph(f"DAMAGED: do not restore {file} before you have read the errors above.")
+    if severity is Severity.WARNING:
+        return paragraph(f"USABLE, with warnings: read them before you restore {file}.")
+    return paragraph(f"GOOD: every check passed. `{suggest('backstay drill {}', file)}` restores it into a real etcd.")
+
+
+def result_of(check: Check) -> str:
+    """The result of a check in one word: passed, note, warning, error, or impossible."""
+    severity = worst(check.findings)
+    if severity is not None:
+        return str(severity)
+    return "passed" if check.is_possible else "impossible"
+
+
+def _short_of(verification: Verification) -> str:
+    return "" if verification.reached >= verification.wanted else f", not {verification.wanted}"

@@ -1,0 +1,238 @@
+"""`backstay verify`: test the backups of a repository up to a level."""
+
+from __future__ import annotations
+
+import functools
+import os
+from collections.abc import Sequence
+from dataclasses import replace
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any
+
+import click
+
+from backstay import __version__, errors
+from backstay.cli.command_groups import TextType
+from backstay.cli.options.repository import RepositoryCall, at_option, cluster_option, repository_command
+from backstay.cli.options.shared import switch_option
+from backstay.cli.output.backups import say_other_clusters, say_shared_names, time_plain
+from backstay.cli.output.findings import findings_plain, findings_table
+from backstay.cli.output.json_yaml import Plain
+from backstay.cli.output.tables import columns
+from backstay.cluster import MOST_MEMBERS
+from backstay.durable import LocalDisk
+from backstay.errors import ExitStatus
+from backstay.errors.findings import Severity, worst
+from backstay.repository.lineage.catalogue import read_catalogue
+from backstay.repository.lineage.manifest import Manifest
+from backstay.repository.notes.verification_results import DRILLED, Fact, PointFact, put_fact, rank, read_facts
+from backstay.repository.points.selection import choose_point
+from backstay.repository.repository import Repository
+from backstay.resolve.repositories import Access, state_of
+from backstay.restore.verify import RepositoryVerification, verify
+from backstay.restore.verify_archive import archive_findings
+from backstay.runtime.clock import SystemClock
+from backstay.snapshot.verify import Level
+
+MEMBERS = click.IntRange(1, MOST_MEMBERS)
+_NO_KEY = "this host has no signing key"
+_LEVELS = [*(str(level) for level in Level if level is not Level.NONE), DRILLED]
+
+
+_NEVER = datetime.min.replace(tzinfo=UTC)
+
+
+class Subset(TextType):
+    """A part of the backups: `2/7` is the second of seven parts."""
+
+    name = "part"
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
+        if isinstance(value, tuple):
+            return value
+        number, _, count = str(value).partition("/")
+        if not (number.isdecimal() and count.isdecimal() and 1 <= int(number) <= int(count)):
+            self.fail(f"{value!r} is not a part such as 2/7", param, ctx)
+        return int(number), int(count)
+
+
+@repository_command(
+    examples="""
+    backstay verify /mnt/backups --identity operator.key
+    backstay verify /mnt/backups --all --level rebuilt --identity operator.key
+    backstay verify s3://bucket/etcd --all --level intact
+    backstay verify /mnt/backups --level drilled --etcd /opt/etcd/etcd --identity operator.key
+    """
+)
+@click.option(
+    "--level",
+    type=click.Choice(_LEVELS),
+    default=str(Level.COHERENT),
+    show_default=True,
+    help="How thoroughly to verify; each level includes the levels before it.",
+)
+@at_option
+@click.option("--all", "every", is_flag=True, help="Verify all backups instead of one.")
+@cluster_option
+@click.option(
+    "--subset", type=Subset(), metavar="N/T", help="With --all: verify only part N of T equal parts, such as 2/7."
+)
+@switch_option(
+    "--record", default=True, help="Store the result in the repository, signed by this host if it has a key."
+)
+@click.option(
+    "--etcd",
+    type=click.Path(path_type=Path),
+    metavar="FILE",
+    help="The etcd program for the level `drilled`; unless given, etcd in PATH.",
+)
+@click.option(
+    "--user",
+    default="",
+    metavar="NAME[:PASSWORD]",
+    help="For the level `drilled`: an etcd user with the role root; needed if the backup has authentication enabled.",
+)
+@click.option(
+    "--members",
+    type=MEMBERS,
+    default=1,
+    show_default=True,
+    help="For the level `drilled`: how many etcd members to start.",
+)
+def verify_backups(
+    call: RepositoryCall,
+    *,
+    level: str,
+    at: str,
+    every: bool,
+    cluster: str,
+    subset: tuple[int, int] | None,
+    record: bool,
+    etcd: Path | None,
+    user: str,
+    members: int,
+) -> int:
+    """Verify backups of REPO up to a level: listed, intact, authentic, coherent, rebuilt, drilled. Each level
+    includes the ones before.
+
+    Levels up to `intact` need no identity. `rebuilt` restores the backup, compares every byte, and keeps nothing.
+    `drilled` also starts a real etcd on it. --all begins with the backups that were not verified for the longest
+    time. The exit status is 4 when a backup does not reach the level, and 3 when there was no identity or no etcd to
+    try it.
+    """
+    wanted = Level.REBUILT if level == DRILLED else Level[level.upper()]
+    spill = call.access.scratch()
+    drill = None
+    progress = call.reporting.watch()
+    if level == DRILLED:
+        from backstay.cluster.etcd_binary import find_etcd
+        from backstay.restore.drill_backup import drill_point
+
+        name, _, password = user.partition(":")
+        drill = functools.partial(
+            drill_point, program=find_etcd(etcd, call.access.environment.get("PATH", "")), scratch=spill, user=name,
+            password=password, members=members, disk=LocalDisk(), clock=call.clock, entropy=os.urandom,
+            progress=progress,
+        )  # fmt: skip
+    try:
+        with call.opened(writes=True) as opened:
+            catalogue = read_catalogue(opened)
+            points = [point for point in catalogue.points if cluster in ("", point.cluster)]
+            say_other_clusters(catalogue, cluster, call.reporting)
+            say_shared_names(opened, points, call.reporting)
+            facts = read_facts(opened)
+            if every:
+                chosen = due_first(points, facts, level)
+                chosen = [
+                    manifest for manifest in chosen if subset is None or manifest.sequence % subset[1] == subset[0] - 1
+                ]
+            else:
+                chosen = [choose_point(opened, points, at)]
+            verified = verify(
+                opened, catalogue, chosen, wanted,
+                spill=spill, entropy=os.urandom, progress=progress, drill=drill, clock=call.clock,
+            )  # fmt: skip
+            if every and subset is None and wanted >= Level.AUTHENTIC:
+                found = archive_findings(opened, points)
+                verified = replace(verified, findings=(*verified.findings, *found))
+            unstored = store_fact(opened, call.access, verified, level) if record else ""
+    finally:
+        progress.finish()
+    call.show(as_data(verified), lambda: as_text(verified))
+    failed = unstored not in ("", _NO_KEY)
+    if failed:
+        call.reporting.warn(f"the result of the verification was not stored in the repository: {unstored}")
+    severity = worst(verified.all_findings)
+    if severity is Severity.ERROR:
+        return ExitStatus.TAMPERED if catalogue.damage else ExitStatus.VERIFICATION_FAILED
+    return ExitStatus.WARNINGS if failed or severity is Severity.WARNING else ExitStatus.OK
+
+
+def store_fact(repository: Repository, access: Access, verified: RepositoryVerification, level: str) -> str:
+    """Store the result in the repository, signed by this host. Returns an empty text, or why the result was not stored.
+
+    Never raises an error, because a full storage must not hide the result of hours of reading.
+    """
+    state = state_of(access, repository)
+    if not verified.points or not state.has_signing_key():
+        return _NO_KEY
+    try:
+        put_fact(repository, fact_of(verified, SystemClock().now(), level), state.signing_key(), os.urandom)
+    except errors.BackstayError as problem:
+        return str(problem)
+    return ""
+
+
+def due_first(points: Sequence[Manifest], facts: Sequence[Fact], level: str) -> list[Manifest]:
+    """`points`, the most urgent first: backups that were never verified at `level`, then backups with the oldest verification."""
+    last: dict[str, datetime] = {}
+    for fact in facts:
+        for point in fact.points:
+            if rank(point.level) >= rank(level):
+                last[point.point] = fact.time
+    return sorted(points, key=lambda manifest: (last.get(manifest.id, _NEVER), manifest.time))
+
+
+def fact_of(verified: RepositoryVerification, now: datetime, level: str) -> Fact:
+    """The record of a verification. It contains how long each rebuild took, so that `restore --plan` can estimate a restore."""
+    servers = sorted({point.server for point in verified.points if point.server})
+    return Fact(
+        now,
+        ", ".join([f"backstay {__version__}", *servers]),
+        tuple(
+            PointFact(
+                point.manifest.lineage, point.manifest.sequence, point.level, point.tried(level), point.milliseconds
+            )
+            for point in verified.points
+        ),
+    )
+
+
+def as_data(verified: RepositoryVerification) -> dict[str, Plain]:
+    """The result for JSON and YAML; keys are stable."""
+    return {
+        "points": [
+            {
+                "id": point.manifest.id,
+                "time": time_plain(point.manifest.time),
+                "cluster": point.manifest.cluster,
+                "reached": point.level,
+                "server": point.server,
+                "findings": findings_plain(point.findings),
+            }
+            for point in verified.points
+        ],
+        "findings": findings_plain(verified.findings),
+    }
+
+
+def as_text(verified: RepositoryVerification) -> str:
+    """The result for people."""
+    rows = [
+        (point.manifest.id, time_plain(point.manifest.time), point.manifest.cluster, point.level)
+        for point in verified.points
+    ]
+    table = columns(("ID", "TIME", "CLUSTER", "REACHED"), rows) if rows else "No backups yet."
+    found = findings_table(verified.all_findings)
+    return f"{table}\n\n{found}" if found else table

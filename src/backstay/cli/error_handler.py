@@ -1,0 +1,212 @@
+"""Converts an exception into the text on stderr and the exit status.
+
+`app.run` catches the exception, and this module describes it. The text is
+
+    Error: what
+      where: ...
+      why: ...
+      next: ...
+      code: some-code (backstay explain some-code)
+
+and with `--log-format json` or `-o json` one JSON object on one line. A traceback is shown only for a defect, and only
+with `--log-format json`, `--debug` or `BACKSTAY_DEBUG`.
+"""
+
+from __future__ import annotations
+
+import errno
+import itertools
+import json
+import re
+import traceback
+from collections.abc import Mapping, Sequence
+from pathlib import PurePath
+
+import click
+
+from backstay import errors
+from backstay.cli.command_groups import Command
+from backstay.cli.exit_codes import ExitStatuses, Failure
+from backstay.cli.options.shared import UnsupportedOutputFormat
+from backstay.durable.hints import step_for
+from backstay.errors import BackstayError
+from backstay.errors.suggest import suggest
+
+
+class EtcdctlFailure(click.ClickException):
+    """An error in the exact words of etcdctl, with its exit status. It is printed without an explanation."""
+
+    def __init__(self, text: str, status: int) -> None:
+        super().__init__(text)
+        self.status = status
+
+
+_CREDENTIALS = (errors.CredentialsInvalid, errors.CredentialsUnreadable)
+_KIND_BY_ERRNO: Mapping[int, errors.ErrorKind] = {
+    errno.ENOENT: errors.SOURCE_NOT_FOUND,
+    errno.EACCES: errors.SOURCE_UNREADABLE,
+    errno.EPERM: errors.SOURCE_UNREADABLE,
+    errno.EEXIST: errors.TARGET_EXISTS,
+    errno.ENOTEMPTY: errors.TARGET_EXISTS,
+    errno.EROFS: errors.TARGET_UNWRITABLE,
+    errno.ENOSPC: errors.TARGET_FULL,
+    errno.EDQUOT: errors.TARGET_FULL,
+    errno.ECONNREFUSED: errors.ENDPOINT_UNREACHABLE,
+    errno.EHOSTUNREACH: errors.ENDPOINT_UNREACHABLE,
+    errno.ENETUNREACH: errors.ENDPOINT_UNREACHABLE,
+    errno.ETIMEDOUT: errors.DEADLINE_EXCEEDED,
+    errno.ECONNRESET: errors.STREAM_BROKEN,
+}
+
+_SECRET_KEY = re.compile(r"AGE-SECRET-KEY-1\w|PRIVATE KEY-----")
+_ABOUT_FILES = (errors.SOURCE_UNREADABLE, errors.TARGET_UNWRITABLE, errors.INPUT_OUTPUT)
+_UNDECODED = "surrogates not allowed"
+"""Part of Python's error message for an argument that is not UTF-8. Only paths may contain such bytes."""
+
+
+def was_interrupted(failure: BaseException) -> bool:
+    """Whether the user pressed Ctrl-C while a class was created. Python 3.11 then raises a `RuntimeError` instead."""
+    return isinstance(failure, RuntimeError) and isinstance(failure.__cause__, KeyboardInterrupt)
+
+
+def describe(failure: BaseException) -> BackstayError:
+    """Convert `failure` into a declared error. A defect becomes `errors.UNEXPECTED`."""
+    if isinstance(failure, EtcdctlFailure) and isinstance(failure.__cause__, BackstayError):
+        return failure.__cause__
+    if isinstance(failure, BackstayError):
+        return failure
+    if isinstance(failure, click.ClickException):
+        return _usage(failure)
+    if isinstance(failure, click.Abort):  # Ctrl-C or Ctrl-D at a prompt; `Call.confirm` raises another error
+        return errors.INTERRUPTED.error("the command stopped, because you did not answer its question")
+    if isinstance(failure, KeyboardInterrupt) or was_interrupted(failure):
+        return errors.INTERRUPTED.error("interrupted", why=str(failure))
+    if isinstance(failure, OSError):
+        kind = _KIND_BY_ERRNO.get(failure.errno or 0, errors.INPUT_OUTPUT)
+        names = [str(name) for name in (failure.filename, failure.filename2) if name is not None]
+        what, step = failure.strerror or str(failure) or type(failure).__name__, step_for(failure.errno)
+        return kind.error(what, where=", ".join(names), next_step=step if kind in _ABOUT_FILES else "")
+    if isinstance(failure, UnicodeEncodeError) and failure.reason == _UNDECODED:
+        text = failure.object.encode("utf-8", "backslashreplace").decode()
+        return errors.USAGE.error(
+            f"`{text}` has bytes that are not UTF-8", next_step="type the argument again, or set the terminal to UTF-8"
+        )
+    if isinstance(failure, MemoryError):
+        from backstay.cli.out_of_memory import memory_error
+
+        return memory_error()
+    return errors.UNEXPECTED.error(
+        f"unexpected {type(failure).__name__}", where=_innermost_line(failure), why=str(failure)
+    )
+
+
+def exit_status(failure: BaseException, command: click.Command | None) -> int:
+    """The exit status for `failure`. `command` is the command that failed, or None if no command was recognised."""
+    if isinstance(failure, EtcdctlFailure):
+        return failure.status
+    error = describe(failure)
+    statuses = command.statuses if isinstance(command, Command) else None
+    return int(error.kind.exit_status) if statuses is None else _etcd_status(failure, error, statuses)
+
+
+def wants_json(failure: BaseException, arguments: Sequence[str], environment: Mapping[str, str]) -> bool:
+    """Whether to print an error as JSON. Uses the raw arguments, because they may be the cause of the error.
+
+    Errors in etcdctl's words stay text with `-w json`, as in etcdctl.
+    """
+    log_format = output = ""
+    before_end = list(arguments[: arguments.index("--")] if "--" in arguments else arguments)
+    for text, following in itertools.zip_longest(before_end, before_end[1:], fillvalue=""):
+        name, equals, value = text.partition("=")
+        if name == "--log-format":
+            log_format = value if equals else following
+        elif name in ("--output", "--write-out", "-o", "-w"):
+            output = value if equals else following
+        elif text in ("-ojson", "-wjson"):
+            output = "json"
+    log_format = log_format or environment.get("BACKSTAY_LOG_FORMAT", "")
+    follows_output = not log_format and not isinstance(failure, EtcdctlFailure)
+    return log_format == "json" or (follows_output and output == "json")
+
+
+def render(failure: BaseException, *, status: int, as_json: bool, with_details: bool) -> str:
+    """The text for stderr, without the last line break."""
+    if isinstance(failure, EtcdctlFailure) and not as_json:
+        return f"Error: {failure.message}"
+    error = describe(failure)
+    trace = "".join(traceback.format_exception(failure)) if error.kind is errors.UNEXPECTED else ""
+    if as_json:
+        return _json(error, status, trace)
+    lines = [f"Error: {error.what}"]
+    for label, text in (("where", error.where), ("why", error.why), ("next", error.next_step)):
+        if text:
+            lines += [f"  {label}: " + text.replace("\n", "\n    ")]
+    lines.append(f"  code: {error.kind.code} ({suggest('backstay explain {}', error.kind.code)})")
+    if with_details:
+        lines += [text.rstrip("\n") for text in (error.details, trace) if text]
+    return "\n".join(lines)
+
+
+def _json(error: BackstayError, status: int, trace: str) -> str:
+    fields: dict[str, object] = {
+        "level": "error",
+        "code": error.kind.code,
+        "what": error.what,
+        "where": error.where,
+        "why": error.why,
+        "next": error.next_step,
+        "retryable": error.kind.retryable,
+        "exit": status,
+    }
+    if error.details:
+        fields["details"] = error.details
+    if trace:
+        fields["traceback"] = trace
+    return json.dumps(fields, ensure_ascii=False)
+
+
+def _usage(failure: click.ClickException) -> BackstayError:
+    message = failure.format_message().rstrip(".")
+    ctx = failure.ctx if isinstance(failure, click.UsageError) else None
+    if isinstance(failure, click.FileError):
+        return errors.SOURCE_UNREADABLE.error(message, where=failure.ui_filename)
+    path = ctx.command_path if ctx is not None else "backstay"
+    if _SECRET_KEY.search(message):  # as after `--identity $(cat operator.key)`
+        return errors.USAGE.error(
+            "a private key is among the arguments",
+            where=path,
+            next_step="write only the name of its file, as in `--identity operator.key`",
+        )
+    example = _first_example(ctx.command) if ctx is not None and isinstance(failure, click.MissingParameter) else ""
+    return errors.USAGE.error(
+        message, where=path, next_step=f"{f'type for example `{example}`, or ' if example else ''}see `{path} --help`"
+    )
+
+
+def _first_example(command: click.Command) -> str:
+    """The first example in the help of a command; empty if it has none."""
+    lines = (line.strip() for line in (command.epilog or "").splitlines())
+    return next((line for line in lines if line.startswith(("backstay ", "sudo backstay "))), "")
+
+
+def _etcd_status(failure: BaseException, error: BackstayError, statuses: ExitStatuses) -> int:
+    if isinstance(failure, UnsupportedOutputFormat):
+        return statuses.of(Failure.OUTPUT_FORMAT)
+    if isinstance(failure, click.MissingParameter):
+        missing_argument = isinstance(failure.param, click.Argument)
+        return statuses.of(Failure.ARGUMENTS if missing_argument else Failure.FLAGS)
+    if isinstance(failure, click.BadParameter | click.NoSuchOption | click.BadOptionUsage):
+        return statuses.of(Failure.FLAGS)
+    if error.kind is errors.USAGE:
+        return statuses.of(Failure.ARGUMENTS)
+    if error.kind is errors.INTERRUPTED:
+        return statuses.of(Failure.INTERRUPTED)
+    if isinstance(error, _CREDENTIALS):
+        return statuses.of(Failure.CREDENTIALS)
+    return statuses.of(Failure.OTHER)
+
+
+def _innermost_line(failure: BaseException) -> str:
+    frames = traceback.extract_tb(failure.__traceback__)
+    ours = [frame for frame in frames if "backstay" in PurePath(frame.filename).parts] or frames
+    return f"{PurePath(ours[-1].filename).name}:{ours[-1].lineno}" if ours else ""

@@ -1,3 +1,0 @@
-"""Commands about backstay itself: explain, version and completion."""
-
-__all__: list[str] = []

@@ -1,0 +1,74 @@
+"""The options for opening a compressed or encrypted snapshot.
+
+    @unpacking_options     -> unpacking: Unpacking       (--identity; BACKSTAY_IDENTITY, a file or the identity itself; --adopt-log;
+                                                        --source-wal-dir)
+    @adopt_log_option      -> adopt_log: bool            only --adopt-log, for commands with `repository_options`
+
+Commands that can also open a repository use `Access.unpacking`, which reads the same option --identity.
+"""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import click
+
+from backstay.cli import invocation
+from backstay.cli.command_groups import Option, SwitchOption
+from backstay.cli.options.option_groups import CommandBody, Family, attach
+from backstay.cli.output.reporter import Reporting
+from backstay.resolve.identities import unpacking_with
+from backstay.snapshot.opened import OpenedStore, Unpacking
+
+SOURCE = "Source"
+
+
+def adopt_log_parameter() -> Option:
+    """The option --adopt-log."""
+    help_text = "For a data directory: use every entry of its log, also those that may not be committed."
+    return SwitchOption(["--adopt-log"], default=False, section=SOURCE, help=help_text)
+
+
+def source_wal_dir_parameter() -> Option:
+    """The option --source-wal-dir."""
+    return Option(
+        ["--source-wal-dir"],
+        type=click.Path(path_type=Path, readable=False),
+        metavar="DIR",
+        section=SOURCE,
+        help="For a data directory: the directory of its write-ahead log (etcd's --wal-dir). Not needed on the member's own host.",
+    )
+
+
+def adopt_log_option(function: CommandBody) -> CommandBody:
+    """Add --adopt-log; the function gets `adopt_log`."""
+    return attach(function, [adopt_log_parameter()])
+
+
+def log_options(function: CommandBody) -> CommandBody:
+    """Add --adopt-log and --source-wal-dir, for commands with `repository_options`; the function gets both values."""
+    return attach(function, [adopt_log_parameter(), source_wal_dir_parameter()])
+
+
+def unpacking_options(function: CommandBody) -> CommandBody:
+    """Add --identity for a command that reads a snapshot; the function gets `unpacking`."""
+
+    parameter = Option(
+        ["--identity", "-i"],
+        multiple=True,
+        metavar="FILE",
+        help="A file with the secret key for a snapshot that age encrypted; may be repeated.",
+    )
+    parameters = [parameter, adopt_log_parameter(), source_wal_dir_parameter()]
+    return attach(function, parameters, Family("unpacking", _unpacking))
+
+
+def _unpacking(*, identity: tuple[str, ...], adopt_log: bool, source_wal_dir: Path | None) -> Unpacking:
+    environment = invocation.current().environment
+    return unpacking_with(identity, environment, adopt_log=adopt_log, source_wal_dir=source_wal_dir)
+
+
+def tell_what_opening_found(store: OpenedStore, reporting: Reporting) -> None:
+    """Report problems of a log as warnings, for a command whose result has no findings."""
+    for finding in store.findings:
+        reporting.warn(finding.sentence, code=finding.code)

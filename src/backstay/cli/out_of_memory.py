@@ -1,0 +1,34 @@
+"""The error for a process that runs out of memory. It names the used memory and the limit."""
+
+from __future__ import annotations
+
+import resource
+from pathlib import Path
+
+from backstay import errors
+from backstay.errors import BackstayError
+from backstay.text.values import size_text
+
+_GROUP = Path("/sys/fs/cgroup/memory.max")
+"""The file with the memory limit of a container. It does not exist outside containers."""
+
+
+def memory_error() -> BackstayError:
+    """The error `MEMORY_EXHAUSTED`, with the used memory and the limit."""
+    had = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss << 10
+    limit = memory_limit()
+    allowed = f"; its limit is {size_text(limit)}" if limit is not None else ""
+    return errors.MEMORY_EXHAUSTED.error(
+        "the command ran out of memory", why=f"the command used {size_text(had)} and needed more{allowed}"
+    )
+
+
+def memory_limit() -> int | None:
+    """The lowest memory limit of this process or its container; None without a limit."""
+    limits = [resource.getrlimit(limit)[0] for limit in (resource.RLIMIT_DATA, resource.RLIMIT_AS)]
+    found = [limit for limit in limits if limit != resource.RLIM_INFINITY]
+    try:
+        text = _GROUP.read_text(encoding="ascii").strip()
+    except (OSError, ValueError):
+        text = ""
+    return min([*found, *([int(text)] if text.isdecimal() else [])], default=None)

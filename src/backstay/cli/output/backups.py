@@ -1,0 +1,178 @@
+"""Converts backups to data for JSON and YAML, whose keys are stable, and to rows of text for people."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import datetime
+
+from backstay.cli.output.json_yaml import Plain
+from backstay.cli.output.reporter import Reporting
+from backstay.cli.output.tables import printable
+from backstay.repository.archive.timeline import State
+from backstay.repository.lineage.catalogue import Catalogue
+from backstay.repository.lineage.manifest import Manifest, PointFacts
+from backstay.repository.notes.verification_results import Fact, PointFact
+from backstay.repository.points.name_conflicts import NAME_SHARED, name_conflicts
+from backstay.repository.repository import Repository
+from backstay.text.values import Revision, compaction_text, size_text
+
+SEALED = "sealed"
+"""Printed instead of a value that can be read only with an identity."""
+
+
+Verified = tuple[Fact, PointFact] | None
+"""The record of a verification, and the result of one backup in this record; None if the backup was never verified."""
+
+
+def point_plain(
+    manifest: Manifest, facts: PointFacts | None, verified: Verified = None, tags: Sequence[str] = ()
+) -> dict[str, Plain]:
+    """A backup for JSON and YAML. `facts` is None if no identity can decrypt them; `tags` were added by `backstay tag`."""
+    data: dict[str, Plain] = {
+        "id": manifest.id,
+        "lineage": manifest.lineage,
+        "sequence": manifest.sequence,
+        "time": time_plain(manifest.time),
+        "cluster": manifest.cluster,
+        "stored_bytes": manifest.stored_bytes,
+        "history": not manifest.is_state_only,
+        "runs": [{"class": run.kind.label, "name": run.name, "size": run.size} for run in manifest.runs],
+        "verified": verified_plain(verified),
+        "parent": None if manifest.parent is None else f"{manifest.parent.lineage}-{manifest.parent.sequence}",
+    }
+    if facts is None:
+        return {**data, "sealed": True, "tags": list(tags)}
+    whole = not manifest.is_state_only
+    return {
+        **data,
+        "sealed": False,
+        "revision": facts.revision,
+        "compact_revision": facts.compact_revision,
+        "keys": facts.keys,
+        "records": facts.records,
+        "normalised": facts.normalised,
+        "state_digest": facts.state_digest,
+        "records_digest": facts.records_digest if whole else None,
+        "file": None
+        if not whole
+        else {
+            "size": facts.file.size,
+            "page_size": facts.file.page_size,
+            "hash": facts.file.hash,
+            "pages_sha256": facts.file.pages_sha256,
+        },
+        "hash_kv": facts.hash_kv.hash if whole else None,
+        "source": dict(facts.source),
+        "tags": list(all_tags(facts, tags)),
+    }
+
+
+def all_tags(facts: PointFacts | None, given: Sequence[str]) -> tuple[str, ...]:
+    """The tags that a backup was made with, if they can be decrypted, and the tags that `backstay tag` added (`given`)."""
+    return tuple(dict.fromkeys((*(facts.tags if facts is not None else ()), *given)))
+
+
+def verified_plain(verified: Verified) -> dict[str, Plain] | None:
+    """Level, date, host and software of a verification."""
+    if verified is None:
+        return None
+    fact, point = verified
+    return {"level": point.level, "time": time_plain(fact.time), "by": fact.by, "engine": fact.engine}
+
+
+def verified_text(verified: Verified) -> str:
+    """A verification in a few words."""
+    return "never" if verified is None else f"{verified[1].level} {verified[0].time:%Y-%m-%d}"
+
+
+def point_rows(manifest: Manifest, facts: PointFacts | None, tags: Sequence[str] = ()) -> list[tuple[str, object]]:
+    """A backup as labels and values."""
+    rows: list[tuple[str, object]] = [
+        ("Backup", manifest.id),
+        ("Time", time_plain(manifest.time)),
+        ("Cluster", manifest.cluster),
+        ("Needs", f"{len(manifest.runs)} objects, {size_text(manifest.stored_bytes)}"),
+    ]
+    if manifest.parent is not None:
+        rows.append(("Goes on from", f"{manifest.parent.lineage}-{manifest.parent.sequence}"))
+    words = all_tags(facts, tags)
+    if words:
+        rows.append(("Tags", ", ".join(words)))
+    if facts is None:
+        return [*rows, ("Content", "encrypted: give an identity to see it")]
+    source = ("Source", ", ".join(f"{name} {value}" for name, value in facts.source.items()))
+    if manifest.is_state_only:
+        return [
+            *rows,
+            ("Revision", f"{facts.revision}, and no other, because its history was deleted"),
+            ("Keys", facts.keys),
+            ("File", f"{size_text(facts.file.size)} at most"),
+            source,
+        ]
+    return [
+        *rows,
+        ("Revision", f"{facts.revision} ({compaction_text(Revision(facts.compact_revision))})"),
+        ("Keys", f"{facts.keys} in {facts.records} records"),
+        ("File", f"{size_text(facts.file.size)}, HASH {facts.file.hash:x}"),
+        ("HashKV", facts.hash_kv.hash),
+        source,
+    ]
+
+
+def state_time(state: State) -> datetime | None:
+    """When etcd had this state; None if no record tells that."""
+    return state.time or (state.point.time if state.revision is None else None)
+
+
+def state_rows(state: State, facts: PointFacts, keys: int | None = None) -> list[tuple[str, object]]:
+    """A state as labels and values. `facts` are those of its backup; `keys` is None if they were not counted yet."""
+    point, time = state.point, state_time(state)
+    if state.revision is None:
+        rows = point_rows(point, facts)
+        if time is None or time <= point.time:
+            return rows
+        later = f"{time_plain(time)}; nothing changed since the backup of {time_plain(point.time)}"
+        return [(label, later if label == "Time" else value) for label, value in rows]
+    side, origin = ("after", "the archive after") if state.window is not None else ("before", "the history in")
+    return [
+        ("Time", f"{side} {time_plain(point.time)}" if time is None else time_plain(time)),
+        ("Cluster", point.cluster),
+        ("Revision", state.revision),
+        *([] if keys is None else [("Keys", keys)]),
+        ("From", f"{origin} the backup {point.id}"),
+    ]
+
+
+def state_plain(state: State, facts: PointFacts, keys: int | None = None) -> dict[str, Plain]:
+    """A state for JSON and YAML. `point` is the backup from which it is built; the other fields describe the state itself."""
+    time = state_time(state)
+    return {
+        "point": point_plain(state.point, facts),
+        "revision": facts.revision if state.revision is None else state.revision,
+        "time": None if time is None else time_plain(time),
+        "keys": facts.keys if state.revision is None else keys,
+    }
+
+
+def time_plain(time: datetime) -> str:
+    """A time as all commands print it; `--at` accepts this form."""
+    return f"{time:%Y-%m-%dT%H:%M:%S}Z"
+
+
+def say_shared_names(repository: Repository, points: Sequence[Manifest], reporting: Reporting) -> None:
+    """Warn if two clusters use the same name. Backups that the given identities cannot decrypt are not compared."""
+    for name, clusters in name_conflicts(repository, points).items():
+        reporting.warn(
+            printable(
+                f"two clusters store their backups under the same name, {name}: {clusters}; rename one cluster in its backstay.toml"
+            ),
+            code=NAME_SHARED.code,
+        )
+
+
+def say_other_clusters(catalogue: Catalogue, cluster: str, reporting: Reporting) -> None:
+    """If the named cluster has no backups, list the clusters that have some."""
+    if others := catalogue.others_than(cluster):
+        reporting.note(
+            printable(f"the repository has no backup of a cluster called {cluster}; it has backups of {others}")
+        )

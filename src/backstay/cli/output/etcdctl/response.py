@@ -1,0 +1,108 @@
+"""An answer of etcd with its output formats, and lines that many answers share.
+
+If the function of a format is None, etcdctl does not support this format for the answer: it prints an error, with exit status 4.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from google.protobuf.message import Message
+
+from backstay.cli.options.shared import EtcdFormat
+from backstay.cli.output import etcd_tables
+from backstay.cli.output.etcdctl import golang
+from backstay.cli.output.etcdctl.golang import quoted, text_of
+from backstay.cli.output.json_yaml import etcd_json
+from backstay.etcd.pb import kv_pb2 as kv
+from backstay.etcd.pb import rpc_pb2 as rpc
+from backstay.runtime.quick_dataclass import dataclass
+from backstay.text.values import hex_id
+
+Draw = Callable[[], str]
+NEWEST_STYLE = etcd_tables.TableStyle.BOX
+
+
+@dataclass(frozen=True, slots=True)
+class Printable:
+    """One answer, with a function for each format.
+
+    `json` returns the data for JSON and YAML; if `json` is None, this data is made from `message`. The format `protobuf`
+    writes the bytes of `message`.
+    """
+
+    simple: Draw
+    message: Message | None = None
+    fields: Draw | None = None
+    table: Draw | None = None
+    json: Callable[[], object] | None = None
+
+    def text(self, form: EtcdFormat) -> str | None:
+        """The answer as text, without the last line break; None if etcdctl does not support the format."""
+        if form is EtcdFormat.SIMPLE:
+            return self.simple()
+        if form is EtcdFormat.FIELDS:
+            return self.fields() if self.fields is not None else None
+        if form is EtcdFormat.TABLE:
+            return self.table() if self.table is not None else None
+        data = self.data()
+        if data is None or form is EtcdFormat.PROTOBUF:
+            return None
+        if form is EtcdFormat.YAML:
+            from backstay.cli.output.json_yaml import yaml_text
+
+            return yaml_text(data)
+        return etcd_json(data)
+
+    def data(self) -> object:
+        """The answer as plain data."""
+        if self.json is not None:
+            return self.json()
+        return golang.json_of(self.message) if self.message is not None else None
+
+
+def lines(*texts: str) -> str:
+    """The `texts`, each on its own line."""
+    return "\n".join(texts)
+
+
+def box(header: tuple[str, ...], rows: list[tuple[object, ...]]) -> str:
+    """A table as etcdctl 3.7 prints it: headers are in capitals, with spaces instead of underscores."""
+    return etcd_tables.table([title.upper().replace("_", " ") for title in header], rows, NEWEST_STYLE)
+
+
+def header_lines(header: rpc.ResponseHeader, *, is_hex: bool) -> list[str]:
+    """The lines that begin every answer in the format `fields`; a revision of 0 is left out."""
+    numbers = (header.cluster_id, header.member_id)
+    cluster, member = (hex_id(number) if is_hex else str(number) for number in numbers)
+    rows = [f'"ClusterID" : {cluster}', f'"MemberID" : {member}']
+    if header.revision > 0:
+        rows.append(f'"Revision" : {header.revision}')
+    return [*rows, f'"RaftTerm" : {header.raft_term}']
+
+
+def key_value_lines(item: kv.KeyValue, *, is_hex: bool, prefix: str = "") -> list[str]:
+    """A key with its value in the format `fields`."""
+    return [
+        f'"{prefix}Key" : {quoted(item.key)}',
+        f'"{prefix}CreateRevision" : {item.create_revision}',
+        f'"{prefix}ModRevision" : {item.mod_revision}',
+        f'"{prefix}Version" : {item.version}',
+        f'"{prefix}Value" : {quoted(item.value)}',
+        f'"{prefix}Lease" : {lease_text(item.lease, is_hex=is_hex)}',
+    ]
+
+
+def key_value_text(item: kv.KeyValue, *, is_hex: bool, value_only: bool = False) -> list[str]:
+    """A key with its value in the format `simple`: two lines."""
+    written = [_in_hex(data) if is_hex else text_of(data) for data in (item.key, item.value)]
+    return written[1:] if value_only else written
+
+
+def lease_text(lease: int, *, is_hex: bool) -> str:
+    """The id of a lease in the format `fields`."""
+    return f"{lease & 0xFFFFFFFFFFFFFFFF:016x}" if is_hex else str(lease)
+
+
+def _in_hex(data: bytes) -> str:
+    return "".join(f"\\x{byte:02x}" for byte in data)

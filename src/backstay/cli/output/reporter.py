@@ -1,0 +1,146 @@
+"""The notes, warnings and progress that a command prints on stderr, beside its result.
+
+`reporting_options` makes the `Reporting` of a command. `cli/error_handler.py` prints errors.
+"""
+
+from __future__ import annotations
+
+import json
+import sys
+import threading
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from enum import Enum
+
+import click
+
+from backstay.cli import invocation
+from backstay.runtime.clock import Clock, SystemClock
+from backstay.runtime.quick_dataclass import dataclass
+from backstay.telemetry.progress import Progress, SilentProgress
+
+PATIENCE_SECONDS = 1.0
+"""The time before a waiting user gets a progress display."""
+
+
+class LogFormat(Enum):
+    """How messages on stderr are written."""
+
+    TEXT = "text"
+    JSON = "json"
+
+
+class ProgressMode(Enum):
+    """When progress is drawn; `auto` means only on a terminal."""
+
+    AUTO = "auto"
+    ALWAYS = "always"
+    NEVER = "never"
+
+
+@dataclass(frozen=True, slots=True)
+class Reporting:
+    """The values of --quiet, --log-format and --progress. `json_phases` is true with `-o json`, which makes stderr JSON too."""
+
+    quiet: bool = False
+    log_format: LogFormat = LogFormat.TEXT
+    progress: ProgressMode = ProgressMode.AUTO
+    json_phases: bool = False
+
+    def note(self, message: str, **fields: object) -> None:
+        """Print a note. `fields` are for programs, and appear only in JSON."""
+        self._say("info", message, fields)
+
+    def warn(self, message: str, **fields: object) -> None:
+        """Print a warning, on which the user should act."""
+        self._say("warning", message, fields)
+
+    def watch(self) -> Progress:
+        """The progress for long work: a bar on a terminal, one line of JSON for each phase with `-o json`, else nothing."""
+        if self.quiet or self.progress is ProgressMode.NEVER:
+            return SilentProgress()
+        if self.json_phases or self.log_format is LogFormat.JSON:
+            return JsonProgress(SystemClock())
+        if self.progress is ProgressMode.ALWAYS or sys.stderr.isatty():
+            from backstay.cli.output.progress_bar import BarProgress
+
+            return BarProgress(always=self.progress is ProgressMode.ALWAYS)
+        return SilentProgress()
+
+    @contextmanager
+    def waiting(self, phase: str) -> Iterator[None]:
+        """Show progress for `phase`, which has no known size, if it takes longer than a second.
+
+        The block must not print anything or show other progress.
+        """
+        drawn: list[Progress] = []
+
+        def draw() -> None:
+            drawn.append(self.watch())
+            drawn[0].begin(phase, None)
+
+        timer = threading.Timer(PATIENCE_SECONDS, draw)
+        timer.daemon = True
+        timer.start()
+        try:
+            yield
+        finally:
+            timer.cancel()
+            timer.join()
+            for progress in drawn:
+                progress.finish()
+
+    def _say(self, level: str, message: str, fields: dict[str, object]) -> None:
+        if self.quiet:
+            return
+        if self.log_format is LogFormat.JSON or self.json_phases:
+            line = json.dumps({"level": level, "message": message, **fields}, ensure_ascii=False, default=str)
+        else:
+            line = for_terminal(message if level == "info" else f"{level}: {message}")
+        click.echo(line, err=True)
+
+
+class JsonProgress:
+    """Prints one line of JSON for each phase, when the phase has ended."""
+
+    def __init__(self, clock: Clock) -> None:
+        self._clock = clock
+        self._phase = ""
+        self._total_bytes: int | None = None
+        self._done_bytes = 0
+        self._begun = 0.0
+
+    def begin(self, phase: str, total_bytes: int | None) -> None:
+        self.finish()
+        self._phase, self._total_bytes, self._done_bytes = phase, total_bytes, 0
+        self._begun = self._clock.monotonic()
+
+    def advance(self, done_bytes: int) -> None:
+        self._done_bytes += done_bytes
+
+    def finish(self) -> None:
+        if not self._phase:
+            return
+        fields = {
+            "level": "info",
+            "event": "phase",
+            "phase": self._phase,
+            "bytes": self._done_bytes,
+            "total_bytes": self._total_bytes,
+            "seconds": round(self._clock.monotonic() - self._begun, 3),
+        }
+        self._phase = ""
+        click.echo(json.dumps(fields, ensure_ascii=False), err=True)
+
+
+def for_terminal(text: str, environment: Mapping[str, str] | None = None) -> str:
+    """`text` for stderr: on a terminal, wrapped to its width and with colours."""
+    if not sys.stderr.isatty():
+        return text
+    from backstay.cli.output.line_wrap import fitted, from_here, paragraph
+    from backstay.cli.output.terminal import coloured, wants_colours
+
+    environment = invocation.current().environment if environment is None else environment
+    with fitted(sys.stderr, environment):
+        text = "\n".join(paragraph(line, indent="    ") for line in from_here(text).splitlines())
+    return coloured(text) if wants_colours(sys.stderr, environment) else text

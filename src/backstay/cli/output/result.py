@@ -1,0 +1,60 @@
+"""Prints the result of a command in the chosen format."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable, Iterable
+
+import click
+
+from backstay.cli import invocation
+from backstay.cli.options.shared import Format
+from backstay.cli.output.json_yaml import json_text
+from backstay.cli.output.line_wrap import fitted, from_here
+from backstay.cli.output.terminal import coloured, wants_colours
+
+
+def show(value: object, output: Format, table: Callable[[], str]) -> None:
+    """Print `value` as JSON or YAML, or the text of `table`."""
+    if output is Format.JSON:
+        text = json_text(value, pretty=sys.stdout.isatty())
+    elif output is Format.YAML:
+        from backstay.cli.output.json_yaml import yaml_text
+
+        text = yaml_text(value)
+    else:
+        show_text(table)
+        return
+    if text:
+        click.echo(text)
+
+
+def show_each(values: Iterable[object], output: Format) -> None:
+    """Print a list in JSON or YAML, one value after the other, because a long list may not fit into memory."""
+    pretty = sys.stdout.isatty()
+    begin, between, end = ("[\n  ", ",\n  ", "\n]") if pretty else ("[", ",", "]")
+    if output is Format.YAML:
+        from backstay.cli.output.json_yaml import yaml_text
+
+        begin, between, end = "", "\n", ""
+    is_empty = True
+    for value in values:
+        text = yaml_text([value]) if output is Format.YAML else json_text(value, pretty=pretty).replace("\n", "\n  ")
+        click.echo((begin if is_empty else between) + text, nl=False)
+        is_empty = False
+    if is_empty:
+        show([], output, lambda: "")
+    else:
+        click.echo(end)
+
+
+def show_text(draw: Callable[[], str], *, err: bool = False) -> None:
+    """Print the text of `draw` for people: on a terminal, wrapped to its width and with colours.
+
+    With `err`, the text goes to stderr. This is for text that is not part of the result, such as a plan.
+    """
+    stream = sys.stderr if err else sys.stdout
+    with fitted(stream, invocation.current().environment):
+        text = from_here(draw())
+    if text:
+        click.echo(coloured(text) if wants_colours(stream) else text, err=err)

@@ -1,1 +1,0 @@
-"""The commands about repositories. `cli/commands.py` maps each command to its module."""

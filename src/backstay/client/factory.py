@@ -1,0 +1,54 @@
+"""Creates a client for a given address, else for the address in the environment, else for the etcd of this host."""
+
+from __future__ import annotations
+
+import math
+import os
+from collections.abc import Sequence
+from dataclasses import replace
+from pathlib import Path
+
+from backstay.client.async_client import AsyncEtcd
+from backstay.client.sync_client import Etcd
+from backstay.etcd.connection_options import ConnectionOptions
+from backstay.resolve.clusters import host_root, reach
+from backstay.resolve.connection_options import password_required, resolve
+
+
+def connect(
+    address: str | Sequence[str] | None = None, *, user: str | None = None, password: str | None = None,
+    ca: str | Path | None = None, cert: str | Path | None = None, key: str | Path | None = None,
+    timeout: float | None = None,
+) -> Etcd:  # fmt: skip
+    """A client of the etcd at `address`, or at one of several addresses of a cluster.
+
+    Missing arguments come from the environment, as for `etcdctl` (`ETCDCTL_ENDPOINTS`, ...) and `backstay` (`BACKSTAY_ENDPOINTS`,
+    ...). Without any address, the client uses the etcd of this host. `ca`, `cert` and `key` are files;
+    `timeout` is in seconds, for one call. The client connects at the first call. Raises `USAGE` and `NO_ETCD_FOUND`.
+    """
+    return Etcd(_options(address, user, password, ca, cert, key, timeout))
+
+
+def connect_async(
+    address: str | Sequence[str] | None = None, *, user: str | None = None, password: str | None = None,
+    ca: str | Path | None = None, cert: str | Path | None = None, key: str | Path | None = None,
+    timeout: float | None = None,
+) -> AsyncEtcd:  # fmt: skip
+    """The same as `connect`, but the client is for `async with` and `await`."""
+    return AsyncEtcd(_options(address, user, password, ca, cert, key, timeout))
+
+
+def _options(
+    address: str | Sequence[str] | None, user: str | None, password: str | None,
+    ca: str | Path | None, cert: str | Path | None, key: str | Path | None, timeout: float | None,
+) -> ConnectionOptions:  # fmt: skip
+    addresses = () if address is None else (address,) if isinstance(address, str) else tuple(address)
+    given = {"cacert": ca, "cert": cert, "key": key, "user": user, "password": password}
+    flags: dict[str, tuple[str, ...]] = {name: (str(value),) for name, value in given.items() if value is not None}
+    if addresses:
+        flags["endpoints"] = addresses
+    if timeout is not None:
+        flags["command_timeout"] = (f"{timeout}s",)
+    settings = password_required(resolve(flags, os.environ))
+    # A watch reconnects as long as the program iterates.
+    return replace(reach(settings, root=host_root(os.environ)).options, watch_resume_seconds=math.inf)

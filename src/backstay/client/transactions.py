@@ -1,0 +1,78 @@
+"""The parts of a transaction:
+
+etcd.transact(
+    when=[key("color").equals("blue"), key("lock").is_missing()],
+    then=[put("color", "green")],
+    otherwise=[get("color")],
+)
+"""
+
+from __future__ import annotations
+
+from typing import Protocol
+
+from backstay.client.values import Text, Value, as_bytes
+from backstay.etcd.messages.transactions import Compare, Operation, prefix_end
+
+Condition = Compare
+
+
+class Leased(Protocol):
+    """A lease: when the lease ends, etcd deletes its keys."""
+
+    @property
+    def lease_id(self) -> int:
+        """The id that etcd gave the lease."""
+        ...
+
+
+class key:  # in lower case, because a condition reads like a sentence: key("color").equals("blue")
+    """A key in a condition."""
+
+    def __init__(self, name: Text) -> None:
+        self._key = as_bytes(name, "key")
+
+    def equals(self, value: Text) -> Condition:
+        """The key exists and has this value."""
+        return Compare.value(self._key, "=", as_bytes(value, "value"))
+
+    def exists(self) -> Condition:
+        """The key exists, with any value."""
+        return Compare.version(self._key, ">", 0)
+
+    def is_missing(self) -> Condition:
+        """The key does not exist."""
+        return Compare.version(self._key, "=", 0)
+
+    def is_still(self, value: Value | None) -> Condition:  # used by: programs
+        """Nobody has written the key since `value` was read, not even with the same value.
+
+        If `value` is None, the key did not exist then, and does not exist now.
+        """
+        return self.is_missing() if value is None else Compare.mod_revision(self._key, "=", value.revision)
+
+
+def put(name: Text, value: Text, *, lease: Leased | None = None) -> Operation:
+    """Write a key."""
+    return Operation.put(as_bytes(name, "key"), as_bytes(value, "value"), lease=lease.lease_id if lease else 0)
+
+
+def get(name: Text) -> Operation:
+    """Read a key. The answer is the value, or None if the key is missing."""
+    return Operation.range(as_bytes(name, "key"))
+
+
+def delete(name: Text | None = None, *, prefix: Text | None = None) -> Operation:
+    """Delete a key, or all keys that begin with `prefix`. The answer is the number of deleted keys."""
+    first, end = bounds(name, prefix)
+    return Operation.delete_range(first, range_end=end)
+
+
+def bounds(name: Text | None, prefix: Text | None) -> tuple[bytes, bytes]:
+    """The range of a key or a prefix, as (first, end). Raises `TypeError` unless exactly one of them is given."""
+    if (name is None) == (prefix is None):
+        raise TypeError("give either a key or prefix=, and not both")
+    if prefix is None:
+        return as_bytes(name, "key"), b""
+    first = as_bytes(prefix, "prefix")
+    return first or b"\0", prefix_end(first)

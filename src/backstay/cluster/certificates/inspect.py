@@ -1,0 +1,196 @@
+"""Reads the certificate files of an installation: their names, expiry dates, and whether they match each other.
+
+`backstay doctor` and `backstay pki show` use this module. `backstay recover` uses it to check the certificates before it stops
+etcd. Each key is compared with its certificate, and then forgotten.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from pathlib import Path
+
+from cryptography import x509
+from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat, load_pem_private_key
+from cryptography.x509.oid import ExtendedKeyUsageOID
+
+from backstay.cluster.certificates.generate import is_issued_by
+
+SIZE_LIMIT_BYTES = 1 << 20
+
+_PURPOSES = (("server", ExtendedKeyUsageOID.SERVER_AUTH), ("client", ExtendedKeyUsageOID.CLIENT_AUTH))
+
+
+@dataclass(frozen=True, slots=True)
+class CertificateFile:
+    """One certificate with its properties. If it could not be read, `problem` is the reason, and the rest is empty.
+
+    `key_fits` and `is_issued_by_authority` are None if there is no key or no authority to compare with. `key_problem` is the reason
+    why the key cannot be used.
+    """
+
+    path: Path
+    what: str
+    problem: str = ""
+    may_need_sudo: bool = False
+    subject: str = ""
+    not_before: datetime | None = None
+    not_after: datetime | None = None
+    names: frozenset[str] = frozenset()
+    usages: tuple[str, ...] = ()
+    key_fits: bool | None = None
+    authority: Path | None = None
+    is_issued_by_authority: bool | None = None
+    is_for_servers: bool = False
+    wanted_names: frozenset[str] = frozenset()
+    key: Path | None = None
+    key_problem: str = ""
+
+    @property
+    def missing_names(self) -> frozenset[str]:
+        """The wanted names for which this certificate is not valid. `*.example.com` is valid for `cp1.example.com`."""
+        return frozenset(name for name in self.wanted_names if not {name, f"*.{name.partition('.')[2]}"} & self.names)
+
+
+@dataclass(frozen=True, slots=True)
+class CertificatePaths:
+    """The files of a certificate. For a server certificate, `wanted_names` are the names that clients use for the server."""
+
+    what: str
+    certificate: Path
+    key: Path | None = None
+    authority: Path | None = None
+    wanted_names: frozenset[str] = frozenset()
+
+
+def read(paths: CertificatePaths) -> CertificateFile:
+    """Read one certificate. An unreadable or invalid certificate raises no error: `problem` has the reason."""
+    try:
+        certificate, *chain = x509.load_pem_x509_certificates(_bytes(paths.certificate))
+    except PermissionError:
+        return CertificateFile(
+            paths.certificate, paths.what, "this user has no permission to read it", may_need_sudo=True
+        )
+    except OSError as problem:
+        return CertificateFile(paths.certificate, paths.what, problem.strerror or str(problem))
+    except ValueError as problem:
+        return CertificateFile(paths.certificate, paths.what, f"it is not a PEM certificate ({problem})")
+    return CertificateFile(
+        path=paths.certificate,
+        what=paths.what,
+        subject=certificate.subject.rfc4514_string(),
+        not_before=certificate.not_valid_before_utc,
+        not_after=certificate.not_valid_after_utc,
+        names=_names(certificate),
+        usages=_usages(certificate),
+        key_fits=_key_fits(certificate, paths.key),
+        authority=paths.authority,
+        is_issued_by_authority=_is_issued_by([certificate, *chain], paths.authority),
+        is_for_servers=bool(paths.wanted_names),
+        wanted_names=paths.wanted_names,
+        key=paths.key,
+        key_problem=_key_problem(paths.key) if paths.key is not None else "",
+    )
+
+
+def paths_from_flags(
+    flags: Mapping[str, Path], wanted_names: frozenset[str], peer_names: frozenset[str] = frozenset()
+) -> list[CertificatePaths]:
+    """The certificates that etcd's flags name; `flags` maps the names of flags to paths on this machine.
+
+    Clients connect to `wanted_names`, and the other members to `peer_names`.
+    """
+    found = []
+    if "cert-file" in flags:
+        found.append(
+            CertificatePaths(
+                "server certificate",
+                flags["cert-file"],
+                flags.get("key-file"),
+                flags.get("trusted-ca-file"),
+                wanted_names,
+            )
+        )
+    if "peer-cert-file" in flags:
+        found.append(
+            CertificatePaths(
+                "peer certificate",
+                flags["peer-cert-file"],
+                flags.get("peer-key-file"),
+                flags.get("peer-trusted-ca-file"),
+                peer_names,
+            )
+        )
+    authorities = dict.fromkeys(flags[name] for name in ("trusted-ca-file", "peer-trusted-ca-file") if name in flags)
+    return found + [CertificatePaths("certificate authority", path) for path in authorities]
+
+
+def _bytes(path: Path) -> bytes:
+    with path.open("rb") as file:
+        return file.read(SIZE_LIMIT_BYTES)
+
+
+def _names(certificate: x509.Certificate) -> frozenset[str]:
+    try:
+        alternatives = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
+    except x509.ExtensionNotFound:
+        return frozenset()
+    addresses = (str(address) for address in alternatives.get_values_for_type(x509.IPAddress))
+    return frozenset([*alternatives.get_values_for_type(x509.DNSName), *addresses])
+
+
+def _usages(certificate: x509.Certificate) -> tuple[str, ...]:
+    """What the certificate may be used for: `signs` (an authority), `server`, `client`."""
+    found = []
+    with contextlib.suppress(x509.ExtensionNotFound):
+        if certificate.extensions.get_extension_for_class(x509.BasicConstraints).value.ca:
+            found.append("signs")
+    with contextlib.suppress(x509.ExtensionNotFound):
+        purposes = certificate.extensions.get_extension_for_class(x509.ExtendedKeyUsage).value
+        found += [word for word, purpose in _PURPOSES if purpose in purposes]
+    return tuple(found)
+
+
+def _key_fits(certificate: x509.Certificate, key: Path | None) -> bool | None:
+    if key is None:
+        return None
+    try:
+        private = load_pem_private_key(_bytes(key), password=None)
+    except (OSError, ValueError, TypeError):
+        return None  # another check reports an unreadable key
+    form = (Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
+    return private.public_key().public_bytes(*form) == certificate.public_key().public_bytes(*form)
+
+
+def _key_problem(key: Path) -> str:
+    """Why etcd cannot use a key; "" if it can, or if this user may not read the key."""
+    try:
+        content = _bytes(key)
+        load_pem_private_key(content, password=None)
+    except PermissionError:
+        return ""
+    except OSError as problem:
+        return problem.strerror or str(problem)
+    except TypeError:
+        return "it is encrypted, and etcd cannot ask for a password"
+    except ValueError:
+        return "it is not a private key in PEM format" if content.strip() else "the file is empty"
+    return ""
+
+
+def _is_issued_by(chain: Sequence[x509.Certificate], authority: Path | None) -> bool | None:
+    """Whether `authority` has signed the first certificate, directly or through the intermediate CAs that follow it in its file."""
+    if authority is None:
+        return None
+    try:
+        candidates = x509.load_pem_x509_certificates(_bytes(authority))
+    except (OSError, ValueError):
+        return None
+    for number, certificate in enumerate(chain):
+        if any(is_issued_by(certificate, candidate) for candidate in candidates):
+            return True
+        if not any(is_issued_by(certificate, issuer) for issuer in chain[number + 1 : number + 2]):
+            break
+    return False

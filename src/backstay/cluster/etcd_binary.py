@@ -1,0 +1,106 @@
+"""Finds a real etcd on this machine, builds a clean environment for it, and reads the end of its log after a failure.
+
+drill, recover and `cluster up` use this module. It installs and downloads nothing.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import subprocess
+from collections.abc import Iterable
+from dataclasses import dataclass
+from pathlib import Path
+
+from backstay import errors
+from backstay.runtime.child_processes import environment_for
+
+USUAL_PLACES = ("/usr/local/bin/etcd", "/usr/bin/etcd", "/opt/etcd/etcd", "/opt/bin/etcd")
+ANSWER_SECONDS = 20.0
+_LOG_BYTES, _LOG_LINES, _LOG_CHARACTERS = 65_536, 20, 4000
+"""`log_tail` reads this many bytes from the end of a log, and returns at most this many lines and characters."""
+
+_RELEASE = re.compile(r"etcd-(\d+\.\d+\.\d+)", re.ASCII)
+
+
+@dataclass(frozen=True, slots=True)
+class EtcdProgram:
+    """An etcd that can run on this machine. `version` is MAJOR.MINOR.PATCH. `is_backstay`: the file `etcd` is really backstay."""
+
+    path: Path
+    version: str
+    is_backstay: bool = False
+
+    @property
+    def title(self) -> str:
+        """The name and version for people."""
+        return "backstay's own store" if self.is_backstay else f"etcd {self.version}"
+
+
+def find_etcd(named: Path | None, search_path: str, also: Iterable[Path] = ()) -> EtcdProgram | None:
+    """The etcd at `named`, else the first etcd that works in `search_path` (written like $PATH), `also` or the usual places.
+
+    Raises `ETCD_PROGRAM_MISSING` only if `named` is given and does not run.
+    """
+    if named is not None:
+        program = _probe(named)
+        if program is None:
+            raise errors.ETCD_PROGRAM_MISSING.error(
+                f"`{named}` is not an etcd program that runs on this machine", where=str(named)
+            )
+        return program
+    folders = [Path(folder) / "etcd" for folder in search_path.split(os.pathsep) if folder]
+    for path in dict.fromkeys([*folders, *also, *map(Path, USUAL_PLACES)]):
+        program = _probe(path)
+        if program is not None:
+            return program
+    return None
+
+
+def cached_etcds(cache: Path) -> tuple[Path, ...]:
+    """The programs that `make peers` has installed in `cache` (`etcd-VERSION/etcd`), the newest release first."""
+    found = [(match[1], path) for path in cache.glob("etcd-*/etcd") if (match := _RELEASE.fullmatch(path.parent.name))]
+    return tuple(path for _, path in sorted(found, key=lambda candidate: version_numbers(candidate[0]), reverse=True))
+
+
+def version_numbers(version: str) -> tuple[int, ...]:
+    """A version such as `3.7.3` as numbers, for comparisons."""
+    return tuple(int(part) for part in re.findall(r"\d+", version)[:3])
+
+
+def etcd_environment() -> dict[str, str]:
+    """An environment in which etcd takes its settings only from its flags, on any machine."""
+    return environment_for() | {"ETCD_UNSUPPORTED_ARCH": os.uname().machine}
+
+
+def log_tail(path: Path) -> str:
+    """The end of an etcd's log, or only its fatal lines if there are any."""
+    try:
+        with path.open("rb") as file:
+            file.seek(max(0, path.stat().st_size - _LOG_BYTES))
+            lines = file.read().decode(errors="replace").splitlines()
+    except OSError as problem:
+        return f"(no log: {problem})"
+    fatal = [line for line in lines if '"level":"fatal"' in line or '"level":"panic"' in line or "panic:" in line]
+    return "\n".join((fatal or lines)[-_LOG_LINES:])[-_LOG_CHARACTERS:]
+
+
+def _probe(path: Path) -> EtcdProgram | None:
+    if (
+        not os.access(path, os.X_OK) or not path.is_file()
+    ):  # `os.access` comes first, because `is_file` may raise an error in a directory without access
+        return None
+    try:
+        done = subprocess.run(
+            [path, "--version"],
+            env=etcd_environment(),
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            timeout=ANSWER_SECONDS,
+            check=False,
+        )
+    except (OSError, subprocess.TimeoutExpired):
+        return None
+    found = re.search(r"etcd Version: (\d+\.\d+\.\d+)", done.stdout)
+    return EtcdProgram(path, found[1], "backstay Version:" in done.stdout) if found else None

@@ -1,0 +1,54 @@
+"""The data directory of a joining member: a log with the ids of the member and the cluster, and nothing else.
+
+    DIR/member/snap/     empty
+    DIR/member/wal/      checksum, metadata with both ids, and a snapshot at index 0 and term 0
+
+etcd itself writes these records when it joins a cluster. If they already exist, etcd continues as after an interrupted first
+start: it asks no other member, and the leader sends it all data. So etcd ignores --initial-cluster and the flags for its state and
+token even at the first start. Writing these records before etcd starts has two advantages (measured with 3.5.35, 3.6.16, 3.7.3):
+
+    The manifest can be sealed (see `host.bootstrap_guard_manifest`) before the first start, so etcd does not have to restart.
+    The member serves at once. Otherwise etcd would first wait for seven seconds.
+
+recover uses this module.
+"""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from backstay.durable import Disk, durable_directory, make_parents, write_durable
+from backstay.formats.data_directory import DIRECTORY_MODE, FILE_MODE, FIRST_SEGMENT, MEMBER, SNAP, WAL
+from backstay.formats.wal import LogEncoder, SnapshotRecord
+from backstay.text.values import ClusterId, MemberId
+
+
+def write_joining_directory(
+    directory: Path, log_directory: Path | None, member: MemberId, cluster: ClusterId, disk: Disk
+) -> None:
+    """Write `directory`, with its log in `log_directory` unless that is None. Raises the errors of `durable_directory`."""
+    inside = log_directory is None or log_directory.is_relative_to(directory)
+    make_parents(disk, directory)
+    if log_directory is not None and not inside:
+        make_parents(disk, log_directory)
+        with durable_directory(disk, log_directory, mode=DIRECTORY_MODE) as temporary:
+            _write_log(temporary, member, cluster, disk)
+    with durable_directory(disk, directory, mode=DIRECTORY_MODE) as temporary:
+        log = temporary / (log_directory.relative_to(directory) if log_directory and inside else Path(MEMBER, WAL))
+        wanted = [temporary / MEMBER, temporary / MEMBER / SNAP]
+        if inside:
+            wanted += [
+                ancestor for ancestor in (*reversed(log.parents), log) if ancestor.is_relative_to(temporary / MEMBER)
+            ]
+        for path in dict.fromkeys(wanted):
+            disk.make_directory(path, DIRECTORY_MODE)
+        if inside:
+            _write_log(log, member, cluster, disk)
+        for path in reversed(list(dict.fromkeys(wanted))):
+            disk.sync_directory(path)
+
+
+def _write_log(directory: Path, member: MemberId, cluster: ClusterId, disk: Disk) -> None:
+    log = LogEncoder()
+    content = log.crc() + log.metadata(member, cluster) + log.snapshot(SnapshotRecord(0, 0))
+    write_durable(disk, directory / FIRST_SEGMENT, content, mode=FILE_MODE)

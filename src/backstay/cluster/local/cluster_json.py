@@ -1,0 +1,194 @@
+"""The description of a cluster on this machine: its members, addresses and program, stored in `cluster.json`.
+
+    {"format": 1, "name": "local", "token": "local-5f0c...", "etcd": {"path": "/usr/bin/etcd", "version": "3.7.3"},
+     "tls": true, "origin": "directory", "source": "/var/lib/store",
+     "members": [{"name": "default", "client_url": "https://127.0.0.1:21000", "peer_url": "https://127.0.0.1:21001"}, ...]}
+
+The file is written before anything starts, and never changed; the process of each member is in a file of its own. The cluster keeps
+all files in the directory of `cluster.json`, with one exception: if an existing data directory was grown into the cluster, it stays
+in its place and belongs to the first member.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from dataclasses import dataclass
+from enum import Enum
+from pathlib import Path
+from typing import Any
+
+from backstay import errors
+from backstay.cluster import MOST_MEMBERS
+from backstay.cluster.certificates import AUTHORITY
+from backstay.cluster.certificates.layout import HEALTHCHECK
+from backstay.cluster.etcd_binary import EtcdProgram
+from backstay.etcd.connection_options import ConnectionOptions, Credentials, Endpoint
+
+FILE_NAME = "cluster.json"
+FORMAT = 1
+SIZE_LIMIT_BYTES = 1 << 20
+SAFE_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,62}", re.ASCII)
+
+
+class Origin(Enum):
+    """Where the first keys come from: nowhere, a snapshot file, or a data directory that continues as the first member."""
+
+    NEW = "new"
+    FILE = "file"
+    DIRECTORY = "directory"
+
+
+@dataclass(frozen=True, slots=True)
+class LocalMember:
+    """One member. `number` counts from 1."""
+
+    number: int
+    name: str
+    data_directory: Path
+    client_url: str
+    peer_url: str
+
+    @property
+    def has_data(self) -> bool:
+        """Whether the member was ever started or restored."""
+        return (self.data_directory / "member" / "wal").is_dir()
+
+
+@dataclass(frozen=True, slots=True)
+class LocalCluster:
+    """A cluster on this machine. `directory` is absolute."""
+
+    directory: Path
+    name: str
+    token: str
+    program: EtcdProgram
+    is_tls: bool
+    origin: Origin
+    source: Path | None
+    members: tuple[LocalMember, ...]
+
+    @property
+    def pki(self) -> Path:
+        """The directory of the certificates, if the cluster uses TLS."""
+        return self.directory / "pki"
+
+    @property
+    def data(self) -> Path:
+        """The parent of the data directories that `cluster up` has created."""
+        return self.directory / "data"
+
+    @property
+    def initial_cluster(self) -> str:
+        """All members in the format of etcd's --initial-cluster."""
+        return ",".join(f"{member.name}={member.peer_url}" for member in self.members)
+
+    def log(self, member: LocalMember) -> Path:
+        """The log file of `member`."""
+        return self.directory / f"{member.number}.log"
+
+    def process_file(self, member: LocalMember) -> Path:
+        """The file that identifies the process of `member`."""
+        return self.directory / f"{member.number}.process.json"
+
+    def emptied_file(self, member: LocalMember) -> Path:
+        """This file exists from the moment when `fault_injection` removes the data of `member` until `member` has joined again."""
+        return self.directory / f"{member.number}.emptied"
+
+    def credentials(self, user: str = "", password: str = "") -> Credentials:
+        """The credentials of clients: the health check's certificate with TLS, and a user if the store has users."""
+        if not self.is_tls:
+            return Credentials(user=user, password=password)
+        certificate, key = HEALTHCHECK.certificate_in(self.pki), HEALTHCHECK.key_in(self.pki)
+        authority = AUTHORITY.certificate_in(self.pki)
+        return Credentials(str(authority), str(certificate), str(key), user=user, password=password)
+
+    def options(self, *members: LocalMember, user: str = "", password: str = "") -> ConnectionOptions:
+        """The connection options for `members`, or for all of them."""
+        urls = [member.client_url for member in members or self.members]
+        return ConnectionOptions.of(urls, self.credentials(user, password))
+
+    def environment(self) -> dict[str, str]:
+        """The variables that make etcdctl and backstay use this cluster."""
+        said = {"ETCDCTL_ENDPOINTS": ",".join(member.client_url for member in self.members)}
+        credentials = self.credentials()
+        files = {"CACERT": credentials.cacert, "CERT": credentials.cert, "KEY": credentials.key}
+        return said | {f"ETCDCTL_{name}": path for name, path in files.items() if path}
+
+
+def encode_cluster(cluster: LocalCluster) -> bytes:
+    """The bytes of `cluster.json`."""
+    said = {
+        "format": FORMAT,
+        "name": cluster.name,
+        "token": cluster.token,
+        "etcd": {"path": str(cluster.program.path), "version": cluster.program.version},
+        "tls": cluster.is_tls,
+        "origin": cluster.origin.value,
+        "source": str(cluster.source) if cluster.source is not None else None,
+        "members": [
+            {"name": member.name, "client_url": member.client_url, "peer_url": member.peer_url}
+            for member in cluster.members
+        ],
+    }
+    return json.dumps(said, ensure_ascii=False, indent=2).encode() + b"\n"
+
+
+def load_cluster(directory: Path) -> LocalCluster:
+    """The cluster in `directory`. Raises `CLUSTER_ABSENT`, and `FORMAT_INVALID` if `cluster.json` does not describe a cluster."""
+    directory = directory.absolute()
+    path = directory / FILE_NAME
+    try:
+        with path.open("rb") as file:
+            content = file.read(SIZE_LIMIT_BYTES)
+    except (FileNotFoundError, NotADirectoryError):
+        raise errors.CLUSTER_ABSENT.error(
+            f"`{directory}` contains no cluster that `backstay cluster up` has created", where=str(path)
+        ) from None
+    except OSError as problem:
+        raise errors.SOURCE_UNREADABLE.error(
+            f"cannot read `{path}`", where=str(path), why=problem.strerror or str(problem)
+        ) from problem
+    try:
+        return _decode(directory, json.loads(content))
+    except (ValueError, KeyError, TypeError, AttributeError, RecursionError, errors.BackstayError) as problem:
+        raise errors.FORMAT_INVALID.error(
+            f"`{path}` is not a valid description of a cluster",
+            where=str(path),
+            why=str(problem),
+            next_step="if another release of backstay has written this file, use that release; if the file is damaged, end the "
+            "members yourself (`pgrep -a etcd` lists them), and create a new cluster with `backstay cluster up --directory NEW`",
+        ) from problem
+
+
+def _decode(directory: Path, said: dict[str, Any]) -> LocalCluster:
+    if said["format"] != FORMAT:
+        raise ValueError(f"this release of backstay does not support the format {said['format']!r}")
+    origin = Origin(said["origin"])
+    source = Path(_text(said["source"])) if said["source"] is not None else None
+    if (source is None) != (origin is Origin.NEW):
+        raise ValueError("the fields `origin` and `source` contradict each other")
+    listed = said["members"]
+    if not isinstance(listed, list) or not 0 < len(listed) <= MOST_MEMBERS:
+        raise ValueError(f"the number of members must be from 1 to {MOST_MEMBERS}")
+    members = []
+    for number, entry in enumerate(listed, start=1):
+        name = _text(entry["name"])
+        is_grown = number == 1 and origin is Origin.DIRECTORY
+        if not is_grown and not SAFE_NAME.fullmatch(name):
+            raise ValueError(f"{name!r} is not a valid name for a member")
+        data_dir = source if is_grown else directory / "data" / name
+        assert data_dir is not None
+        urls = (_text(entry["client_url"]), _text(entry["peer_url"]))
+        for url in urls:
+            Endpoint.parse(url)
+        members.append(LocalMember(number, name, data_dir, *urls))
+    program = EtcdProgram(Path(_text(said["etcd"]["path"])), _text(said["etcd"]["version"]))
+    name, token = _text(said["name"]), _text(said["token"])
+    return LocalCluster(directory, name, token, program, said["tls"] is True, origin, source, tuple(members))
+
+
+def _text(value: object) -> str:
+    if not isinstance(value, str) or "\0" in value:
+        raise ValueError(f"{value!r} is not a string")
+    return value

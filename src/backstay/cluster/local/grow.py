@@ -1,0 +1,83 @@
+"""Turns one member into several: a real etcd starts on the store's directory, and members are added one by one.
+
+    start etcd on the directory -> change its peer URL to a URL that the other members can reach
+    for each other member: add it as a learner -> start it -> make it a voter when it has caught up
+
+Each step first checks whether it is already done, so an interrupted run can be continued.
+"""
+
+from __future__ import annotations
+
+from backstay.cluster.local.cluster_json import LocalMember
+from backstay.cluster.local.members import Starter
+from backstay.cluster.local.next_command import whole_members
+from backstay.cluster.membership import Membership
+from backstay.cluster.start_timeouts import newest_write
+
+
+def grow(starter: Starter) -> None:
+    """Complete the cluster of `starter`. Raises the errors of `Starter`; `CLUSTER_NOT_READY` if etcd keeps refusing a change."""
+    first, *others = starter.cluster.members
+    # After an interruption, the other members that already have data may be needed for the quorum.
+    grown = [
+        first,
+        *(member for member in others if member.has_data),
+    ]
+    for member in grown:
+        starter.start(member, starter.cluster.initial_cluster, "existing")
+    starter.wait_until_serving(first)
+    with starter.client(first) as client:
+        membership = Membership(client, starter.clock, str(starter.cluster.directory))
+        _settle_peer_address(starter, membership, first)
+        for member in others:
+            if not starter.cluster.emptied_file(member).exists():
+                _join(starter, membership, member)
+    # Wait only after all members are voters. A learner that does not find a leader at once needs seven seconds more than a voter.
+    for member in others:
+        if not starter.cluster.emptied_file(member).exists():
+            starter.wait_until_serving(member)
+
+
+def rejoin(starter: Starter, member: LocalMember) -> None:
+    """Let `member`, which has lost its data, join again: its old entry is removed, and it returns as a learner with a new id.
+
+    Raises the errors of `grow`. The other members must be a majority.
+    """
+    with starter.client(*whole_members(starter.cluster)) as client:
+        membership = Membership(client, starter.clock, str(starter.cluster.directory))
+        old = membership.at((member.peer_url,)) if not member.has_data else None
+        if old is not None and not old.is_learner:
+            starter.progress.begin(f"removing the old entry of {member.name}", None)
+            membership.remove(old.member_id, member.name)
+        _join(starter, membership, member)
+
+
+def _settle_peer_address(starter: Starter, membership: Membership, first: LocalMember) -> None:
+    members = membership.members()
+    if len(members) > 1 or members[0].peer_urls == (first.peer_url,):
+        return
+    starter.progress.begin(f"changing the peer address of {first.name}", None)
+    own = members[0].member_id
+    membership.until(
+        lambda: membership.members()[0].peer_urls == (first.peer_url,),
+        lambda: membership.client.cluster.update(own, [first.peer_url]),
+        f"changing the peer address of {first.name}",
+    )
+
+
+def _join(starter: Starter, membership: Membership, member: LocalMember) -> None:
+    """Make `member` a voter, whether it has already been added or not."""
+    starter.progress.begin(f"adding {member.name}", None)
+    membership.add_learner((member.peer_url,), member.name)
+    names = {local_member.peer_url: local_member.name for local_member in starter.cluster.members}
+    initial_cluster = ",".join(
+        f"{names.get(url) or peer.name}={url}" for peer in membership.members() for url in peer.peer_urls
+    )
+    starter.start(member, initial_cluster, "existing")
+    starter.progress.begin(f"waiting until {member.name} has caught up", None)
+    membership.promote(
+        (member.peer_url,),
+        member.name,
+        lambda: starter.refuse_ended(member),
+        lambda: newest_write(member.data_directory),
+    )

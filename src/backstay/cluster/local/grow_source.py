@@ -1,0 +1,119 @@
+"""Reads the data directory of a single member before other members join: its name, and the HashKV that all of them must have.
+
+It changes nothing. It refuses the directory of a cluster with several members, because one member may lack data that the others
+have. It also refuses a directory that a server uses, that is damaged, or that needs a newer release of etcd than `program`.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from pathlib import Path
+
+from backstay import errors
+from backstay.cluster.etcd_binary import EtcdProgram, version_numbers
+from backstay.cluster.hash_check import HashPromise
+from backstay.errors import FormatError
+from backstay.errors.findings import Severity
+from backstay.errors.suggest import suggest
+from backstay.formats import membership, schema
+from backstay.formats.data_directory import MEMBER, WAL
+from backstay.formats.hashkv import rule_of
+from backstay.formats.requests import V2Request
+from backstay.snapshot.hash import hash_kv_of
+from backstay.snapshot.opened import open_directory
+from backstay.store.durable.wal_replay import bodies, read_segments
+from backstay.text.values import Revision
+
+DEFAULT_NAME = "default"
+FIRST_WITHOUT_OLD_REQUESTS = (3, 7)
+_RESTORE = "backstay snapshot restore {} --data-dir NEW"
+
+
+@dataclass(frozen=True, slots=True)
+class GrownDirectory:
+    """A directory of a single member. `has_users`: changing the members needs a user with the role root."""
+
+    name: str
+    peer_urls: tuple[str, ...]
+    has_users: bool
+    promise: HashPromise
+
+
+def read_directory(directory: Path, program: EtcdProgram) -> GrownDirectory:
+    """Read `directory`.
+
+    Raises the errors of `open_directory`, `DIRECTORY_SEVERAL_MEMBERS`, `SNAPSHOT_INVALID`, `ETCD_PROGRAM_OLD` and
+    `ETCD_PROGRAM_NEW`.
+    """
+    try:
+        with open_directory(directory) as store:
+            damage = [str(finding) for finding in store.findings if finding.severity is Severity.ERROR]
+            if damage:
+                raise _damaged(directory, "\n".join(damage[:5]))
+            members = [membership.decode_member(value) for _, value in store.bucket_items(schema.MEMBERS)]
+            _refuse_newer(directory, store.cluster_version or store.version, program)
+            if len(members) != 1:
+                names = ", ".join(member.name or f"{member.id:x}" for member in members) or "not listed"
+                raise errors.DIRECTORY_SEVERAL_MEMBERS.error(
+                    f"cannot start a local cluster from `{directory}`: it belongs to a cluster of {len(members)} members",
+                    where=str(directory),
+                    why=f"its members are {names}; the data of one member alone may be incomplete",
+                    next_step="save a snapshot of the cluster, and specify that file with --from; if only this member is left, run "
+                    f"`{suggest(_RESTORE, directory)}`, and specify --from NEW",
+                )
+            _refuse_old_requests(directory, program)
+            hashed = hash_kv_of(store, Revision(0), rule_of(program.version))
+            return GrownDirectory(
+                members[0].name or DEFAULT_NAME,
+                members[0].peer_urls,
+                store.item(schema.AUTH, schema.AUTH_ENABLED) == b"\1",
+                HashPromise(hashed.revision, hashed.hash),
+            )
+    except FormatError as problem:
+        raise _damaged(directory, str(problem)) from problem
+
+
+def promise_of(directory: Path, program: EtcdProgram) -> HashPromise:
+    """The HashKV that etcd must have when `program` runs on `directory`."""
+    with open_directory(directory) as store:
+        hashed = hash_kv_of(store, Revision(0), rule_of(program.version))
+    return HashPromise(hashed.revision, hashed.hash)
+
+
+def _refuse_newer(directory: Path, version: str, program: EtcdProgram) -> None:
+    if version and version_numbers(version)[:2] > version_numbers(program.version)[:2]:
+        raise errors.ETCD_PROGRAM_OLD.error(
+            f"`{directory}` was written by etcd {version}, but {program.path} is etcd {program.version}",
+            where=str(directory),
+            next_step=f"specify an etcd program of release {version.rpartition('.')[0]} or newer with --etcd FILE",
+        )
+
+
+def _refuse_old_requests(directory: Path, program: EtcdProgram) -> None:
+    """Refuse a log with requests that etcd 3.4 and 3.5 write at every start, because etcd 3.7 panics when it reads them.
+
+    etcd 3.7 does not read them if a raft snapshot was taken afterwards (etcd-files 5.6).
+    """
+    if version_numbers(program.version)[:2] < FIRST_WITHOUT_OLD_REQUESTS:
+        return
+    log_directory = directory / MEMBER / WAL
+    snapshots = read_segments(log_directory, from_index=0).usable_snapshots
+    log = read_segments(log_directory, from_index=snapshots[-1].index if snapshots else 0)
+    if any(isinstance(body, V2Request) for body in bodies(log.entries)):
+        raise errors.ETCD_PROGRAM_NEW.error(
+            f"etcd {program.version} cannot start with `{directory}`",
+            where=str(log_directory),
+            why="the log contains entries of etcd 3.5 or older, which this release does not support",
+            next_step="specify an etcd 3.6 program with --etcd FILE; or create a directory with a new log, "
+            f"`{suggest(_RESTORE, directory)}`, and start the cluster with --from NEW",
+        )
+
+
+def _damaged(directory: Path, why: str) -> errors.BackstayError:
+    return errors.SNAPSHOT_INVALID.error(
+        f"cannot start a local cluster from `{directory}`, because this data directory is damaged",
+        where=str(directory),
+        why=why,
+        next_step="specify an undamaged copy or a snapshot with --from; "
+        f"`{suggest('backstay snapshot verify {}', directory)}` lists all damage",
+    )

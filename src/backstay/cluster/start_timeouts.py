@@ -1,0 +1,70 @@
+"""How long to wait until an etcd answers, and how long an etcd must run before its start counts as successful.
+
+A large store on a slow disk takes minutes to read and to copy, so fixed timeouts would be too short.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable
+from pathlib import Path
+from typing import TypeVar
+
+from backstay import errors
+from backstay.runtime.clock import Clock
+
+T = TypeVar("T")
+
+WITHOUT_LEADER = (errors.DeadlineExceeded, errors.ClusterUnavailable)
+"""The errors that a member returns if it cannot reach a majority of the members."""
+
+ELECTION_SECONDS = 10.0
+"""Ten times as long as etcd waits before it elects another leader."""
+
+LASTING_SECONDS = 3.0
+"""An etcd that fails right after each start runs for a shorter time than this."""
+
+_POLL_SECONDS = 0.2
+_LOOK_SECONDS = 0.05
+
+SLOWEST_BYTES_PER_SECOND = 20 << 20
+"""etcd reads its whole database before it answers any request. No disk is expected to be slower than this."""
+
+
+def seconds_to_start(data_directory: Path, least: float) -> float:
+    """`least` for an empty store, and more for a large database in `data_directory`."""
+    size = 0
+    with contextlib.suppress(OSError):
+        size = (data_directory / "member" / "snap" / "db").stat().st_size
+    return least + size / SLOWEST_BYTES_PER_SECOND
+
+
+def newest_write(directory: Path) -> int:
+    """The time of the newest change below `directory`. Files may appear and disappear while etcd copies."""
+    newest = 0
+    for path in directory.rglob("*"):
+        with contextlib.suppress(OSError):
+            newest = max(newest, path.stat().st_mtime_ns)
+    return newest
+
+
+def lasts(is_so: Callable[[], bool], clock: Clock) -> bool:
+    """Whether `is_so` stays true for `LASTING_SECONDS`. One check is not enough, because a failing etcd also runs for a moment."""
+    end = clock.monotonic() + LASTING_SECONDS
+    while clock.monotonic() < end:
+        if not is_so():
+            return False
+        clock.sleep(_LOOK_SECONDS)
+    return True
+
+
+def after_election(ask: Callable[[], T], clock: Clock) -> T:
+    """The result of `ask`, which needs a majority. If the leader has just failed, wait until the members elect a new leader."""
+    deadline = clock.monotonic() + ELECTION_SECONDS
+    while True:
+        try:
+            return ask()
+        except WITHOUT_LEADER:
+            if clock.monotonic() > deadline:
+                raise
+        clock.sleep(_POLL_SECONDS)

@@ -1,0 +1,107 @@
+"""The contents of `backstay.toml` as typed values, which `parser` has checked."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from datetime import timedelta
+from enum import Enum
+from pathlib import Path
+
+from backstay.policy.retention.periods import Period
+from backstay.policy.retention.policy import Policy
+from backstay.policy.tiers import Tier, retention_of
+from backstay.runtime.quick_dataclass import dataclass
+
+
+class Form(Enum):
+    """The form of a copy: a repository of backstay, or plain snapshot files."""
+
+    REPOSITORY = "repository"
+    PLAIN = "plain"
+
+
+@dataclass(frozen=True, slots=True)
+class RepositoryEntry:
+    """A place for copies. `recipients` are for plain files only; a repository has its own list. `site` may be empty.
+
+    `identity` is the file of an identity that opens the repository. Commands that people type use it, an agent does
+    not. `every` is how often a plain file is written: each file contains the whole cluster, so the interval of the tier
+    may be too short. `keep` is how long backups stay in this place, instead of the time in the tier. With `lock`, the storage
+    refuses to delete objects before that time ends. With `requires_copy`, a backup is deleted only if another
+    repository of the cluster has a verified copy of it, or if it is older than `keep` of the tier.
+    """
+
+    name: str
+    location: str
+    form: Form = Form.REPOSITORY
+    site: str = ""
+    recipients: tuple[str, ...] = ()
+    identity: Path | None = None
+    every: Period | None = None
+    keep: Period | None = None
+    lock: bool = False
+    requires_copy: bool = False
+
+    def keeps(self, tier: Tier) -> Period:
+        """How long this place keeps backups of a cluster with this tier."""
+        return tier.keep if self.keep is None else self.keep
+
+    def retention(self, tier: Tier) -> Policy:
+        """The retention policy for backups of a cluster with this tier."""
+        return retention_of(tier.every, self.keeps(tier), tier.archive)
+
+
+@dataclass(frozen=True, slots=True)
+class Cluster:
+    """A cluster, how to reach it, and where its copies go. Passwords come from the environment.
+
+    `companions` are layouts and paths whose files are stored with each backup. If `companion_recipients` are given, only they can
+    read these files.
+    """
+
+    name: str
+    endpoints: tuple[str, ...]
+    tier: Tier
+    repositories: tuple[RepositoryEntry, ...]
+    cacert: Path | None = None
+    cert: Path | None = None
+    key: Path | None = None
+    user: str = ""
+    site: str = ""
+    companions: tuple[str, ...] = ()
+    companion_recipients: tuple[str, ...] = ()
+
+    @property
+    def places(self) -> Mapping[str, str]:
+        """The locations of the copies by name."""
+        return {entry.name: entry.location for entry in self.repositories}
+
+    @property
+    def paces(self) -> Mapping[str, timedelta]:
+        """The intervals of the copies that do not use the interval of the tier, by name."""
+        return {entry.name: entry.every.length for entry in self.repositories if entry.every is not None}
+
+
+@dataclass(frozen=True, slots=True)
+class Configuration:
+    """The contents of one file. `tiers` also has the built-in tiers. Settings that the file lacks are None or empty.
+
+    `state_dir` is the state directory of this host. Both limits are in KiB per second, for all storages together. `alert`
+    is the receiver of messages about failed backups, in the format of `agent.alert_receivers`.
+    """
+
+    clusters: Mapping[str, Cluster]
+    repositories: Mapping[str, RepositoryEntry]
+    tiers: Mapping[str, Tier]
+    state_dir: Path | None = None
+    limit_upload: int | None = None
+    limit_download: int | None = None
+    alert: str = ""
+
+    def clusters_of(self, repository: str) -> tuple[Cluster, ...]:
+        """The clusters that have a copy in the repository of this name."""
+        return tuple(
+            cluster
+            for cluster in self.clusters.values()
+            if repository in (entry.name for entry in cluster.repositories)
+        )

@@ -1,0 +1,89 @@
+"""The promise to one cluster: how often it is backed up, where and how long backups stay, and what the 3-2-1 rule still needs."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+from urllib.parse import urlsplit
+
+from backstay.blobs.location import Location, parse_location
+from backstay.config.model import Cluster, Form, RepositoryEntry
+from backstay.policy.retention.periods import Period
+from backstay.policy.schedule import usual_interval
+from backstay.policy.three_two_one import CopyStorage, missing
+from backstay.policy.tiers import Tier
+from backstay.runtime.quick_dataclass import dataclass
+
+OBJECT_STORES = ("s3", "gs", "az")
+
+
+@dataclass(frozen=True, slots=True)
+class Copy:
+    """One place for copies. `system` is the part that fails as a whole: the disks of this host, a server, an object store.
+
+    `every` and `keep` are None if the values of the tier apply. `lock` and `requires_copy` are as in `RepositoryEntry`.
+    """
+
+    name: str
+    location: str
+    form: Form
+    site: str
+    system: str
+    object_store: bool
+    every: Period | None = None
+    keep: Period | None = None
+    lock: bool = False
+    requires_copy: bool = False
+
+    @property
+    def place(self) -> CopyStorage:
+        """The properties that count for the 3-2-1 rule."""
+        return CopyStorage(self.system, self.site, self.object_store, self.form is Form.PLAIN)
+
+
+@dataclass(frozen=True, slots=True)
+class Promise:
+    """The promise to one cluster.
+
+    `interval` is the longest time between the starts of two runs if no run fails. `missing` has the requirements of the 3-2-1 rule
+    that the copies do not meet.
+    """
+
+    cluster: str
+    tier: Tier
+    interval: timedelta
+    copies: tuple[Copy, ...]
+    missing: tuple[str, ...]
+
+
+def promise_of(cluster: Cluster) -> Promise:
+    """The promise to `cluster`."""
+    copies = tuple(_copy(repository) for repository in cluster.repositories)
+    interval = usual_interval(cluster.tier.every.length, cluster.tier.rpo.length)
+    return Promise(cluster.name, cluster.tier, interval, copies, missing(cluster.site, [copy.place for copy in copies]))
+
+
+def _copy(entry: RepositoryEntry) -> Copy:
+    where = parse_location(entry.location)
+    object_store = where.scheme in OBJECT_STORES
+    return Copy(
+        entry.name,
+        str(where),
+        entry.form,
+        entry.site,
+        _system(where),
+        object_store,
+        entry.every,
+        entry.keep,
+        entry.lock,
+        entry.requires_copy,
+    )
+
+
+def _system(where: Location) -> str:
+    """The system that stores `where`. Two buckets of one endpoint, or two directories of one host, are in the same system."""
+    if where.scheme not in OBJECT_STORES:
+        return where.host or "this host"
+    if endpoint := where.parameters.get("endpoint"):
+        return urlsplit(endpoint).netloc or endpoint
+    site = where.parameters.get("account") or where.parameters.get("region", "")
+    return f"{where.scheme} {site}".strip()

@@ -1,0 +1,102 @@
+"""Reads the text of `backstay.toml` into a `Configuration`, or reports all its mistakes.
+
+This module parses the text, and `document` reads the tables. For text that is not valid TOML, only one mistake is reported, because
+the text after this mistake cannot be read.
+"""
+
+from __future__ import annotations
+
+import functools
+import tomllib
+from dataclasses import dataclass
+from pathlib import Path
+
+from backstay import errors
+from backstay.config.model import Configuration
+from backstay.config.problems import PAGE, Mistake
+from backstay.config.sections import DocumentReader
+from backstay.config.toml_lines import lines_of_keys
+from backstay.policy.tiers import BUILT_IN
+from backstay.text.encoding import decode_text, line_at
+from backstay.text.plural import counted
+
+LARGEST_FILE = 256 * 1024
+LONGEST_LINE = 2048
+"""Lines have a limit, because the time that tomllib needs grows with the square of a dotted key's length."""
+
+
+@dataclass(frozen=True, slots=True)
+class Reading:
+    """The result of reading: either a `configuration`, or the mistakes in the order of their lines."""
+
+    configuration: Configuration | None
+    mistakes: tuple[Mistake, ...]
+
+    def require(self, file: str) -> Configuration:
+        """The configuration; raises `CONFIGURATION_INVALID`, which names every mistake in `file`."""
+        if self.configuration is None:
+            count = len(self.mistakes)
+            raise errors.CONFIGURATION_INVALID.error(
+                f"the configuration file has {counted(count, 'mistake')}",
+                where=f"{file}:{self.mistakes[0].line}",
+                why="\n".join(mistake.text(file) for mistake in self.mistakes),
+            )
+        return self.configuration
+
+
+def check_file(path: Path) -> Reading:
+    """Read a file to check it. An empty file counts as a mistake, but `load` accepts it. Raises `OSError`."""
+    reading = read_file(path)
+    if reading.configuration is None or reading.configuration != Configuration({}, {}, dict(BUILT_IN), None):
+        return reading
+    return _unreadable(1, "the file is empty: perhaps a template failed", "write [clusters.NAME]")
+
+
+def load(path: Path) -> Configuration:
+    """The configuration in a file; raises `CONFIGURATION_INVALID`, and `OSError`."""
+    return read_file(path).require(str(path))
+
+
+def read_file(path: Path) -> Reading:
+    """Read a file. Raises `OSError`."""
+    with path.open("rb") as file:
+        content = file.read(LARGEST_FILE + 1)
+    return read(content)
+
+
+@functools.lru_cache(maxsize=4)
+def read(content: bytes) -> Reading:
+    """Read the content of a file. Never raises an error.
+
+    The last results are kept, because a command may need the same file once for each cluster.
+    """
+    try:
+        text = decode_text(content).replace("\r\n", "\n").replace("\r", "\n")
+    except UnicodeDecodeError as problem:
+        return _unreadable(
+            line_at(content, problem.start), f"it is not UTF-8: {problem.reason}", "save the file as UTF-8"
+        )
+    if len(content) > LARGEST_FILE:
+        return _unreadable(1, f"it is larger than {LARGEST_FILE} bytes", "name a configuration file")
+    for number, line in enumerate(text.split("\n"), start=1):
+        if len(line) > LONGEST_LINE:
+            return _unreadable(
+                number, f"the line has more than {LONGEST_LINE} characters", "put each element on its own line"
+            )
+    try:
+        document = tomllib.loads(text)
+        lines = lines_of_keys(text)
+    except RecursionError:
+        return _unreadable(1, "its values are nested too deeply", f"see {PAGE}")
+    except ValueError as problem:
+        from backstay.config.hints import syntax_mistake
+
+        return _unreadable(*syntax_mistake(text, str(problem)))
+    reader = DocumentReader(lines)
+    configuration = reader.configuration(document)
+    mistakes = tuple(sorted(reader.mistakes))
+    return Reading(None if mistakes else configuration, mistakes)
+
+
+def _unreadable(line: int, problem: str, suggestion: str) -> Reading:
+    return Reading(None, (Mistake(line, "", problem, "a TOML document", suggestion),))

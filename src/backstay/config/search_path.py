@@ -1,0 +1,103 @@
+"""Finds the configuration file: the file that the user names, or the first file that exists in the usual places.
+
+    --config FILE          a named file must exist; no other file is read
+    BACKSTAY_CONFIG        the same, for a file that this variable names
+    ./backstay.toml
+    $XDG_CONFIG_HOME/backstay/backstay.toml      else ~/.config/backstay/backstay.toml
+    /etc/backstay/backstay.toml
+
+Files are never merged, so all settings are in one file. An empty variable counts as unset.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Mapping
+from pathlib import Path
+
+from backstay import errors
+from backstay.errors.suggest import suggest
+
+NAME = "backstay.toml"
+VARIABLE = "BACKSTAY_CONFIG"
+_AS_ROOT = "run the command with sudo, or as a user who may read this directory"
+SYSTEM = Path("/etc/backstay") / NAME
+
+
+def candidates(environment: Mapping[str, str], directory: Path) -> tuple[Path, ...]:
+    """The usual places in their order; `directory` is where the command runs."""
+    home, chosen = environment.get("HOME", ""), environment.get("XDG_CONFIG_HOME", "")
+    # The specification of XDG_CONFIG_HOME says that programs must ignore a relative path.
+    base = Path(chosen) if chosen.startswith("/") else Path(home) / ".config" if home.startswith("/") else None
+    personal = () if base is None else (base / "backstay" / NAME,)
+    return (directory / NAME, *personal, SYSTEM)
+
+
+def find(named: str, environment: Mapping[str, str], directory: Path) -> Path:
+    """The configuration file; `named` is the value of `--config`, or empty. Raises `CONFIGURATION_NOT_FOUND`."""
+    for text, origin in ((named, "--config"), (environment.get(VARIABLE, ""), VARIABLE)):
+        if text:
+            path = directory / text
+            if os.path.isfile(path):
+                return path
+            whole = os.path.abspath(path)
+            if os.path.isdir(path):
+                inside = os.path.isfile(path / NAME)
+                raise errors.CONFIGURATION_NOT_FOUND.error(
+                    f"`{text}` is a directory, not a configuration file",
+                    where=whole,
+                    why=f"{origin} names this directory",
+                    next_step=f"name the file in it: `{suggest('{}', path / NAME)}`" if inside else "",
+                )
+            if _is_hidden(path):
+                raise errors.CONFIGURATION_NOT_FOUND.error(
+                    f"this user may not read the directory of the configuration file `{text}`",
+                    where=whole,
+                    next_step=_AS_ROOT,
+                )
+            raise errors.CONFIGURATION_NOT_FOUND.error(
+                f"the configuration file `{text}` does not exist",
+                where=whole,
+                why=f"{origin} names this file",
+                next_step="write the absolute path of the file" if not text.startswith("/") else "",
+            )
+    paths = candidates(environment, directory)
+    for path in paths:
+        # `isfile` returns False in a directory that this user may not read. `sudo -u backup` may start in such a directory.
+        if os.path.isfile(path):
+            return path
+    hidden = [place for place in paths if _is_hidden(place)]
+    if own := _of_sudo_user(environment):
+        raise errors.CONFIGURATION_NOT_FOUND.error(
+            "backstay found no configuration file for root",
+            where=str(paths[0]),
+            why=f"`sudo` changes the home directory, and `{own}` belongs to {environment['SUDO_USER']}",
+            next_step=f"add `{suggest('--config {}', own)}`",
+        )
+    raise errors.CONFIGURATION_NOT_FOUND.error(
+        "backstay found no configuration file",
+        where=str(hidden[0] if hidden else paths[0]),
+        why=f"this user may not read the directory `{hidden[0].parent}`"
+        if hidden
+        else f"none of these files exists: {', '.join(map(str, paths))}",
+        next_step=_AS_ROOT if hidden else "",
+    )
+
+
+def _of_sudo_user(environment: Mapping[str, str]) -> Path | None:
+    """The configuration in the home directory of the user who typed `sudo`; None if there is none."""
+    user = environment.get("SUDO_USER", "")
+    home = os.path.expanduser(f"~{user}") if user.isidentifier() else ""
+    path = Path(home) / ".config" / "backstay" / NAME
+    return path if home.startswith("/") and os.path.isfile(path) else None
+
+
+def _is_hidden(path: Path) -> bool:
+    """Whether this user cannot find out if the file exists."""
+    try:
+        os.stat(path)
+    except PermissionError:
+        return True
+    except OSError:
+        return False
+    return False

@@ -1,0 +1,357 @@
+"""The tables of `backstay.toml`, read into a `Configuration`.
+
+    [tiers.payments]               a tier of your own: like (a built-in tier), every, keep, rto, rpo, archive
+    state_dir = "/..."             the state directory; limit_upload, limit_download: KiB per second
+    alert = "ops@example.org"      who is told when backups fail
+    [repositories.near]            location; identity; site; keep; lock; requires_copy; form = "plain" with recipients, every
+    [clusters.eu]                  endpoints, tier, repositories; cacert, cert, key, user, site, companions
+
+Reading does not stop at the first mistake. A wrong value is reported once and left out, and values that depend on it are not
+reported again.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Callable, Collection, Mapping
+from dataclasses import dataclass, field
+from typing import Any
+
+from backstay.blobs.location import parse_location
+from backstay.config import values
+from backstay.config.model import Cluster, Configuration, Form, RepositoryEntry
+from backstay.config.problems import PAGE, KeyPath, Mistake, Wrong, Wrongs, element, one_of, shown
+from backstay.config.toml_lines import line_of
+from backstay.policy.retention.periods import Period
+from backstay.policy.tiers import BUILT_IN, SHORTEST_RPO, Tier
+
+Reader = Callable[[Any], Any]
+Keys = Mapping[str, Reader]
+
+_OF_HOST: Keys = {
+    "state_dir": values.state_directory,
+    "alert": values.alert,
+    **dict.fromkeys(("limit_upload", "limit_download"), values.rate),
+}
+_SECTIONS = ("clusters", "repositories", "tiers", *_OF_HOST)
+_TIER: Keys = {
+    "like": lambda value: values.choice(value, tuple(BUILT_IN)),
+    **dict.fromkeys(("every", "keep", "rto", "rpo", "archive"), values.period),
+}
+_PROMISES = ("every", "keep", "rto", "rpo")
+"""The keys that a tier must have, unless `like` names a built-in tier that has them."""
+_REPOSITORY: Keys = {
+    "location": values.location, "form": values.form, "site": values.site, "recipients": values.recipients,
+    "identity": values.identity, "every": values.period, "keep": values.period,
+    **dict.fromkeys(("lock", "requires_copy"), values.flag),
+}  # fmt: skip
+_CLUSTER_KEYS = (
+    "endpoints", "tier", "repositories", "cacert", "cert", "key", "user", "site", "companions", "companion_recipients",
+)  # fmt: skip
+_KEYS = {"": _SECTIONS, "tiers": tuple(_TIER), "repositories": tuple(_REPOSITORY), "clusters": _CLUSTER_KEYS}
+"""The known keys of each section."""
+
+
+@dataclass(slots=True)
+class DocumentReader:
+    """Reads the values of a document, and collects its `mistakes` with their lines."""
+
+    lines: Mapping[KeyPath, int]
+    mistakes: list[Mistake] = field(default_factory=list)
+
+    def configuration(self, document: Mapping[str, Any]) -> Configuration:
+        self.known((), document, _SECTIONS)
+        tiers = {**dict.fromkeys(BUILT_IN), **self.section(document, "tiers", self.tier)}
+        every_tier = {name: BUILT_IN.get(name) or tier for name, tier in tiers.items()}
+        repositories = self.section(document, "repositories", self.repository)
+        self.places(repositories)
+        clusters = self.section(
+            document, "clusters", lambda path, table: self.cluster(path, table, every_tier, repositories)
+        )
+        host = {key: self.value((key,), document[key], read) for key, read in _OF_HOST.items() if key in document}
+        return Configuration(_made(clusters), _made(repositories), _made(every_tier), **host)
+
+    def section(
+        self, document: Mapping[str, Any], section: str, read_one: Callable[[KeyPath, Any], Any]
+    ) -> dict[str, Any]:
+        """Every entry of a section by its name; None for an entry with mistakes."""
+        entries = document.get(section, {})
+        example = f"[{section}.NAME]"
+        if not isinstance(entries, dict):
+            self.note(
+                (section,),
+                Wrong(f"`{section}` must be a table", f"tables {example}", f"begin each table with the line {example}"),
+            )
+            return {}
+        found: dict[str, Any] = {}
+        if nameless := without_name(section, entries, _KEYS[section]):
+            self.note((section,), nameless)
+            entries = {name: entry for name, entry in entries.items() if isinstance(entry, dict)}
+        for name, entry in entries.items():
+            path = (section, name)
+            if (whole := whole_name(name, entry, _KEYS[section])) != name:
+                found[whole] = None
+                self.note(path, divided(section, whole))
+                continue
+            found[name] = None
+            self.value(path, name, lambda text: values.name(text, "main"))
+            if isinstance(entry, dict):
+                found[name] = read_one(path, entry)
+            else:
+                self.note(path, not_a_table(section, name, entry))
+        return found
+
+    def tier(self, path: KeyPath, table: Mapping[str, Any]) -> Tier | None:
+        name = path[-1]
+        if name in BUILT_IN:
+            hint = f'name the tier own-{name}, and write like = "{name}" in it'
+            self.note(path, Wrong(f"`{name}` is a built-in tier, which cannot be changed", "another name", hint))
+            return None
+        fields = self.keys(path, table, _TIER, required=() if "like" in table else _PROMISES)
+        base = BUILT_IN.get(fields.get("like", ""))
+        parts: dict[str, Period] = {} if base is None else {key: getattr(base, key) for key in _PROMISES}
+        parts |= {key: period for key, period in fields.items() if key != "like"}
+        if base is not None and "rpo" not in table and parts["every"].length > base.rpo.length:
+            parts["rpo"] = parts["every"]
+        if not parts.keys() >= set(_PROMISES) or any(key not in fields for key in table if key in _TIER):
+            return None
+        try:
+            return Tier(name, **parts)
+        except ValueError as problem:
+            key, hint = _contradiction(parts)
+            self.note((*path, key), Wrong(str(problem), "times that fit together", hint))
+            return None
+
+    def repository(self, path: KeyPath, table: Mapping[str, Any]) -> RepositoryEntry | None:
+        fields = self.keys(path, table, _REPOSITORY, required=("location",))
+        plain = fields.get("form") is Form.PLAIN
+        if plain and "recipients" not in table:
+            self.missing(path, "recipients", 'recipients that can read its files: write recipients = ["age1..."]')
+        if "recipients" in table and ("form" not in table or fields.get("form") is Form.REPOSITORY):
+            problem = "the recipients of a repository are stored in the repository, not in this file"
+            hint = 'remove `recipients` and use `backstay recipient add`, or write form = "plain"'
+            self.note((*path, "recipients"), Wrong(problem, '`recipients` only together with `form = "plain"`', hint))
+        if not plain and "every" in table and not ("form" in table and "form" not in fields):
+            problem = "the tier of a cluster sets how often a repository gets backups"
+            self.note(
+                (*path, "every"),
+                Wrong(
+                    problem,
+                    '`every` only together with `form = "plain"`',
+                    "remove `every`, or choose another tier for the cluster",
+                ),
+            )
+        for key in ("lock", "requires_copy"):
+            if plain and key in table:
+                self.note(
+                    (*path, key),
+                    Wrong(f"plain files do not support `{key}`", f"`{key}` only for repositories", f"remove `{key}`"),
+                )
+        every, keep = fields.get("every"), fields.get("keep")
+        if every is not None and keep is not None and keep.length < every.length:
+            problem = f"files are kept for {keep}, but a new file is written only every {every}"
+            self.note((*path, "keep"), Wrong(problem, f"at least {every}", f'write keep = "{every}" or longer'))
+        if plain and "identity" in table:
+            problem = "`identity` has no effect on plain files: to open them, use age or gpg"
+            self.note((*path, "identity"), Wrong(problem, "`identity` only for repositories", "remove `identity`"))
+        return RepositoryEntry(path[-1], **fields) if "location" in fields else None
+
+    def places(self, repositories: Mapping[str, RepositoryEntry | None]) -> None:
+        first: dict[tuple[object, ...], str] = {}
+        for name, entry in repositories.items():
+            if entry is not None and (other := first.setdefault(_location_key(entry.location), name)) != name:
+                problem = f"the repository `{other}` has the same location, so the two are only one copy"
+                hint = f"remove one of the two repositories, or give `{name}` another location"
+                self.note(
+                    ("repositories", name, "location"), Wrong(problem, "a different location for each repository", hint)
+                )
+
+    def cluster(
+        self,
+        path: KeyPath,
+        table: Mapping[str, Any],
+        tiers: Mapping[str, Tier | None],
+        repositories: Mapping[str, RepositoryEntry | None],
+    ) -> Cluster | None:
+        def one(name: str) -> str:
+            return values.repository(name, repositories)
+
+        keys: Keys = {
+            "endpoints": values.endpoints,
+            "tier": lambda value: values.tier(value, tiers),
+            "repositories": lambda value: values.list_of(value, one, "names of repositories"),
+            **dict.fromkeys(("cacert", "cert", "key"), values.path),
+            "user": values.user,
+            "site": values.site,
+            "companions": values.companions,
+            "companion_recipients": values.companion_recipients,
+        }
+        fields = self.keys(path, table, keys, required=("endpoints", "tier", "repositories"))
+        for given, other in (("cert", "key"), ("key", "cert")):
+            if given in table and other not in table:
+                wrong = Wrong(
+                    f"`{other}` is missing", "both `cert` and `key`, or neither", f'add {other} = "/PATH/OF/FILE"'
+                )
+                self.note((*path, given), wrong)
+        if "companion_recipients" in table and "companions" not in table:
+            hint = 'add companions = ["kubeadm"], or remove `companion_recipients`'
+            self.note(
+                (*path, "companion_recipients"),
+                Wrong("`companions` is missing", "both `companions` and `companion_recipients`, or neither", hint),
+            )
+        tier = tiers.get(fields.pop("tier", ""))
+        self._check_retention(path, tier, [repositories.get(name) for name in fields.get("repositories", ())])
+        listed = [repositories[name] for name in fields.pop("repositories", ())]
+        entries = tuple(entry for entry in listed if entry is not None)
+        if tier is None or not entries or "endpoints" not in fields:
+            return None
+        return Cluster(path[-1], tier=tier, repositories=entries, **fields)
+
+    def _check_retention(self, path: KeyPath, tier: Tier | None, entries: Collection[RepositoryEntry | None]) -> None:
+        """Report repositories that delete backups too early, or that wait for a second repository which the cluster lacks."""
+        known = [repository for repository in entries if repository is not None]
+        if tier is None or len(known) < len(entries):
+            return
+        whole = [repository_entry for repository_entry in known if repository_entry.form is Form.REPOSITORY]
+        if whole and all(repository_entry.keeps(tier).length < tier.keep.length for repository_entry in whole):
+            problem = f"the tier `{tier.name}` keeps backups for {tier.keep}, but all of these repositories delete them earlier"
+            hint = f'in one of these repositories, remove `keep`, or write keep = "{tier.keep}"'
+            self.note((*path, "repositories"), Wrong(problem, f"a repository that keeps backups for {tier.keep}", hint))
+        for entry in whole:
+            if entry.keeps(tier).length < tier.every.length:
+                problem = (
+                    f"`{entry.name}` keeps backups for {entry.keep}, but a new backup is made only every {tier.every}"
+                )
+                hint = f'write keep = "{tier.every}" or longer in [repositories.{entry.name}]'
+                self.note(
+                    (*path, "repositories"), Wrong(problem, f"backups that are kept for at least {tier.every}", hint)
+                )
+            if entry.requires_copy and len(whole) == 1:
+                problem = (
+                    f"`{entry.name}` deletes only backups that a second repository has too, "
+                    f"but this cluster has no second repository"
+                )
+                hint = f"add a second repository to the cluster, or remove `requires_copy` from [repositories.{entry.name}]"
+                self.note((*path, "repositories"), Wrong(problem, "a second repository", hint))
+
+    def keys(
+        self, path: KeyPath, table: Mapping[str, Any], keys: Keys, required: Collection[str] = ()
+    ) -> dict[str, Any]:
+        """The valid values of a table."""
+        meant = self.known(path, table, tuple(keys))
+        for key in required:
+            if key not in table and key not in meant:
+                rest = 'or like = "production" for all missing keys' if path[0] == "tiers" else f"see {PAGE}"
+                self.missing(path, key, f"write {key} = ..., {rest}")
+        found: dict[str, Any] = {}
+        for key in table:
+            if key in keys and (value := self.value((*path, key), table[key], keys[key])) is not None:
+                found[key] = value
+        return found
+
+    def known(self, path: KeyPath, table: Mapping[str, Any], known: tuple[str, ...]) -> set[str]:
+        """Report each unknown key; returns the known keys that the user probably meant."""
+        meant: set[str] = set()
+        for key in table:
+            if key not in known:
+                from backstay.config.hints import instead_of
+
+                instead = instead_of(path, key, table, _KEYS)
+                meant.add(instead.meant)
+                self.note((*path, key), Wrong("unknown key", one_of(known), instead.hint))
+        return meant
+
+    def missing(self, path: KeyPath, key: str, hint: str) -> None:
+        self.note(path, Wrong(f"`{key}` is missing", f"a key `{key}`", hint))
+
+    def value(self, path: KeyPath, value: Any, reader: Reader) -> Any:
+        try:
+            return reader(value)
+        except Wrong as wrong:
+            self.note(path, wrong)
+        except Wrongs as several:
+            for index, mistake in several.by_index.items():
+                self.note((*path, element(index)), mistake)
+        return None
+
+    def note(self, path: KeyPath, wrong: Wrong) -> None:
+        line = line_of(self.lines, path)
+        self.mistakes.append(Mistake(line, _dotted(path), wrong.problem, wrong.expected, wrong.suggestion))
+
+
+def _location_key(location: str) -> tuple[object, ...]:
+    """A value that is equal for all spellings of one location."""
+    where = parse_location(location)
+    other = tuple(where.parameters.get(parameter, "") for parameter in ("endpoint", "account"))
+    return (where.scheme, where.host, where.port, where.path.rstrip("/"), *other)
+
+
+def _contradiction(parts: Mapping[str, Period]) -> tuple[str, str]:
+    """How to correct a tier: the key to change, and the advice."""
+    every, keep, rpo = parts["every"], parts["keep"], parts["rpo"]
+    if rpo.length < SHORTEST_RPO:
+        return "rpo", 'write rpo = "5m" or longer'
+    if every.length > rpo.length:
+        return "every", f'write every = "{rpo}" or shorter, or accept a longer loss with rpo = "{every}"'
+    if "archive" in parts and keep.length >= every.length:
+        return "archive", f'write archive = "{keep}" or shorter'
+    return "keep", f'write keep = "{every if keep.length < every.length else keep}" or longer'
+
+
+def _dotted(path: KeyPath) -> str:
+    parts = (part if re.fullmatch(r"[A-Za-z0-9_-]+|\[\d+\]", part) else shown(part) for part in path)
+    return ".".join(parts).replace(".[", "[")
+
+
+def _made(entries: Mapping[str, Any]) -> dict[str, Any]:
+    return {name: entry for name, entry in entries.items() if entry is not None}
+
+
+# --- names of tables ---
+#
+# Finds tables of backstay.toml whose name is missing, or is divided at its dots, and says how to write their first line.
+
+
+_EXAMPLES = {"clusters": "etcd", "repositories": "near", "tiers": "own"}
+
+
+def without_name(section: str, entries: Mapping[str, Any], known: Collection[str]) -> Wrong | None:
+    """The mistake of a table [clusters] that has the keys of one cluster; None if there are no such keys."""
+    if not any(key in known and not isinstance(value, Mapping) for key, value in entries.items()):
+        return None
+    own = entries.get("name")
+    name = own if isinstance(own, str) and own.isascii() and own.isalnum() else _EXAMPLES[section]
+    return Wrong(
+        f"the table [{section}] has keys, but no name",
+        f"a table [{section}.NAME]",
+        f"write the line [{section}.{name}]",
+    )
+
+
+def whole_name(name: str, entry: object, known: Collection[str]) -> str:
+    """`name` with the parts behind its dots: TOML reads the line [clusters.prod.example] as a table in the table `prod`."""
+    while isinstance(entry, Mapping) and entry:
+        if any(key in known or not isinstance(value, Mapping) for key, value in entry.items()):
+            break
+        part, entry = next(iter(entry.items()))
+        name = f"{name}.{part}"
+    return name
+
+
+def divided(section: str, name: str) -> Wrong:
+    """The mistake of a name that contains dots and has no quotes."""
+    return Wrong(
+        f"the name {shown(name)} contains a dot",
+        "such a name in quotes",
+        f"write the line [{section}.{json.dumps(name)}]",
+    )
+
+
+def not_a_table(section: str, name: str, entry: object) -> Wrong:
+    """The mistake of an entry that is a single value, such as the location of a repository."""
+    hint = f"begin the table with the line [{section}.{name}]"
+    if section == "repositories" and isinstance(entry, str) and "/" in entry:
+        hint += ", and write location = ... below it"
+    what = "the value" if isinstance(entry, str) and "@" in entry else shown(entry)  # it may contain a password
+    return Wrong(f"{what} is not a table", f"a table [{section}.NAME]", hint)

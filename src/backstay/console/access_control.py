@@ -1,0 +1,92 @@
+"""Decides whether a request may see data. It checks the host, the method, and the cookie that the link in the terminal sets.
+
+    GET /?token=kX3...      the link works once: it sets the cookie, and leads to the same address without the token
+    GET /shop               with the cookie: the page; without it: 403 and one sentence
+
+The host is checked because another site could let its own name point to 127.0.0.1 (DNS rebinding). If the visitor follows a link
+on another site, the browser does not send the cookie (`SameSite=Strict`). The visitor then gets a page with a button that opens
+the same address.
+"""
+
+from __future__ import annotations
+
+import re
+import secrets
+from collections.abc import Callable
+from enum import Enum
+from http import HTTPStatus
+
+from backstay.console.urls import without
+from backstay.server.http.messages import TEXT, Headers, Request, Response
+
+COOKIE = "backstay-console"
+TOKEN = "token"
+_HOST = re.compile(r"(?:127\.0\.0\.1|localhost|\[::1\])(?::[0-9]{1,5})?", re.IGNORECASE)
+_OTHER_HOST = (
+    b"The console answers only to 127.0.0.1 and localhost. To open it on another computer, forward its port there: "
+    b"ssh -N -L 23790:127.0.0.1:23790 USER@HOST, or kubectl port-forward POD 23790\n"
+)
+_METHODS = ("GET", "HEAD")
+
+SAFETY: Headers = (
+    (
+        "Content-Security-Policy",
+        "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; form-action 'self'; "
+        "base-uri 'none'; frame-ancestors 'none'",
+    ),
+    ("Referrer-Policy", "no-referrer"),
+    ("X-Content-Type-Options", "nosniff"),
+    ("Cross-Origin-Resource-Policy", "same-origin"),
+    ("Cache-Control", "no-store"),
+)
+"""The headers of every answer."""
+
+
+class Visitor(Enum):
+    """The sender of a request whose host and method are allowed."""
+
+    KNOWN = "has the cookie"
+    STRANGER = "has no cookie"
+    FROM_ELSEWHERE = "followed a link on another site, so the browser may have held the cookie back"
+
+
+class Guard:
+    """Checks every request. A token works once; `renewed` is then called with the next token."""
+
+    def __init__(self, renewed: Callable[[str], None]) -> None:
+        self.token = secrets.token_urlsafe(24)
+        self._renewed = renewed
+        self._secret = secrets.token_urlsafe(32)
+        self._cookie = f"{COOKIE}-{secrets.token_hex(4)}"
+        """Its name. Browsers send a cookie to every port of a host, so two consoles must not use the same name."""
+
+    def refusal(self, request: Request) -> Response | None:
+        """The error for a request with a wrong host or method; None if both are right."""
+        if not _HOST.fullmatch(request.headers.get("host", "")):
+            return Response(HTTPStatus.FORBIDDEN, TEXT, _OTHER_HOST)
+        if request.method not in _METHODS:
+            allowed = (("Allow", ", ".join(_METHODS)), *TEXT)
+            return Response(HTTPStatus.METHOD_NOT_ALLOWED, allowed, b"The console only reads.\n")
+        return None
+
+    def admission(self, request: Request) -> Response | None:
+        """The redirect for a link from the terminal; it sets the cookie if the token is valid. None for other requests."""
+        given = request.query.get(TOKEN)
+        if given is None:
+            return None
+        target = ("Location", without(request, TOKEN))
+        if request.method == "GET" and secrets.compare_digest(given[-1].encode(), self.token.encode()):
+            self.token = secrets.token_urlsafe(24)
+            self._renewed(self.token)
+            cookie = f"{self._cookie}={self._secret}; Path=/; HttpOnly; SameSite=Strict"
+            return Response(HTTPStatus.SEE_OTHER, (target, ("Set-Cookie", cookie)), b"")
+        return Response(HTTPStatus.SEE_OTHER, (target,), b"") if self.visitor(request) is Visitor.KNOWN else None
+
+    def visitor(self, request: Request) -> Visitor:
+        """The sender of the request."""
+        for part in request.headers.get("cookie", "").split(";"):
+            name, _, value = part.strip().partition("=")
+            if name == self._cookie and secrets.compare_digest(value.encode(), self._secret.encode()):
+                return Visitor.KNOWN
+        site = request.headers.get("sec-fetch-site", "")
+        return Visitor.FROM_ELSEWHERE if site in ("cross-site", "same-site") else Visitor.STRANGER

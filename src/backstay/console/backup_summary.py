@@ -1,0 +1,140 @@
+"""The first sentence about a cluster: whether its last backup is good, and how thoroughly this backup was verified."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import datetime, timedelta
+from itertools import pairwise
+from typing import NamedTuple
+
+from backstay.agent.status import (
+    ATTEMPT_FAILED,
+    COPY_TAMPERED,
+    COPY_UNREACHABLE,
+    NOTHING_SAVED,
+    RPO_BREACHED,
+    ClusterStatus,
+)
+from backstay.console.backup_list import Backup
+from backstay.console.charts import usual_interval
+from backstay.console.text_format import moment, span
+from backstay.repository.notes.verification_results import rank
+
+_NIGHT = timedelta(hours=6)
+"""A night begins this long before midnight and ends this long after it, in UTC."""
+_PROOFS = {
+    "drilled": "A real etcd started on it",
+    "rebuilt": "It was restored as a test",
+    "coherent": "Every byte was verified",
+    "authentic": "Every byte was verified",
+    "intact": "Every byte was verified",
+}
+_CLOCKS = timedelta(minutes=10)
+"""The clocks of two hosts may differ by this much."""
+_LATE = 2.5
+"""Without a promise, a backup is late after this many usual intervals."""
+LARGE_LOSS = 0.05
+"""If at least this share of the keys was deleted between two backups, the console points it out."""
+
+
+class Verdict(NamedTuple):
+    """`rank` sorts clusters, the worst first; 0 is good. `backup` is the backup that the sentence describes."""
+
+    sentence: str
+    rank: int = 0
+    backup: Backup | None = None
+
+
+class Drop(NamedTuple):
+    """Many keys were deleted between two backups."""
+
+    before: Backup
+    after: Backup
+    keys: int
+
+
+def verdict(backups: Sequence[Backup], status: ClusterStatus | None, now: datetime) -> Verdict:
+    """The verdict about the backups of a cluster. `backups` must be sorted, the oldest first."""
+    found = _about_backups(backups, status, now)
+    if found.rank < 4 and ATTEMPT_FAILED.code in _codes(status):
+        joined = "and" if found.rank > 1 else "but"
+        return found._replace(sentence=f"{found.sentence}, {joined} the last attempt failed", rank=max(2, found.rank))
+    return found
+
+
+def _codes(status: ClusterStatus | None) -> set[str]:
+    return {finding.code for finding in status.findings} if status is not None else set()
+
+
+def _about_backups(backups: Sequence[Backup], status: ClusterStatus | None, now: datetime) -> Verdict:
+    codes = _codes(status)
+    if COPY_TAMPERED.code in codes:
+        return Verdict("The backups are damaged, or somebody changed them", 6)
+    if not backups:
+        is_dark = COPY_UNREACHABLE.code in codes and NOTHING_SAVED.code not in codes
+        return Verdict("The backups cannot be read" if is_dark else "There is no backup", 5)
+    newest, failed = backups[-1], failed_ids(status)
+    if newest.id in failed:
+        return Verdict(f"{_subject(newest, now, 'The newest')} is damaged", 4, newest)
+    age = now - newest.time
+    if age < -_CLOCKS:
+        return Verdict("The newest backup has a time in the future: a clock is wrong", 3, newest)
+    if RPO_BREACHED.code in codes or (_has_no_promise(status) and _is_late(backups, age)):
+        return Verdict(f"No backup for {span(age)}", 3, newest)
+    best = _of_last_night([backup for backup in backups if backup.id not in failed], now) or newest
+    if rank(best.level) > 0:
+        found = Verdict(f"{_subject(best, now, 'The newest')} is good", 0, best)
+    else:
+        found = Verdict("The newest backup is not verified yet", 1, newest)
+    if failed:
+        damaged = next((backup for backup in reversed(backups) if backup.id in failed), None)
+        # `backups` does not have those of other storages.
+        which = "another backup" if damaged is None else f"the backup of {moment(damaged.time, now)}"
+        return found._replace(sentence=f"{found.sentence}, but {which} is damaged", rank=2)
+    return found
+
+
+def proof(backup: Backup) -> str:
+    """How a backup was verified, as a sentence without a full stop; empty if it was never verified."""
+    return _PROOFS.get(backup.level, "")
+
+
+def largest_drop(backups: Sequence[Backup], now: datetime, within: timedelta = timedelta(days=7)) -> Drop | None:
+    """The largest loss of keys between two backups in the time `within` before `now`; None if there was no large loss."""
+    drops = [
+        Drop(before, after, before.keys - after.keys)
+        for before, after in pairwise(backups)
+        if before.keys and after.keys is not None and now - after.time <= within
+    ]
+    worst = max(drops, key=lambda drop: drop.keys, default=None)
+    return worst if worst is not None and worst.keys >= max(5, LARGE_LOSS * (worst.before.keys or 0)) else None
+
+
+def failed_ids(status: ClusterStatus | None) -> frozenset[str]:
+    """The ids of the backups that failed their last verification."""
+    states = [copy.state for copy in status.copies] if status is not None else []
+    return frozenset(state.failed.point for state in states if state is not None and state.failed is not None)
+
+
+def _subject(backup: Backup, now: datetime, otherwise: str) -> str:
+    return "Last night’s backup" if _is_of_last_night(backup, now) else f"{otherwise} backup"
+
+
+def _is_of_last_night(backup: Backup, now: datetime) -> bool:
+    midnight = now.replace(hour=0, minute=0, second=0, microsecond=0)
+    return midnight - _NIGHT <= backup.time < midnight + _NIGHT
+
+
+def _of_last_night(backups: Sequence[Backup], now: datetime) -> Backup | None:
+    """The backup of last night with the highest level of verification."""
+    found = [backup for backup in backups if _is_of_last_night(backup, now)]
+    return max(found, key=lambda backup: (rank(backup.level), backup.time), default=None)
+
+
+def _has_no_promise(status: ClusterStatus | None) -> bool:
+    return status is None or status.promised is None
+
+
+def _is_late(backups: Sequence[Backup], age: timedelta) -> bool:
+    usual = usual_interval([backup.time for backup in backups[-20:]])
+    return usual is not None and age > max(_LATE * usual, timedelta(minutes=10))

@@ -1,0 +1,155 @@
+"""The versions of one object, the newest first, each with the fields that it changed."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any, NamedTuple, TypeAlias
+
+from backstay.console.text_diff import parts
+from backstay.console.text_format import moment, read_stamp
+from backstay.console.value_format import Value
+from backstay.kube.compare import MISSING, FieldChange, compare_objects
+from backstay.kube.history.revisions import Chapter, Event
+from backstay.kube.objects.revision_times import Moments
+from backstay.kube.printers.json_text import compact_json
+from backstay.text.values import Revision
+
+_LAST = re.compile(r'\["([^"]+)"\]$|\.([^.\[\]]+(?:\[[^\]]*\])?)$')
+_MOST_FIELDS = 3
+_LONGEST = 60
+_HIDDEN = "<redacted"
+"""How the hidden value of a Secret begins."""
+_QUIET = ("status", "metadata.generation", "metadata.resourceVersion")
+
+
+Link: TypeAlias = Callable[[int, int, bool], str]
+"""Makes an address from a revision, an earlier revision, and whether the page shows the object's status.
+
+If the earlier revision is not 0, the page shows the difference between the two revisions.
+"""
+
+
+class Field(NamedTuple):
+    """A changed field. `begin` and `end` are the parts of its text that did not change."""
+
+    path: str
+    begin: str
+    old: str
+    new: str
+    end: str
+
+
+class Version(NamedTuple):
+    """A version. If `updates` is above 1, this `Version` stands for that number of status updates in a row."""
+
+    revision: int
+    event: str
+    time: str
+    authors: str
+    fields: Sequence[Field]
+    more: int
+    show: str
+    compare: str
+    """The address of the difference to the version before; empty for the first version."""
+    is_here: bool
+    is_quiet: bool
+    updates: int = 1
+
+
+def versions_of(
+    chapters: Sequence[Chapter],
+    deleted: Mapping[Revision, Moments],
+    here: int,
+    link: Link,
+) -> list[Version]:
+    """The versions in `chapters`, which are oldest first. `here` is the revision that the page shows."""
+    shown = max((chapter.revision for chapter in chapters if chapter.revision <= here), default=0)
+    found = [
+        _version(chapter, before, deleted, chapter.revision == shown, link)
+        for before, chapter in zip((None, *chapters), chapters, strict=False)
+    ]
+    grouped: list[Version] = []
+    for version in reversed(found):
+        last = grouped[-1] if grouped else None
+        if last is not None and version.is_quiet and last.is_quiet and last.authors == version.authors:
+            grouped[-1] = last._replace(updates=last.updates + 1, is_here=last.is_here or version.is_here)
+        else:
+            grouped.append(version)
+    return grouped
+
+
+def _version(
+    chapter: Chapter,
+    before: Chapter | None,
+    deleted: Mapping[Revision, Moments],
+    is_here: bool,
+    link: Link,
+) -> Version:
+    estimate = deleted.get(chapter.revision)
+    time = read_stamp(chapter.time or (estimate.before or estimate.after if estimate is not None else ""))
+    authors = ", ".join(dict.fromkeys(author.manager for author in chapter.authors))
+    is_quiet = chapter.event is Event.CHANGED and all(field.path.startswith(_QUIET) for field in chapter.fields)
+    fields, more = first_fields(chapter.fields)
+    has_older = before is not None and before.object is not None and chapter.object is not None
+    return Version(
+        chapter.revision,
+        chapter.event.value,
+        moment(time) if time is not None else "",
+        authors,
+        fields,
+        more,
+        link(chapter.revision, 0, False) if chapter.object is not None else "",
+        link(chapter.revision, before.revision, is_quiet) if has_older and before is not None else "",
+        is_here,
+        is_quiet,
+    )
+
+
+def first_fields(changes: Sequence[FieldChange]) -> tuple[list[Field], int]:
+    """The first changed fields that people write, and how many more there are. The status and counters are left out."""
+    written = [change for change in changes if not change.path.startswith(_QUIET)]
+    fields = [field_of(change.path, change.before, change.after) for change in written[:_MOST_FIELDS]]
+    return fields, len(written) - len(fields)
+
+
+def field_of(path: str, before: Any, after: Any) -> Field:
+    """A changed field with its values as short texts."""
+    old, new = _text(before), _text(after)
+    is_whole = not old or not new or old.startswith(_HIDDEN)
+    begin, gone, come, end = ("", old, new, "") if is_whole else parts(old, new)
+    if len(begin) > 12:
+        cut = max(begin.rfind(separator) for separator in "/ ,")
+        begin = f"…{begin[cut:]}" if cut >= 0 else f"…{begin[-12:]}"
+    return Field(_short(path), begin, gone[:_LONGEST], come[:_LONGEST], end[:_LONGEST])
+
+
+def fields_between(before: Value, after: Value) -> Sequence[Field]:
+    """The first fields that differ between two JSON objects. For other values of one line each, a single field with both lines."""
+    if "hidden" in (before.form, after.form):
+        return ()
+    if before.form == after.form == "JSON":
+        old, new = (json.loads("\n".join(value.lines)) for value in (before, after))
+        if isinstance(old, dict) and isinstance(new, dict):
+            return [
+                field_of(change.path, change.before, change.after)
+                for change in compare_objects(old, new)[:_MOST_FIELDS]
+            ]
+    if len(before.lines) == len(after.lines) == 1:
+        return [Field("", "", before.lines[0][:_LONGEST], after.lines[0][:_LONGEST], "")]
+    return ()
+
+
+def _short(path: str) -> str:
+    """The end of a long path: `image` of `spec.template.spec.containers[name=web].image`."""
+    if len(path) <= 30:
+        return path
+    found = _LAST.search(path)
+    return path if found is None else found[1] or found[2]
+
+
+def _text(value: Any) -> str:
+    if value is MISSING:
+        return ""
+    return value if isinstance(value, str) and value else compact_json(value)

@@ -1,0 +1,159 @@
+"""One key at a moment: its value beside its previous value, and all its versions."""
+
+from __future__ import annotations
+
+import functools
+from collections.abc import Callable, Sequence
+from typing import Any, NamedTuple
+
+from backstay import errors
+from backstay.console.object_versions import Field, fields_between
+from backstay.console.request_context import Moment, Visit
+from backstay.console.responses import Answer, Output
+from backstay.console.restore_commands import keys_back, object_back
+from backstay.console.source_cache import State
+from backstay.console.text_diff import side_by_side
+from backstay.console.text_format import estimate, stamp
+from backstay.console.time_scale import ruler_of
+from backstay.console.value_format import Value, value_of
+from backstay.formats.mvcc import Record
+from backstay.sources import key_bytes, key_text
+from backstay.text.values import LeaseId, hex_id
+
+_MOST_LINES = 5000
+
+
+class KeyVersion(NamedTuple):
+    """A version of a key. `number` is etcd's version; 0 for a deletion. `time` says between which backups it was written."""
+
+    number: int
+    revision: int
+    time: str
+    fields: Sequence[Field]
+    target: str
+    is_here: bool
+
+
+def page(visit: Visit) -> Answer:
+    """The page `/CLUSTER/key?k=KEY`."""
+    name = visit.given("k")
+    key = key_bytes(name)
+    if not key:
+        raise errors.KEY_NOT_FOUND.error(
+            "the address of this page has no key after `k=`",
+            next_step="go back to the previous page, and choose a key in its list",
+        )
+    if form := visit.given("as"):
+        is_raw = form == "raw"
+        words = visit.command("get", "SOURCE", *(("--as", "raw") if is_raw else ("--history",)), given=(name,))
+        return Output(
+            words,
+            form,
+            name.rpartition("/")[2] or "value",
+        )
+    with visit.state() as state:
+        here = int(state.objects.revision)
+        records = list(state.objects.source.versions(key))
+        numbers = [record.revision.main for record in records]
+        holding = functools.partial(visit.moment_holding, numbers, state.objects.source.compact_revision)
+        shown = [record for record in records if record.revision.main <= here]
+        if not shown:
+            raise errors.KEY_NOT_FOUND.error(f"the key {name} does not exist", where=f"revision {here}")
+        puts = [record for record in shown if not record.revision.tombstone]
+        present = _value(visit, state, puts[-1:])
+        before = _value(visit, state, puts[-2:-1])
+        values: dict[str, Any] = {
+            "moment": visit.moment,
+            "revision": here,
+            "key": key_text(key),
+            "value": present,
+            "size": len(puts[-1].item.value) if puts else 0,
+            "version": puts[-1].item.version if puts else 0,
+            "lease": hex_id(puts[-1].item.lease) if puts and puts[-1].item.lease else "",
+            "lease_time": _lease_time(state, shown[-1]),
+            "created": puts[-1].item.create_revision if puts else 0,
+            "is_deleted": shown[-1].revision.tombstone,
+            "versions": _versions(visit, state, records, here, holding),
+            "pairs": [],
+            "back": "",
+        }
+        if shown[-1].revision.tombstone and puts:
+            values["back"] = _restore_command(visit, state, key, holding(puts[-1].revision.main), overwrites=False)
+        elif len(puts) > 1:
+            values["back"] = _restore_command(visit, state, key, holding(puts[-2].revision.main), overwrites=True)
+        ruler = ruler_of(visit, state)
+    if before is not None and present is not None and not visit.given("only"):
+        values["pairs"] = side_by_side(before.lines, present.lines)
+        values["older"], values["newer"] = puts[-2], puts[-1]
+    words = visit.command("get", "SOURCE", "--history", given=(name,))
+    return visit.page("key.html", key_text(key), current="keys", words=words, ruler=ruler, **values)
+
+
+def _lease_time(state: State, record: Record) -> str:
+    """How long the lease of a key still lasts; empty if it has none, or if the source is not a running etcd."""
+    if state.live is None or not record.item.lease:
+        return ""
+    try:
+        found = state.live.lease(LeaseId(record.item.lease))
+    except errors.BackstayError:  # etcd may refuse a user who cannot read all keys of the lease
+        return ""
+    if found.ttl_seconds < 0:
+        return "The lease has expired."
+    return (
+        f"Its TTL is {found.granted_ttl_seconds:,} s; it expires in {found.ttl_seconds:,} s unless a client renews it."
+    )
+
+
+def _restore_command(visit: Visit, state: State, key: bytes, moment: Moment, *, overwrites: bool) -> str:
+    """The command that writes the value at an earlier moment into the running cluster."""
+    identity = state.objects.layout.identify(key)
+    if identity is not None and identity.resource:
+        return object_back(visit, identity, moment, overwrites=overwrites)
+    return keys_back(visit, [key], moment, overwrites=overwrites)
+
+
+def _value(visit: Visit, state: State, found: Sequence[Record]) -> Value | None:
+    """The value as the page shows it. Browsers need long for a value with very many lines, so only the first lines are shown."""
+    if not found:
+        return None
+    value = value_of(found[0].item, state.objects, show_secrets=state.show_secrets, form=visit.given("form"))
+    return value._replace(lines=value.lines[:_MOST_LINES], is_cut=value.is_cut or len(value.lines) > _MOST_LINES)
+
+
+def _written(visit: Visit, revision: int) -> str:
+    """The backups between which a revision was written; empty without backups, because etcd itself stores no times."""
+    backups = [backup for backup in visit.site.backups(visit.book) if backup.revision is not None]
+    later = next((number for number, backup in enumerate(backups) if (backup.revision or 0) >= revision), len(backups))
+    before, after = (
+        stamp(neighbours[0].time) if neighbours else ""
+        for neighbours in (backups[later - 1 : later], backups[later:][:1])
+    )
+    return estimate(before, after)
+
+
+def _versions(
+    visit: Visit, state: State, records: Sequence[Record], here: int, holding: Callable[[int], Moment]
+) -> list[KeyVersion]:
+    shown = max((record.revision.main for record in records if record.revision.main <= here), default=0)
+    found = []
+    before: Value | None = None
+    for version in records:
+        revision = version.revision.main
+        value = (
+            None
+            if version.revision.tombstone
+            else value_of(version.item, state.objects, show_secrets=state.show_secrets)
+        )
+        at, exact, _ = holding(revision)
+        found.append(
+            KeyVersion(
+                0 if value is None else version.item.version,
+                revision,
+                _written(visit, revision),
+                fields_between(before, value) if before is not None and value is not None else (),
+                visit.here(at=at, rev=exact, only=None),
+                revision == shown,
+            )
+        )
+        before = value
+    return found[::-1]

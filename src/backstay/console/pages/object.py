@@ -1,0 +1,245 @@
+"""One Kubernetes object at a moment: its YAML with the writer of each line, its versions, and the difference of two versions."""
+
+from __future__ import annotations
+
+import functools
+import re
+from collections.abc import Callable, Sequence
+from typing import Any, NamedTuple
+
+from backstay import errors
+from backstay.console.object_versions import first_fields, versions_of
+from backstay.console.related_objects import events_of, relatives
+from backstay.console.request_context import Moment, Visit
+from backstay.console.responses import Answer, Output, Words
+from backstay.console.restore_commands import object_back
+from backstay.console.source_cache import State
+from backstay.console.text_diff import side_by_side
+from backstay.console.text_format import estimate
+from backstay.console.time_scale import ruler_of
+from backstay.console.value_format import decoded_data
+from backstay.kube.compare import compare_objects
+from backstay.kube.history.managed_fields import line_writers
+from backstay.kube.history.revisions import Event, chapters
+from backstay.kube.objects import Past
+from backstay.kube.objects.revision_times import Moments, moments_around
+from backstay.kube.printers.objects import without_managed_fields
+from backstay.kube.printers.yaml_text import yaml_of
+from backstay.kube.redaction import is_secret
+from backstay.kube.resources import Resource
+from backstay.kube.safe_access import mapping
+from backstay.kube.values import Identity, JsonObject, KubernetesObject
+from backstay.sources import key_text
+from backstay.text.values import Revision
+
+_YAML = re.compile(r"(\s*(?:- )*)([^\s\"'{\[][^:]*:)(?=\s|$)(.*)")
+_NUMBERS = frozenset(("managedFields", "resourceVersion", "generation"))
+"""Metadata that every write changes."""
+_HANDS = 4
+"""The number of colours for writers."""
+
+
+class Line(NamedTuple):
+    """A line of YAML. `writer` is empty if nobody owns the line, or if the line above has the same writer."""
+
+    number: int
+    indent: str
+    name: str
+    rest: str
+    writer: str
+    hand: int
+    """The colour of the writer, from 1; 0 for nobody."""
+
+
+def page(visit: Visit) -> Answer:
+    """The page `/CLUSTER/object/KIND/[NAMESPACE/]NAME`."""
+    if not 3 <= len(visit.parts) <= 4:
+        raise errors.OBJECT_NOT_FOUND.error(
+            "the address of this page does not name a Kubernetes object",
+            next_step="click `backstay` at the top, and search for the name of the object",
+        )
+    kind, (*namespaces, name) = visit.parts[1], visit.parts[2:]
+    namespace = "".join(namespaces)
+    where = ("-n", namespace) if namespace else ()
+    moment = visit.moment
+    with visit.state(_newest(visit)) as state:
+        resource = state.objects.find(kind)
+        identity = Identity(resource.group, "", resource.resource, resource.kind, namespace, name)
+        key, past = _past(state, resource, namespace, name)
+        found = list(
+            chapters(((version.revision, version.object) for version in past), show_secrets=state.show_secrets)
+        )
+        deleted = moments_around(state.objects, (chapter.revision for chapter in found if chapter.object is None))
+        resources = state.objects.resources
+        compacted = state.objects.source.compact_revision
+        holding = functools.partial(visit.moment_holding, [version.revision for version in past], compacted)
+    with visit.state() as state:
+        here = int(state.objects.revision)
+        obj = state.objects.read(key)
+        earlier = [visit.moment_with(visit.revision("from"))] if visit.given("from") else []
+        ruler = ruler_of(visit, state, *earlier, moment)
+    at = moment
+    if obj is None:  # it was deleted before this moment
+        obj = next((one.object for one in reversed(past) if one.object is not None and one.revision <= here), None)
+        at = moment if obj is None else holding(obj.mod_revision)
+    if obj is None:
+        raise errors.OBJECT_NOT_FOUND.error(
+            f"{resource.group_resource} {name} does not exist at revision {here}",
+            where=f"namespace {namespace}" if namespace else "",
+            next_step="go back to the previous page, and choose another moment, or search for the name",
+        )
+    if form := visit.given("as"):
+        words = visit.command("kube", "get", "SOURCE", *where, given=(kind, name), moment=at)
+        return Output(words, form, f"{name}.{form}")
+    shown = visit.shown(obj)
+    related = relatives(visit, resources, identity, shown.json or {}, at)
+    versions = versions_of(found, deleted, here, functools.partial(_version_link, visit, holding))
+    has_changed = any(one.revision > here and not one.is_quiet for one in versions)
+    last = next((one for one in reversed(past) if one.object is not None), None)
+    is_gone = bool(past) and past[-1].object is None and last is not None
+    restore = object_back(visit, identity, holding(last.revision)) if is_gone and last is not None else ""
+    values: dict[str, Any] = {
+        "moment": moment,
+        "revision": here,
+        "kind": resource.kind or kind,
+        "name": name,
+        "namespace": namespace,
+        "resource": resource.group_resource,
+        "ruler": ruler,
+        "versions": versions,
+        "gone": _deletion(past, deleted),
+        "restore": restore,
+        "replace": object_back(visit, identity, moment, overwrites=True) if has_changed and not restore else "",
+        "related": related,
+    }
+    if visit.given("from"):
+        return _difference(visit, past, obj, values, where, holding)
+    text_of, item = _written(shown)
+    return visit.page(
+        "object.html",
+        f"{namespace} / {name}" if namespace else name,
+        current="objects",
+        words=visit.command("kube", "history", "SOURCE", *where, given=(kind, name), moment=_newest(visit)),
+        **values,
+        **_lines(text_of, item),
+        events=events_of(visit, identity, at),
+        decoded=decoded_data(item) if visit.site.show_secrets and is_secret(identity, item) else [],
+    )
+
+
+def _newest(visit: Visit) -> Moment:
+    """The newest moment of the book. The state at this moment has the most versions of an object."""
+    backups = visit.site.backups(visit.book)
+    return Moment(backups[-1].at, 0, backups[-1]) if backups else Moment()
+
+
+def _past(state: State, resource: Resource, namespace: str, name: str) -> tuple[bytes, Sequence[Past]]:
+    layout = state.objects.layout
+    keys = [layout.key(resource, name, namespace, prefix=prefix) for prefix in layout.prefixes]
+    for key in keys:
+        if found := list(state.objects.versions(key)):
+            return key, found
+    return keys[0], ()
+
+
+def _written(obj: KubernetesObject) -> tuple[str, JsonObject]:
+    """The YAML of the object without its managed fields, and the whole object as JSON."""
+    if obj.json is None:
+        return f"# {obj.problem or obj.encoding.value}\n{obj.text}", {}
+    return yaml_of(without_managed_fields(obj.json)), obj.json
+
+
+def _lines(written: str, item: JsonObject) -> dict[str, Any]:
+    writers = line_writers(written, item)
+    names = list(dict.fromkeys(filter(None, writers)))
+    lines, last = [], ""
+    for number, (line, writer) in enumerate(zip(written.splitlines(), writers, strict=True), 1):
+        found = _YAML.fullmatch(line)
+        indent, name, rest = found.groups() if found else ("", "", line)
+        hand = min(_HANDS, names.index(writer) + 1) if writer else 0
+        lines.append(Line(number, indent, name, rest, writer if writer != last else "", hand))
+        last = writer
+    return {"lines": lines, "writers": [(name, min(_HANDS, number)) for number, name in enumerate(names, 1)]}
+
+
+def _version_link(visit: Visit, holding: Callable[[int], Moment], revision: int, before: int, with_status: bool) -> str:
+    """The address of a version. If `before` is not 0, the address of the difference to the version at revision `before`."""
+    at, exact, _ = holding(revision)
+    query: dict[str, str | int | None] = {"at": at, "rev": exact, "from": before, "whole": None}
+    return visit.here(**query, status=1 if with_status else None)
+
+
+def _deletion(past: Sequence[Past], deleted: dict[Revision, Moments]) -> str | None:
+    """When the object was deleted; empty if the time is not known, None if the object still exists."""
+    if not past or past[-1].object is not None:
+        return None
+    return estimate(*deleted.get(past[-1].revision, ("", "")))
+
+
+def _difference(
+    visit: Visit, past: Sequence[Past], obj: KubernetesObject, values: dict[str, Any], where: Words,
+    holding: Callable[[int], Moment],
+) -> Answer:  # fmt: skip
+    """The page for an address with `from`: the changes of the object since that revision."""
+    first = visit.revision("from")
+    older = next((one.object for one in reversed(past) if one.object is not None and one.revision <= first), None)
+    if older is None:
+        raise errors.OBJECT_NOT_FOUND.error(
+            f"this object has no stored version from revision {first} or earlier",
+            next_step="go back to the previous page, and compare with a later revision",
+        )
+    with_status = bool(visit.given("status"))
+    between = [one for one in past if first < one.revision <= obj.mod_revision and one.object is not None]
+    told = list(chapters([(older.mod_revision, older), *((one.revision, one.object) for one in between)]))[1:]
+    authors = list(
+        dict.fromkeys(
+            str(author.manager)
+            for chapter in told
+            if chapter.event is Event.CHANGED and any(not field.path.startswith("status") for field in chapter.fields)
+            for author in chapter.authors
+        )
+    )
+    before, after = (_compared(visit.shown(one).json or {}, with_status=with_status) for one in (older, obj))
+    pairs = side_by_side(yaml_of(before).splitlines(), yaml_of(after).splitlines(), whole=bool(visit.given("whole")))
+    fields, more = first_fields(compare_objects(before, after))
+    command = _same(
+        visit, f"{values['resource']}/{values['name']}", where, holding(older.mod_revision), holding(obj.mod_revision)
+    )
+    return visit.page(
+        "difference.html",
+        values["name"],
+        current="objects",
+        words=command,
+        pairs=pairs,
+        authors=authors,
+        fields=fields,
+        more=more,
+        has_changes=any(pair.is_change for pair in pairs),
+        with_status=with_status,
+        older=older.mod_revision,
+        newer=obj.mod_revision,
+        key=key_text(obj.key),
+        **values,
+    )
+
+
+def _compared(item: JsonObject, *, with_status: bool) -> JsonObject:
+    """The parts of an object that people write; with `with_status`, also its status and the metadata that every write changes."""
+    if with_status:
+        return without_managed_fields(item)
+    metadata = {name: value for name, value in mapping(item, "metadata").items() if name not in _NUMBERS}
+    return {**{name: value for name, value in item.items() if name != "status"}, "metadata": metadata}
+
+
+def _same(visit: Visit, name: str, where: Words, older: Moment, newer: Moment) -> Words:
+    """The command that prints the same difference."""
+    source = visit.book.source
+    if not visit.book.is_repository:
+        revisions = ("--from", str(older.revision), "--to", str(newer.revision))
+        return visit.complete(("kube", "diff", source, name, *where, *revisions, "-o", "patch"))
+    points = [
+        f"{moment.backup.id if moment.backup is not None else moment.at}{f'@{moment.revision}' if moment.revision else ''}"
+        for moment in (older, newer)
+    ]
+    moments = ("--at-a", points[0], "--at-b", points[1])
+    return visit.complete(("kube", "diff", source, source, name, *where, *moments, "-o", "patch"))

@@ -1,0 +1,160 @@
+"""One part of a long list: the order that the visitor has chosen, 100 rows, and the links to the parts before and after them.
+
+sort=Age      by this column, the smallest first        after=KEY     the rows that follow this key
+sort=-Age     the largest first
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any, NamedTuple
+
+from backstay.console.key_index import Index
+from backstay.console.request_context import Visit
+from backstay.console.source_cache import State
+from backstay.console.tables import Table, cell_order, is_number
+from backstay.sources import key_bytes, key_text
+from backstay.text.values import size_text
+
+ROWS = 100
+BYTES, LAST_WRITE = "Bytes", "Last write"
+_LARGEST_FIRST = (BYTES, LAST_WRITE, "Restarts", "Versions")
+_ON_PHONES = ("Status", "Age", "Value")
+"""A narrow window shows the first two columns and these."""
+
+
+class Title(NamedTuple):
+    """The head of a column. `target` sorts by it, and `order` is `ascending` or `descending` if the list is sorted by it."""
+
+    text: str
+    target: str
+    order: str
+    is_number: bool = False
+    is_wide: bool = False
+    """Whether a narrow window leaves the column out."""
+
+
+class Part(NamedTuple):
+    """The position of some rows in a list, counted from 1, and the addresses of other parts."""
+
+    first: int
+    last: int
+    total: int
+    previous: str
+    following: str
+    end: str
+
+
+class Row(NamedTuple):
+    """An object of the list. `about` is its kind and namespace, for a narrow window that does not show their columns."""
+
+    target: str
+    cells: Sequence[str]
+    about: str = ""
+
+
+class Listing(NamedTuple):
+    """One part of a list of objects."""
+
+    titles: Sequence[Title]
+    rows: Sequence[Row]
+    part: Part
+
+
+def chosen_order(visit: Visit) -> tuple[str, bool]:
+    """The title of the column by which the visitor sorts, and whether the largest value comes first."""
+    wanted = visit.given("sort")
+    return wanted.removeprefix("-"), wanted.startswith("-")
+
+
+def title_of(visit: Visit, text: str, *, is_number: bool = False, is_wide: bool = False) -> Title:
+    """The head of a column. A second click reverses the order."""
+    column, is_descending = chosen_order(visit)
+    order = "" if column != text else "descending" if is_descending else "ascending"
+    is_next_descending = not is_descending if order else text in _LARGEST_FIRST
+    target = visit.here(sort=f"-{text}" if is_next_descending else text, after=None)
+    return Title(text, target, order, is_number, is_wide)
+
+
+def part_of(visit: Visit, begin: int, total: int, key: Callable[[int], bytes]) -> Part:
+    """The part of a list that starts at the place `begin`, counted from 0. `key` returns the key at a place."""
+
+    def starting(offset: int) -> str:
+        return visit.here(after=key_text(key(offset - 1)) if offset > 0 else None)
+
+    end, last = min(total, begin + ROWS), (total - 1) // ROWS * ROWS
+    previous, following = starting(begin - ROWS) if begin else "", starting(end) if end < total else ""
+    return Part(begin + 1, end, total, previous, following, starting(last) if last > end else "")
+
+
+def listing(
+    visit: Visit, state: State, rows: Sequence[int], table: Table | None, matches: Mapping[int, tuple[str, str]] | None
+) -> Listing:
+    """The objects in `rows` of the index. Without a `table`, no value is read. `matches` are the matches of a search in values."""
+    index = state.index
+    ordered = _sorted(visit, state, rows, table, matches or {})
+    begin = _begin(index, ordered, key_bytes(visit.given("after")))
+    shown = ordered[begin : begin + ROWS]
+    of_kind = dict(table.cells(shown)) if table is not None else {}
+    texts = [text for text in next(iter(of_kind.values()), ()) or _plain(state, None) if text != BYTES]
+    texts = [*(texts if matches is None else (*texts[: 2 if of_kind else 3], "Where", "Value")), BYTES]
+    found = []
+    for row in shown:
+        identity, cells = state.identity(row), {**_plain(state, row), **of_kind.get(row, {})}
+        cells |= zip(("Where", "Value"), matches[row] if matches else (), strict=False)
+        about = "" if of_kind else ", ".join(filter(None, (cells["Kind"], identity.namespace)))
+        found.append(Row(visit.object(identity), [cells.get(column, "") for column in texts], about))
+    titles = [
+        title_of(
+            visit,
+            text,
+            is_number=text in (BYTES, LAST_WRITE)
+            or (position > 0 and all(is_number(table_row.cells[position]) for table_row in found)),
+            is_wide=position > bool(of_kind) and text not in _ON_PHONES and (text != BYTES or matches is not None),
+        )
+        for position, text in enumerate(texts)
+    ]
+    return Listing(titles, found, part_of(visit, begin, len(ordered), lambda position: index.key(ordered[position])))
+
+
+def _plain(state: State, row: int | None) -> dict[str, str]:
+    """The cells of a row that the index has. Without a row, only the titles."""
+    titles = ("Name", "Kind", "Namespace", LAST_WRITE, BYTES)
+    if row is None:
+        return dict.fromkeys(titles, "")
+    identity, index = state.identity(row), state.index
+    names = (identity.name, identity.kind or identity.resource, identity.namespace)
+    return dict(zip(titles, (*names, f"revision {index.revisions[row]:,}", size_text(index.sizes[row])), strict=True))
+
+
+def _sorted(
+    visit: Visit, state: State, rows: Sequence[int], table: Table | None, matches: Mapping[int, tuple[str, str]]
+) -> Sequence[int]:
+    column, is_descending = chosen_order(visit)
+    numbers = {BYTES: state.index.sizes, LAST_WRITE: state.index.revisions}
+    if not column:
+        return rows
+    if column in numbers:
+        return sorted(rows, key=numbers[column].__getitem__, reverse=is_descending)
+
+    def ascending() -> Sequence[int]:
+        key: Callable[[int], Any]
+        if column in ("Where", "Value") and matches:
+            key = {row: cell_order(match[column == "Value"]) for row, match in matches.items()}.__getitem__
+        elif table is None or column in ("Name", "Namespace"):
+            field = {"Kind": "kind", "Namespace": "namespace"}.get(column, "name")
+            key = {row: cell_order(getattr(state.identity(row), field)) for row in rows}.__getitem__
+        else:
+            cells = {row: cell_order(row_cells.get(column, "")) for row, row_cells in table.cells(rows)}
+            key = {row: cells.get(row, cell_order("")) for row in rows}.__getitem__
+        return sorted(rows, key=key)
+
+    found = visit.remembered(state, ascending, "sorted", column, without=("sort", "after"))
+    return found[::-1] if is_descending else found
+
+
+def _begin(index: Index, ordered: Sequence[int], after: bytes) -> int:
+    """The place of the first row that follows the key `after`. If this key was deleted, the key before it counts."""
+    row = bisect_right(range(len(index)), after, key=index.key) - 1
+    return ordered.index(row) + 1 if after and row in ordered else 0

@@ -1,0 +1,79 @@
+"""Links from one Kubernetes object to others: its owners, its node, its Pods, what it owns, and its events."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from backstay.console.request_context import Moment, Visit
+from backstay.kube.printers.columns import items, text
+from backstay.kube.printers.label_selectors import selector_text
+from backstay.kube.resources import Resources
+from backstay.kube.safe_access import mapping
+from backstay.kube.values import Identity, JsonObject
+
+_NAMED = {
+    ("", "pods"): (("spec", "nodeName"), "Node"),
+    ("", "persistentvolumeclaims"): (("spec", "volumeName"), "PersistentVolume"),
+}
+"""For some resources, the field that names an object without a namespace, and the kind of that object."""
+
+
+class Relative(NamedTuple):
+    """A link to another object or to a list of objects, with a word about the relation."""
+
+    label: str
+    relation: str
+    target: str
+
+
+def relatives(
+    visit: Visit, resources: Resources, identity: Identity, item: JsonObject, moment: Moment
+) -> list[Relative]:
+    """The links of an object. They lead to `moment`, at which the object existed."""
+    found = []
+
+    def add_object(group: str, kind: str, name: str, relation: str) -> None:
+        resource = resources.of_kind(group, kind)
+        if resource is not None and name:
+            namespace = identity.namespace if resource.namespaced else ""
+            other = Identity(group, "", resource.resource, kind, namespace, name)
+            found.append(Relative(name, f"{kind}{relation}", visit.object(other, at=moment.at, rev=moment.revision)))
+
+    def add_list(label: str, **query: str) -> None:
+        found.append(Relative(label, "", visit.link("objects", at=moment.at, rev=moment.revision, **query)))
+
+    for reference in items(item, "metadata", "ownerReferences"):
+        add_object(
+            text(reference, "apiVersion").rpartition("/")[0],
+            text(reference, "kind"),
+            text(reference, "name"),
+            ", its owner",
+        )
+    resource = identity.group, identity.resource
+    if resource in _NAMED:
+        path, kind = _NAMED[resource]
+        add_object("", kind, text(item, *path), "")
+    if resource == ("", "nodes"):
+        add_list("Its Pods", kind="pods", q=f"spec.nodeName={identity.name}")
+    elif selector := _selector(identity, item):
+        add_list("Its Pods", kind="pods", ns=identity.namespace, q=selector)
+    if resource == ("", "namespaces"):
+        add_list("Its objects", ns=identity.name)
+    elif uid := text(item, "metadata", "uid"):
+        add_list("Objects that name it as their owner or subject", ns=identity.namespace, q=uid, values="1")
+    return found
+
+
+def events_of(visit: Visit, identity: Identity, moment: Moment) -> str:
+    """The address of the events of an object, the newest first."""
+    wanted = f"involvedObject.name={identity.name}" + (f",involvedObject.kind={identity.kind}" if identity.kind else "")
+    query = {"kind": "events", "ns": identity.namespace, "q": wanted, "sort": "Last Seen"}
+    return visit.link("objects", at=moment.at, rev=moment.revision, **query)
+
+
+def _selector(identity: Identity, item: JsonObject) -> str:
+    """The selector with which a workload or a Service chooses its Pods; empty for other objects."""
+    selector = mapping(item, "spec", "selector")
+    if not identity.group and identity.resource in ("services", "replicationcontrollers"):
+        return selector_text({"matchLabels": selector})
+    return selector_text(selector) if identity.group in ("apps", "batch", "policy") else ""

@@ -1,0 +1,325 @@
+"""One request for a page: the book, the moment that the visitor looks at, and links that keep both."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from datetime import datetime, timedelta
+from functools import cached_property
+from pathlib import Path
+from typing import Any, NamedTuple, TypeVar
+
+from backstay import errors
+from backstay.console.backup_list import Backup
+from backstay.console.charts import Ruler
+from backstay.console.responses import Page, Words
+from backstay.console.site import Book, Site
+from backstay.console.source_cache import Shelf, State
+from backstay.console.text_format import short_moment, stamp
+from backstay.console.urls import address
+from backstay.formats.times import read_relative
+from backstay.kube.redaction import redact
+from backstay.kube.values import Identity, KubernetesObject
+from backstay.repository.lineage.catalogue import read_catalogue
+from backstay.repository.points.selection import choose
+from backstay.resolve.point_in_time import backup_after, dated_revision
+
+_Result = TypeVar("_Result")
+_FOLLOWED_KEYS = 10_000
+_HIDING = frozenset(("get", "search", "history", "diff", "lost", "export"))
+"""The commands of `kube` that hide the values of Secrets."""
+
+
+class Elsewhere(Exception):
+    """Raised to redirect the browser to `target`, for example to the same page with an absolute time in its address."""
+
+    def __init__(self, target: str) -> None:
+        super().__init__(target)
+        self.target = target
+
+
+class Moment(NamedTuple):
+    """A moment that the visitor looks at. `at` is the value of `--at`, empty for a source that is not a repository.
+
+    `revision` is 0 for the newest revision of the source or backup.
+    """
+
+    at: str = ""
+    revision: int = 0
+    backup: Backup | None = None
+
+    @property
+    def time(self) -> datetime | None:
+        """The time of the backup; None if an older revision of the backup is shown, or if there is no backup."""
+        return self.backup.time if self.backup is not None and not self.revision else None
+
+
+class Visit:
+    """A request in one book. `parts` is the rest of the path after the name of the book."""
+
+    def __init__(self, site: Site, shelf: Shelf, book: Book, parts: Sequence[str], query: Mapping[str, str]) -> None:
+        self.site, self.shelf, self.book = site, shelf, book
+        self.parts, self.query = tuple(parts), query
+        self.origin = book.source if book.is_repository or book.is_live else str(Path(book.source).absolute())
+        """Where the data comes from. Two consoles may show files with the same name."""
+        self.is_cheap = False
+        """Whether the shown state is so small that reading it again and again is no load for etcd."""
+        self.remarks: tuple[str, ...] = ()  # problems that were found when the shown state was opened
+
+    def given(self, name: str) -> str:
+        """A value of the query; empty if it is missing."""
+        return self.query.get(name, "")
+
+    def revision(self, name: str) -> int:
+        """A revision in the query; 0 if it is missing. Raises `USAGE`."""
+        return self.number(name, "a revision")
+
+    def number(self, name: str, what: str = "a number") -> int:
+        """A whole number in the query; 0 if it is missing. Raises `USAGE`, with `what` in its text."""
+        text = self.given(name)
+        if text and not (text.isascii() and text.isdigit() and len(text) < 20):
+            raise errors.USAGE.error(
+                f"`{text}` is not {what}",
+                where=name,
+                next_step=f"write a whole number after `{name}=` in the address",
+            )
+        return int(text or 0)
+
+    @cached_property
+    def moment(self) -> Moment:
+        """The moment of the query. Raises `Elsewhere` for a relative time, a tag or an id."""
+        return self.moment_of("at", self.revision("rev"))
+
+    def moment_of(self, name: str, revision: int = 0) -> Moment:
+        """The moment in the query value `name`; the newest backup if it is empty. Raises `Elsewhere` as `moment` does."""
+        wanted = self.given(name)
+        if not self.book.is_repository:
+            if name != "at":
+                return Moment("", self.revision(name))
+            if wanted.isdigit():
+                raise Elsewhere(self.here(**{name: None, "rev": wanted}))
+            if wanted:
+                return self._in_history(name, wanted, Moment(), None)
+            return Moment("", revision)
+        backups = self.site.backups(self.book)
+        if not wanted:
+            if not backups:
+                raise errors.POINT_NOT_FOUND.error(
+                    "the repository does not contain a backup yet",
+                    where=self.book.source,
+                    next_step="make the first backup with `backstay backup REPO`",
+                )
+            return Moment(backups[-1].at, revision, backups[-1])
+        if (found := self.book.backup(wanted)) is not None:
+            return Moment(found.at, revision, found)
+        return self._chosen(name, wanted, revision)
+
+    def moment_with(self, revision: int) -> Moment:
+        """The first backup whose newest revision is `revision` or a later revision. For a file, the revision itself."""
+        backups = self.site.backups(self.book)
+        found = next(
+            (backup for backup in backups if backup.revision is not None and backup.revision >= revision), None
+        )
+        return (
+            Moment("", revision) if found is None else Moment(found.at, revision * (found.revision != revision), found)
+        )
+
+    def moment_holding(self, versions: Sequence[int], compacted: int, revision: int) -> Moment:
+        """The moment at which the version of `revision` can be read. `versions` are the revisions of all versions, oldest first.
+
+        etcd may have compacted this revision, although the version was still current later. So the moment is a whole backup, if
+        there is one between this version and the next, or else a later revision.
+        """
+        if not self.book.is_repository:
+            return Moment("", max(revision, compacted))
+        last = next((version - 1 for version in versions if version > revision), None)
+        backups = self.site.backups(self.book)
+        later = [backup for backup in backups if backup.revision is not None and backup.revision >= revision]
+        whole = next((backup for backup in later if last is None or (backup.revision or 0) <= last), None)
+        if whole is not None:
+            return Moment(whole.at, 0, whole)
+        return Moment(later[0].at, last or revision, later[0]) if later else Moment("", revision)
+
+    def here(self, **changes: str | int | None) -> str:
+        """The address of this page with other values in its query."""
+        return address(self.book.name, *self.parts, **{**self.query, **changes})
+
+    def link(self, *parts: str, **query: str | int | None) -> str:
+        """The address of another page of the same book at the same moment."""
+        moment = {"at": self.query.get("at"), "rev": self.query.get("rev")}
+        return address(self.book.name, *parts, **{**moment, **query})
+
+    def object(self, identity: Identity, **query: str | int | None) -> str:
+        """The address of an object at the same moment."""
+        names = [identity.namespace, identity.name] if identity.namespace else [identity.name]
+        return self.link("object", identity.group_resource, *names, **query)
+
+    def neighbours(self, revision: int) -> list[tuple[str, str]]:
+        """Labels and addresses of the backups before and after the moment, or of the revisions of a file."""
+        moment = self.moment
+        if moment.backup is None:
+            steps = [("← previous write", revision - 1)] if revision > 1 else []
+            steps += [("next write →", revision + 1)] if moment.revision else []
+            written = address(self.book.name, "changes", **{"from": revision - 1, "to": revision})
+            links = [(label, self.here(rev=number)) for label, number in steps]
+            return [*links, ("what this write changed", written)] if revision > 1 else links
+        backups = self.site.backups(self.book)
+        index = next((number for number, backup in enumerate(backups) if backup.id == moment.backup.id), 0)
+        found = [
+            (f"← {short_moment(backup.time, moment.backup.time)}", backup)
+            for backup in backups[max(0, index - 1) : index]
+        ]
+        found += [
+            (f"{short_moment(backup.time, moment.backup.time)} →", backup) for backup in backups[index + 1 : index + 2]
+        ]
+        return [(label, self.here(at=backup.at, rev=None)) for label, backup in found]
+
+    def earlier(self) -> list[tuple[str, str]]:
+        """Labels and addresses of this page in older backups: a day, a week and a month before the moment, and the first backup."""
+        shown = self.moment.backup
+        if shown is None:
+            return []
+        older = [backup for backup in self.site.backups(self.book) if backup.time < shown.time]
+        wanted = [shown.time - timedelta(days=days) for days in (1, 7, 30)]
+        found = [next((backup for backup in reversed(older) if backup.time <= time), None) for time in wanted]
+        chosen = dict.fromkeys(backup for backup in (*found, *older[:1]) if backup is not None)
+        return [
+            (short_moment(backup.time, shown.time), self.here(at=backup.at, rev=None, deleted=None))
+            for backup in chosen
+        ]
+
+    @contextmanager
+    def state(self, moment: Moment | None = None) -> Iterator[State]:
+        """The objects at `moment`, or else at the moment of this visit."""
+        at, revision, _ = moment or self.moment
+        with self.shelf.state(self.book, at, revision) as state:
+            source = state.objects.source
+            self.remarks = tuple(finding.sentence for finding in source.findings)
+            if (live := state.live) is not None:
+                hidden = self.shelf.remembered((self.book.name, "v2"), live.keys_of_version_2)
+                self.remarks += () if hidden is None else (hidden.sentence,)
+                self.origin, self.is_cheap = source.describe(), len(state.index) <= _FOLLOWED_KEYS
+            yield state
+
+    @contextmanager
+    def states(self, first: Moment, second: Moment) -> Iterator[tuple[State, State]]:
+        """Two states at once. Every page opens its states in the same order, so two pages never block each other for ever."""
+        if second[:2] < first[:2]:
+            with self.state(second) as later, self.state(first) as earlier:
+                yield earlier, later
+        else:
+            with self.state(first) as earlier, self.state(second) as later:
+                yield earlier, later
+
+    def remembered(self, state: State, compute: Callable[[], _Result], *name: str, without: Sequence[str]) -> _Result:
+        """The result of a long computation for this address. It does not depend on the values of the query in `without`."""
+        target = self.here(**dict.fromkeys(without))
+        return self.shelf.remembered((*name, target, self.moment.at, state.version), compute)
+
+    def shown(self, obj: KubernetesObject) -> KubernetesObject:
+        """The object as pages may show it: without the values of a Secret, unless the user allowed them."""
+        return obj if self.site.show_secrets else redact(obj)
+
+    def command(self, *words: str, given: Sequence[str] = (), moment: Moment | None = None) -> Words:
+        """A command about the source of this book at a moment. The word SOURCE stands for the source.
+
+        `given` are arguments from the address, which follow the source. The command never reads them as options.
+        """
+        at, revision, _ = self.moment if moment is None else moment
+        index = words.index("SOURCE")
+        before, after = (*words[:index], self.book.source), list(words[index + 1 :])
+        if at:
+            after += ["--at", f"{self._id(at)}@{revision}" if revision else at]
+        elif revision:
+            after += ["--revision", str(revision)]
+        if any(argument.startswith("-") for argument in given):
+            return (*self.complete((*before, *after)), "--", *given)
+        return self.complete((*before, *given, *after))
+
+    def complete(self, words: Words) -> Words:
+        """A command with the options that open this book, and with --show-secrets if the console runs with it."""
+        cluster = ("--cluster", self.book.cluster) if self.book.is_repository and len(self.site.books) > 1 else ()
+        hides = words[:1] == ("get",) or (words[0] == "kube" and words[1] in _HIDING)
+        shown = ("--show-secrets",) if self.site.show_secrets and hides else ()
+        return (*words, *cluster, *self.book.options.of(words), *shown)
+
+    def page(
+        self,
+        template: str,
+        title: str,
+        *,
+        words: Words = (),
+        current: str = "",
+        ruler: Ruler | None = None,
+        **values: Any,
+    ) -> Page:
+        """A page of this book, with its navigation and the command that prints the same data."""
+        return Page(
+            template,
+            {
+                "visit": self, "title": title, "words": words, "current": current, "ruler": ruler,
+                "place": self.book.name, "navigation": self._navigation(), **values,
+            },
+        )  # fmt: skip
+
+    @property
+    def permanent(self) -> str:
+        """The address of this page with its moment, if the address of the request means the newest backup; otherwise empty."""
+        is_newest = self.book.is_repository and not (self.given("at") or self.given("from"))
+        return self.here(at=self.moment.at) if is_newest else ""
+
+    def follows(self, page: str) -> bool:
+        """Whether the page shows the present, so that the browser keeps it up to date. `page` is its name in the navigation."""
+        if self.book.is_live:
+            return page == "members" or (page in ("objects", "keys") and not self.given("rev") and self.is_cheap)
+        return self.book.is_repository and not self.parts
+
+    def _navigation(self) -> list[tuple[str, str, str]]:
+        names = [
+            *([("", "Backups")] if self.book.is_repository else []),
+            *([("objects", "Objects")] if self.book.has_objects else []),
+            ("keys", "Keys"),
+            ("changes", "Changes"),
+            ("size", "Size"),
+            *([("members", "Members")] if self.book.is_live else []),
+        ]
+        return [(name, label, self.link(name) if name else address(self.book.name)) for name, label in names]
+
+    def _id(self, at: str) -> str:
+        backup = self.book.backup(at)
+        return at if backup is None else backup.id
+
+    def _chosen(self, name: str, wanted: str, revision: int) -> Moment:
+        """The moment for a value that does not name a backup: a relative time, a tag, a revision, or a moment of the archive."""
+        now = self.site.clock.now()
+        with self.site.repository(self.book) as repository:
+            points = read_catalogue(repository).of_cluster(self.book.cluster)
+            try:
+                chosen = choose(repository, points, wanted, now=now)
+            except errors.PointNotFound as problem:
+                later = backup_after(points, wanted)
+                following = None if later is None else self.book.backup(later.id)
+                moment = Moment("" if following is None else following.at, 0, following)
+                return self._in_history(name, wanted, moment, problem)
+        backup = self.book.backup(chosen.point.id)
+        if chosen.window is not None:
+            if (relative := read_relative(wanted, now)) is not None:
+                raise Elsewhere(self.here(**{name: stamp(relative.begin)}))
+            return Moment(wanted, revision, backup)
+        found: dict[str, str | int | None] = {name: chosen.point.id if backup is None else backup.at}
+        if chosen.revision is not None:
+            found["rev"] = chosen.revision
+        raise Elsewhere(self.here(**found))
+
+    def _in_history(self, name: str, wanted: str, moment: Moment, problem: errors.BackstayError | None) -> Moment:
+        """Raise `Elsewhere` with the revision that was current at the time `wanted`, or `problem` if the history lacks it."""
+        if problem is not None and moment.backup is None:
+            raise problem
+        with self.state(moment) as state:
+            revision = dated_revision(state.objects, wanted, self.site.clock.now())
+        if revision is None:
+            raise problem or errors.POINT_NOT_FOUND.error(
+                f"no revision of `{self.book.name}` is known for the time `{wanted}`",
+                next_step="go back to the previous page, and choose a revision on the scale at its top",
+            )
+        raise Elsewhere(self.here(**{name: moment.at or None, "rev": revision}))

@@ -1,0 +1,106 @@
+"""Reads the text that a visitor types into the search for objects.
+
+    web                          a part of a name
+    pod web, deploy/web          a kind, and a part of a name; a word may also be a namespace or a part of an API group
+    app=web,tier in (a,b)        labels or annotations
+    pods spec.nodeName=node-a    a field
+
+An object must match every word and every condition.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import NamedTuple
+
+from backstay.errors import FormatError
+from backstay.kube.printers.field_selectors import FieldTerm
+from backstay.kube.printers.label_selectors import Requirement, read_label_selector
+from backstay.kube.resources import Resource, Resources, is_of_kubernetes
+from backstay.kube.safe_access import mapping
+from backstay.kube.values import Identity, JsonObject
+
+_CONDITION = re.compile(r"(?<![^\s,])([\w./-]+)(?:(==|!=|=)([^\s,=]*)|\s+(?:not)?in\s*\([^()]*\))(?![^\s,])")
+_BETWEEN_WORDS = re.compile(r"[\s/*,]+")
+_FIELDS = ("spec.", "status.", "metadata.", "involvedObject.")
+_SHORTEST_GROUP = 4
+"""Shorter words, such as `io`, are part of too many API groups."""
+
+
+class Condition(NamedTuple):
+    """A condition on a label, an annotation or a field, with its text."""
+
+    text: str
+    label: Requirement
+
+    @property
+    def is_field(self) -> bool:
+        """Whether the name can only be the path of a field."""
+        return self.label.name.startswith(_FIELDS) and "/" not in self.label.name
+
+    @property
+    def needed_text(self) -> str:
+        """A text that every matching object contains; empty if there is none."""
+        return self.label.values[0] if self.label.operator == "In" and len(self.label.values) == 1 else ""
+
+    def fits(self, item: JsonObject) -> bool:
+        """Whether an object meets the condition."""
+        name, operator, values = self.label
+        if self.is_field:
+            is_among = any(FieldTerm(name, value, is_equal=True).fits(item) for value in values)
+        else:
+            found = (mapping(item, "metadata", section).get(name) for section in ("labels", "annotations"))
+            is_among = any(candidate in values for candidate in found) or any(
+                value and FieldTerm(name, value, is_equal=True).fits(item) for value in values
+            )
+        return is_among is (operator == "In")
+
+
+class Question(NamedTuple):
+    """A search. `words` are in lower case, and `kinds` has the resource for each word that names one.
+
+    `text` is everything but the conditions, as it was typed.
+    """
+
+    words: tuple[str, ...]
+    kinds: dict[str, Resource]
+    conditions: tuple[Condition, ...]
+    text: str
+
+    def name_parts(self, identity: Identity) -> list[str]:
+        """The words that must be in the name of an object, because they do not describe its kind or its namespace."""
+        return [word for word in self.words if word != identity.namespace and not self.names_kind(word, identity)]
+
+    def names_kind(self, word: str, identity: Identity) -> bool:
+        """Whether a word is the kind of an object, or a part of the API group of a custom resource."""
+        kind = self.kinds.get(word)
+        if kind is not None and (kind.resource, kind.group) == (identity.resource, identity.group):
+            return True
+        return len(word) >= _SHORTEST_GROUP and word in identity.group and not is_of_kubernetes(identity.group)
+
+    def in_values(self) -> tuple[Resource | None, str]:
+        """The kind and the text for a search in values: `pods CrashLoopBackOff` has both."""
+        first, _, rest = self.text.partition(" ")
+        kind = self.kinds.get(first.lower())
+        return (kind, rest.strip()) if kind is not None and rest else (None, self.text)
+
+
+def read_question(typed: str, resources: Resources) -> Question:
+    """The search for the text `typed`. A part that is not a valid condition counts as words."""
+    conditions = []
+
+    def taken(found: re.Match[str]) -> str:
+        name, operator, value = found.groups()
+        if operator:
+            conditions.append(Condition(found[0], Requirement(name, "NotIn" if operator == "!=" else "In", (value,))))
+            return ""
+        try:
+            conditions.append(Condition(found[0], *read_label_selector(found[0]).requirements))
+        except FormatError:
+            return found[0]
+        return ""
+
+    text = _CONDITION.sub(taken, typed).strip(", " if conditions else " ")
+    words = tuple(filter(None, _BETWEEN_WORDS.split(text.lower())))
+    kinds = {word: kind for word in words if (kind := resources.find(word)) is not None}
+    return Question(words, kinds, tuple(conditions), text)

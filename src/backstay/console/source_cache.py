@@ -1,0 +1,257 @@
+"""Opened sources for the pages: the last three stay open, each with its index.
+
+Only one page at a time reads a state. Other pages that need the same state wait; pages that need another state do not.
+"""
+
+from __future__ import annotations
+
+import itertools
+import threading
+from collections import OrderedDict
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager, suppress
+from datetime import datetime
+from functools import cached_property
+from pathlib import Path
+from typing import Any, NamedTuple, TypeAlias, TypeVar
+
+from backstay import errors
+from backstay.console.key_index import Folder, Index
+from backstay.console.site import Book, Site
+from backstay.console.text_format import read_stamp
+from backstay.formats.mvcc import KeyValue
+from backstay.kube.categories import Category, category_of
+from backstay.kube.objects import Objects
+from backstay.kube.printers.columns import text
+from backstay.kube.redaction import redact
+from backstay.kube.resources import SPECIAL
+from backstay.kube.values import Identity, KubernetesObject
+from backstay.sources.live import LiveSource
+from backstay.sources.selection import Selection
+from backstay.sources.stored import StoredSource
+
+KEPT = 3
+REMEMBERED = 8
+LIVE_SECONDS = 10.0
+"""If a source with many keys changes all the time, it is read again only after this time."""
+_FEW_KEYS = 10_000
+_LEASES = "leases.coordination.k8s.io"
+NOBODY = Identity("", "", "", "", "", "")
+_Result = TypeVar("_Result")
+_Name: TypeAlias = tuple[str, str, int]
+"""Name of the book, `at`, and revision."""
+
+
+class Group(NamedTuple):
+    """The objects of one kind in one namespace. `identity` has no name; it is empty for keys that are not objects."""
+
+    identity: Identity
+    category: Category
+    folder: Folder
+
+
+class State:
+    """The objects of a source at one revision."""
+
+    def __init__(self, objects: Objects, opened: ExitStack, opened_at: float, *, show_secrets: bool) -> None:
+        self.objects = objects
+        self.lock = threading.RLock()
+        self.users = 0
+        """How many pages read this state or wait for it."""
+        self.is_retired = False
+        """Whether the last page that uses the state must close it."""
+        self.opened_at = opened_at
+        self.file: tuple[int, ...] = ()
+        """Identifies the opened file; empty for other sources."""
+        self.version = 0
+        """A new number each time that a file or a running etcd is opened. A backup in a repository never changes."""
+        self.show_secrets = show_secrets
+        self._opened = opened
+
+    @cached_property
+    def index(self) -> Index:
+        """The names and sizes of all keys."""
+        source, at = self.objects.source, self.objects.settings.at
+        return Index(source.key_fields(at) if isinstance(source, StoredSource) else source.keys(Selection(), at))
+
+    @cached_property
+    def groups(self) -> Sequence[Group]:
+        """The folders of the index, each with the kind and the namespace of its objects."""
+        objects, index = self.objects, self.index
+        custom = {resource.group_resource for resource in objects.resources.custom}
+        found = []
+        for folder in index.folders:
+            identity = objects.layout.identify(index.key(folder.first)) or NOBODY
+            category = category_of(identity, is_custom=identity.group_resource in custom)
+            found.append(Group(identity._replace(name=""), category, folder))
+        return found
+
+    @cached_property
+    def object_groups(self) -> Sequence[Group]:
+        """The groups of objects that an API server would list: workloads first, then services, configuration and so on."""
+        found = (group for group in self.groups if group.identity.resource and group.identity.resource not in SPECIAL)
+        order = list(Category)
+        return sorted(found, key=lambda group: order.index(group.category))
+
+    def identity(self, row: int) -> Identity:
+        """The kind, namespace and name in a row of the index; `NOBODY` for a key that is not an object."""
+        return self.objects.layout.identify(self.index.key(row)) or NOBODY
+
+    @cached_property
+    def time(self) -> datetime | None:
+        """About when the shown revision was the newest: the time in the Lease that was written last. None without Leases."""
+        leases = [group.folder for group in self.groups if group.identity.group_resource == _LEASES]
+        newest = max(self.index.rows(leases), key=self.index.revisions.__getitem__, default=None)
+        found = () if newest is None else self.read([self.index.key(newest)])
+        return next((read_stamp(text(obj.json, "spec", "renewTime")) for obj in found), None)
+
+    @property
+    def live(self) -> LiveSource | None:
+        """The source if it is a running etcd."""
+        return self.objects.source if isinstance(self.objects.source, LiveSource) else None
+
+    @property
+    def is_small(self) -> bool:
+        """Whether opening the source again takes no time that a visitor notices."""
+        return "index" in vars(self) and len(self.index) <= _FEW_KEYS
+
+    @property
+    def has_objects(self) -> bool:
+        """Whether any key is an object of Kubernetes. Usually the sample of the source answers this, and no index is made."""
+        if "index" not in vars(self) and self.objects.has_sampled_objects:
+            return True
+        return any(group.identity.resource for group in self.groups)
+
+    def read(self, keys: Sequence[bytes]) -> Iterator[KubernetesObject]:
+        """The objects of `keys`, which must be sorted. No other objects are decoded; the values of Secrets are redacted."""
+        return (self.shown(self.objects.decode(item)) for item in self.items(keys))
+
+    def items(self, keys: Sequence[bytes]) -> Iterator[KeyValue]:
+        """The values of `keys`, which must be sorted."""
+        return self.objects.source.items_of(keys, self.objects.settings.at)
+
+    def shown(self, obj: KubernetesObject) -> KubernetesObject:
+        """The object as pages may show it."""
+        return obj if self.show_secrets else redact(obj)
+
+    def close(self) -> None:
+        """Close the source."""
+        with suppress(errors.BackstayError):  # a file that was changed reports that when it is closed
+            self._opened.close()
+
+
+class Shelf:
+    """The opened states of a site."""
+
+    def __init__(self, site: Site) -> None:
+        self._site = site
+        self._states: OrderedDict[_Name, State] = OrderedDict()
+        self._opening: dict[_Name, threading.Lock] = {}
+        self._lock = threading.Lock()
+        self._versions = itertools.count(1)
+        self._remembered: OrderedDict[tuple[str | int, ...], Any] = OrderedDict()
+
+    def remembered(self, name: tuple[str | int, ...], compute: Callable[[], _Result]) -> _Result:
+        """The result of a long computation, which is done only once. The last `REMEMBERED` results are kept."""
+        with self._lock:
+            if name in self._remembered:
+                self._remembered.move_to_end(name)
+                found: _Result = self._remembered[name]
+                return found
+        found = compute()
+        with self._lock:
+            self._remembered[name] = found
+            while len(self._remembered) > REMEMBERED:
+                self._remembered.popitem(last=False)
+        return found
+
+    @contextmanager
+    def state(self, book: Book, at: str = "", revision: int = 0) -> Iterator[State]:
+        """The state of a book, for one page. Raises the errors of opening it."""
+        name = book.name, at, revision
+        with self._lock:
+            opening = self._opening.setdefault(name, threading.Lock())
+        with opening:  # a second page waits for the first page instead of opening the same source again
+            state = self._taken(name)
+            if state is None or self._is_outdated(state, book, revision):
+                if state is not None:
+                    self._put_back(state)
+                state = self._open(name, book)
+        try:
+            with state.lock:
+                yield state
+        finally:
+            self._put_back(state)
+
+    def close(self) -> None:
+        """Close all states that no page reads."""
+        with self._lock:
+            names = list(self._states)
+        for name in names:
+            self._retire(name)
+
+    def _is_outdated(self, state: State, book: Book, revision: int) -> bool:
+        """Whether a file or the newest revision of a running etcd has changed since it was opened."""
+        age = self._site.clock.monotonic() - state.opened_at
+        if book.is_repository or (book.is_live and revision) or not (state.is_small or age > LIVE_SECONDS):
+            return False
+        if book.is_live:
+            return age > LIVE_SECONDS or state.objects.source.revision != state.objects.revision
+        return _file_of(book) not in ((), state.file)
+
+    def _taken(self, name: _Name) -> State | None:
+        with self._lock:
+            state = self._states.get(name)
+            if state is not None:
+                self._states.move_to_end(name)
+                state.users += 1
+            return state
+
+    def _put_back(self, state: State) -> None:
+        with self._lock:
+            state.users -= 1
+            is_last = state.is_retired and not state.users
+        if is_last:
+            state.close()
+
+    def _retire(self, name: _Name) -> None:
+        with self._lock:
+            state = self._states.pop(name, None)
+            self._opening.pop(name, None)
+            if state is None:
+                return
+            state.is_retired = True
+            is_unused = not state.users
+        if is_unused:
+            state.close()
+
+    def _open(self, name: _Name, book: Book) -> State:
+        _, at, revision = name
+        file = _file_of(book)
+        with ExitStack() as opened:
+            objects = opened.enter_context(self._site.objects(book, at, revision))
+            if book.is_live and not revision:
+                objects = objects.at(objects.revision)  # etcd keeps changing, but a list and its details must agree
+            now = self._site.clock.monotonic()
+            state = State(objects, opened.pop_all(), now, show_secrets=self._site.show_secrets)
+        state.users, state.file = 1, file
+        state.version = 0 if book.is_repository else next(self._versions)
+        self._retire(name)
+        with self._lock:
+            self._states[name] = state
+            surplus = list(self._states)[:-KEPT]
+        for entry in surplus:
+            self._retire(entry)
+        return state
+
+
+def _file_of(book: Book) -> tuple[int, ...]:
+    """Identifies the snapshot file or the database of a data directory. A file that was changed or replaced has another result."""
+    if book.is_repository or book.is_live:
+        return ()
+    path = Path(book.source)
+    try:
+        found = (path / "member" / "snap" / "db" if path.is_dir() else path).stat()
+    except OSError:
+        return ()
+    return found.st_ino, found.st_size, found.st_mtime_ns

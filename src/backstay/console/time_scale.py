@@ -1,0 +1,76 @@
+"""The scale above a page: the moments on it, and the address to which a moved moment leads."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from backstay import errors
+from backstay.console.charts import Ruler, Scale, ruler_of_revisions, ruler_of_times
+from backstay.console.request_context import Moment, Visit
+from backstay.console.source_cache import State
+from backstay.console.text_format import full_moment
+
+
+def ruler_of(visit: Visit, state: State, *moments: Moment, names: Sequence[str] = ()) -> Ruler:
+    """The ruler with the given moments, or with the moment of this visit.
+
+    `names` are the names of the moments in the address. Visitors can only move moments that have a name.
+    """
+    flags = moments or (visit.moment,)
+    names = names or (() if moments else ("at" if visit.book.is_repository else "rev",))
+    newest = state.objects.source.revision
+    if visit.book.is_repository:
+        backups = visit.site.backups(visit.book)
+        found = ruler_of_times(
+            [backup.time for backup in backups], [moment.backup.time for moment in flags if moment.backup]
+        )
+    else:
+        found = ruler_of_revisions(*_revisions(state), [moment.revision or newest for moment in flags])
+    texts = [full_moment(moment.time) if moment.time else f"revision {moment.revision or newest:,}" for moment in flags]
+    named = (flag._replace(name=name, text=text) for flag, name, text in zip(found.flags, names, texts, strict=False))
+    return found._replace(flags=(*named, *found.flags[len(names) :]))
+
+
+def moved(visit: Visit) -> str:
+    """The address of this page after the visitor has moved a moment on the ruler.
+
+    `move` in the query is the name of the moment. `place` is the new position from 0 to 1, or `prev` or `next`.
+    """
+    name, position = visit.given("move"), visit.given("place")
+    query: dict[str, str | int | None] = {"move": None, "place": None, "after": None}
+    step = {"prev": -1, "next": 1}.get(position)
+    share = 0.0 if step else _share(position)
+    if not visit.book.is_repository:
+        with visit.state(Moment()) as state:
+            first, last = _revisions(state)
+        wanted = (visit.revision(name) or last) + step if step else first + round(share * (last - first))
+        return visit.here(**{**query, name: min(last, max(first, wanted))})
+    backups = visit.site.backups(visit.book)
+    if name == "at":
+        query["rev"] = None
+    if backups and step:
+        shown = visit.moment_of(name).backup
+        number = next((number for number, backup in enumerate(backups) if backup == shown), len(backups) - 1)
+        query[name] = backups[min(len(backups) - 1, max(0, number + step))].at
+    elif backups:
+        scale = Scale.of([backup.time for backup in backups])
+        query[name] = min(backups, key=lambda backup: abs(scale.share(backup.time) - share)).at
+    return visit.here(**query)
+
+
+def _revisions(state: State) -> tuple[int, int]:
+    """The first and the last revision on the ruler of a source without times."""
+    source = state.objects.source
+    return max(1, source.compact_revision), source.revision
+
+
+def _share(text: str) -> float:
+    """A position on the ruler. Raises `USAGE`."""
+    try:
+        return min(1.0, max(0.0, float(text)))
+    except ValueError:
+        raise errors.USAGE.error(
+            f"`{text}` is not a position on the time scale",
+            where="place",
+            next_step="write a number from 0 to 1 after `place=` in the address",
+        ) from None

@@ -1,0 +1,100 @@
+"""Decrypts files of age and gpg as streams, as `recipients` encrypts them.
+
+Memory use does not depend on the size of a file. `gpg` uses the keyring of the current user, and never asks for a passphrase.
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+import subprocess
+import tempfile
+from collections.abc import Mapping, Sequence
+from typing import Any, BinaryIO
+
+from backstay import errors
+from backstay.crypto.recipients import gpg_environment
+from backstay.errors.suggest import suggest
+
+_CHUNK_BYTES = 1 << 20
+
+
+def open_age(source: BinaryIO, target: BinaryIO, identities: Sequence[Any], where: str) -> None:
+    """Decrypt the age file `source` to `target`. Raises `DECRYPTION_FAILED`, and passes on errors of `target`."""
+    from backstay.crypto.pyrage_import import pyrage
+
+    if not identities:
+        raise errors.DECRYPTION_FAILED.error(
+            "the file is encrypted with age, and you named no identity (secret key) to decrypt it",
+            where=where,
+            next_step="specify the file with the identity: add --identity FILE, or set the variable BACKSTAY_IDENTITY",
+        )
+    noted = _ErrorKeeper(target)
+    try:
+        pyrage.decrypt_io(source, noted, list(identities))
+    except pyrage.DecryptError as problem:
+        if noted.failure is not None:
+            raise noted.failure from None
+        raise errors.DECRYPTION_FAILED.error("age cannot decrypt the file", where=where, why=str(problem)) from problem
+
+
+def open_gpg(source: BinaryIO, target: BinaryIO, environment: Mapping[str, str], where: str) -> None:
+    """Decrypt an OpenPGP file with the program `gpg`. `source` must be a real file, and is read from its beginning.
+
+    Raises `GPG_MISSING` and `DECRYPTION_FAILED`, and passes on errors of `target`.
+    """
+    program = shutil.which("gpg", path=environment.get("PATH", ""))
+    if program is None:
+        raise errors.GPG_MISSING.error("the file is encrypted with gpg", where=where, why="the program `gpg` was not found",
+                                       next_step="install gnupg")  # fmt: skip
+    command = [program, "--batch", "--no-tty", "--quiet", "--pinentry-mode", "error", "--decrypt", "--output", "-"]
+    os.lseek(source.fileno(), 0, os.SEEK_SET)  # gpg reads from the position of the descriptor
+    with tempfile.TemporaryFile() as messages:
+        process = subprocess.Popen(
+            command, stdin=source, stdout=subprocess.PIPE, stderr=messages, env=gpg_environment(environment)
+        )
+        assert process.stdout is not None
+        try:
+            with process.stdout:
+                while chunk := process.stdout.read(_CHUNK_BYTES):
+                    target.write(chunk)
+        except BaseException:
+            process.kill()
+            raise
+        finally:
+            status = process.wait()
+        if status:
+            messages.seek(0)
+            why = messages.read(2000).decode(errors="replace").strip() or f"gpg ended with status {status}"
+            raise errors.DECRYPTION_FAILED.error(
+                "gpg cannot decrypt the file", where=where, why=why, next_step=_about_gpg(why, where)
+            )
+
+
+def _about_gpg(message: str, file: str) -> str:
+    """The next step for a message of gpg; empty if it is not about a key."""
+    if "No secret key" in message:
+        return (
+            "import the secret key as this user with `gpg --import KEY-FILE`: --identity takes only keys of age and SSH"
+        )
+    if "pinentry" in message.lower():
+        return f"gpg needs a passphrase: run `{suggest('gpg --output plain.db --decrypt {}', file)}`, and use plain.db"
+    return ""
+
+
+class _ErrorKeeper:
+    """Keeps an error of the target. pyrage passes on only its text, but the caller must recognise errors such as a full disk."""
+
+    def __init__(self, target: BinaryIO) -> None:
+        self._target = target
+        self.failure: BaseException | None = None
+
+    def write(self, data: bytes, /) -> int:
+        try:
+            return self._target.write(data)
+        except BaseException as failure:
+            self.failure = failure
+            raise
+
+    def flush(self) -> None:
+        self._target.flush()

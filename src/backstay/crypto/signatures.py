@@ -1,0 +1,191 @@
+"""Writes and reads signed documents: a line with a JSON object, and a line with its signature (docs/formats/repository.md, 3).
+
+    {"document":"manifest","format":1,...}
+    {"key":"<ed25519 public key, hex>","signature":"<base64>"}
+
+The signature is Ed25519 over `backstay signed document 1`, a newline, and the first line. It is checked before the first
+line is parsed. The caller decides whether the key may sign such a document, and interprets the fields.
+"""
+
+from __future__ import annotations
+
+import base64
+import binascii
+import json
+import re
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
+from functools import lru_cache
+from typing import Any
+
+from cryptography.exceptions import InvalidSignature
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey, Ed25519PublicKey
+
+from backstay import errors
+from backstay.crypto.pasted_keys import SIGNING_DIGITS, SIGNING_KEY, keys_in
+
+LARGEST_DOCUMENT = 16 << 20
+"""The greatest size of a document in bytes."""
+
+SEED_SIZE = 32
+_DOMAIN = b"backstay signed document 1\n"
+_KEY_DIGITS = re.compile(r"[0-9a-f]{64}")
+_KEY_PLACE = slice(len('{"key":"'), len('{"key":"') + 64)
+
+
+@dataclass(frozen=True, slots=True)
+class SigningKey:
+    """An Ed25519 key that signs documents."""
+
+    seed: bytes = field(repr=False)
+
+    @property
+    def public(self) -> str:
+        """The public key as 64 hex digits, as in documents."""
+        return self._key().public_key().public_bytes_raw().hex()
+
+    def as_text(self) -> str:
+        """The secret key as text, for a file or for paper."""
+        return f"{SIGNING_KEY}{self.seed.hex()}"
+
+    def sign(self, message: bytes) -> bytes:
+        """The signature of `message`: 64 bytes."""
+        return self._key().sign(message)
+
+    def _key(self) -> Ed25519PrivateKey:
+        return Ed25519PrivateKey.from_private_bytes(self.seed)
+
+
+def read_signing_keys(text: str, where: str) -> tuple[SigningKey, ...]:
+    """The signing keys in a text such as a recovery kit. They may be quoted, indented or split over lines (`pasted_keys`).
+
+    Raises `SIGNING_KEY_INVALID`, also if the text has no signing key.
+    """
+    found = []
+    for digits, line in keys_in(text, SIGNING_KEY, SIGNING_DIGITS):
+        if not _KEY_DIGITS.fullmatch(digits.lower()):
+            why = f"it has {len(digits)} digits after {SIGNING_KEY} instead of {SIGNING_DIGITS}"
+            if len(digits) == SIGNING_DIGITS:
+                why = "one of its digits is not 0 to 9 or a to f"
+            raise errors.SIGNING_KEY_INVALID.error("the signing key is mistyped", where=f"{where}:{line}", why=why)
+        found.append(SigningKey(bytes.fromhex(digits)))
+    if not found:
+        raise errors.SIGNING_KEY_INVALID.error(
+            "the file has no signing key", where=where, why=f"no line contains {SIGNING_KEY}..."
+        )
+    return tuple(found)
+
+
+def read_signing_key(text: str, where: str) -> SigningKey:
+    """The only key in a text. Raises `SIGNING_KEY_INVALID`."""
+    keys = read_signing_keys(text, where)
+    if len(keys) > 1:
+        raise errors.SIGNING_KEY_INVALID.error(
+            "the file must have only one signing key",
+            where=where,
+            why=f"the file has {len(keys)} signing keys",
+            next_step="remove all signing keys from the file except the key that you need",
+        )
+    return keys[0]
+
+
+@dataclass(frozen=True, slots=True)
+class SignedDocument:
+    """The fields of a document with a valid signature, and the key that signed it."""
+
+    fields: Mapping[str, Any]
+    key: str
+
+
+def sign_document(fields: Mapping[str, Any], key: SigningKey) -> bytes:
+    """The bytes of a document. The same fields and key always give the same bytes. Raises `DOCUMENT_TOO_LARGE`."""
+    body = json.dumps(fields, sort_keys=True, separators=(",", ":"), ensure_ascii=True, allow_nan=False).encode()
+    document = body + b"\n" + _signature_line(key.public, key.sign(_DOMAIN + body)) + b"\n"
+    if len(document) > LARGEST_DOCUMENT:
+        raise errors.DOCUMENT_TOO_LARGE.error(
+            "the file that describes this change in the repository would be too large",
+            why=f"it would have {len(document)} bytes; the limit is {LARGEST_DOCUMENT} bytes",
+        )
+    return document
+
+
+def read_document(
+    data: bytes,
+    where: str,
+    *,
+    parse: Callable[[bytes, str], Mapping[str, Any]] | None = None,
+    is_checked: bool = False,
+) -> SignedDocument:
+    """Read a document. Raises `SIGNATURE_WRONG`, and `OBJECT_DAMAGED` if `data` is not a signed document.
+
+    `parse` replaces `parse_object` for the first line. `is_checked` is for exactly the same bytes that this function has accepted
+    before: then the signature is not checked again.
+    """
+    lines = data.split(b"\n")
+    if len(data) > LARGEST_DOCUMENT or len(lines) != 3 or lines[2]:
+        raise _damaged(where, "it does not have exactly two lines")
+    if is_checked:
+        return SignedDocument((parse or parse_object)(lines[0], where), lines[1][_KEY_PLACE].decode())
+    key, signature = _signature_in(lines[1], where)
+    try:
+        _public_key(key).verify(signature, _DOMAIN + lines[0])
+    except (InvalidSignature, ValueError):
+        raise errors.SIGNATURE_WRONG.error(f"the signature of `{where}` is wrong", where=where) from None
+    return SignedDocument((parse or parse_object)(lines[0], where), key)
+
+
+def _signature_in(line: bytes, where: str) -> tuple[str, bytes]:
+    """The public key and the signature in the second line of a document. Raises `OBJECT_DAMAGED`."""
+    signed = parse_object(line, where)
+    key, signature = signed.get("key"), signed.get("signature")
+    if set(signed) != {"key", "signature"} or not isinstance(key, str) or not isinstance(signature, str):
+        raise _damaged(where, "its second line does not name a key and a signature")
+    if not _KEY_DIGITS.fullmatch(key):
+        raise _damaged(where, "the key that signed it is not 64 hex digits")
+    try:
+        raw = base64.b64decode(signature, validate=True)
+    except (binascii.Error, ValueError):
+        raise _damaged(where, "its signature is not base64") from None
+    # The line must be exactly as `sign_document` writes it. Otherwise base64 or JSON could be changed without an error.
+    if line != _signature_line(key, raw):
+        raise _damaged(where, "its second line is not exactly as backstay writes it")
+    return key, raw
+
+
+def _signature_line(key: str, signature: bytes) -> bytes:
+    return b'{"key":"%b","signature":"%b"}' % (key.encode(), base64.b64encode(signature))
+
+
+@lru_cache
+def _public_key(key: str) -> Ed25519PublicKey:
+    """Raises `ValueError` if `key` is not a public key."""
+    return Ed25519PublicKey.from_public_bytes(bytes.fromhex(key))
+
+
+def parse_object(data: bytes, where: str) -> dict[str, Any]:
+    """Parse a JSON object. Raises `OBJECT_DAMAGED`, also for repeated fields, NaN, and objects that are nested too deeply."""
+    try:
+        parsed = _DECODER.decode(data.decode("ascii"))
+    except (ValueError, RecursionError) as problem:
+        raise _damaged(where, f"it is not valid JSON for a document ({str(problem)[:80]})") from None
+    if not isinstance(parsed, dict):
+        raise _damaged(where, "it is not a JSON object")
+    return parsed
+
+
+def _without_repeats(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+    fields = dict(pairs)
+    if len(fields) != len(pairs):
+        raise ValueError("a JSON object has the same field twice")
+    return fields
+
+
+def _refuse_constant(text: str) -> Any:
+    raise ValueError(f"JSON does not allow {text}")
+
+
+_DECODER = json.JSONDecoder(object_pairs_hook=_without_repeats, parse_constant=_refuse_constant)
+
+
+def _damaged(where: str, why: str) -> errors.BackstayError:
+    return errors.OBJECT_DAMAGED.error(f"`{where}` is damaged", where=where, why=why)

@@ -1,0 +1,138 @@
+"""Rewrites the database of a stopped member without its free pages, as `etcdutl defrag` does.
+
+The new file is written beside the old one, compared with it, and then replaces it. Meanwhile the old file has etcd's own lock, so
+no member can start on it.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import fcntl
+import os
+import shutil
+from collections.abc import Iterator
+from dataclasses import dataclass
+from itertools import zip_longest
+from pathlib import Path
+
+from backstay import errors
+from backstay.durable import Disk, DurableFile, copy_access, hold_file, remove_leftovers, replaced_file, translated
+from backstay.formats.bbolt import Database, build, open_database
+from backstay.snapshot.opened import open_file
+from backstay.snapshot.opened.mapped_files import MappedFile
+
+DATABASE = Path("member") / "snap" / "db"
+_METAS = 2
+
+
+@dataclass(frozen=True, slots=True)
+class Rewritten:
+    """The database, and its sizes in bytes."""
+
+    path: Path
+    before: int
+    after: int
+
+
+def database_of(directory: Path) -> Path:
+    """The database of a data directory. Raises `SOURCE_NOT_FOUND` if there is none."""
+    path = directory / DATABASE
+    if not path.is_file():
+        raise errors.SOURCE_NOT_FOUND.error(
+            f"`{directory}` is not a data directory of etcd",
+            where=str(path),
+            why="this file does not exist",
+            next_step="specify the directory that etcd uses as --data-dir; to defragment running members, leave DIR out: "
+            "`backstay defragment`",
+        )
+    return path
+
+
+def defragment_directory(directory: Path, disk: Disk) -> Rewritten:
+    """Rewrite the database.
+
+    Raises `DIRECTORY_IN_USE` while a member runs on it, and `TARGET_FULL` if there is no space for a copy.
+    """
+    path = database_of(directory)
+    with translated(path):
+        path = replaced_file(path)
+    with _locked(path) as old, open_file(path) as store, translated(path):
+        if shutil.disk_usage(path.parent).free < store.database.data_size:
+            raise errors.TARGET_FULL.error(
+                "not enough free space for a defragmented copy of the database", where=str(path.parent),
+                next_step=f"free space until {store.database.data_size} bytes are available; the database was not changed",
+            )  # fmt: skip
+        remove_leftovers(path.parent)
+        held = hold_file(disk, path.parent, old.st_mode & 0o777, name=path.name)
+        try:
+            os.fchown(held.descriptor, old.st_uid, old.st_gid)
+            copy_access(path, held.descriptor)
+            _write(store.database, DurableFile(disk, held))
+            _compare(store.database, held.path)
+            os.replace(held.path, path)
+        except BaseException:
+            held.path.unlink(missing_ok=True)
+            raise
+        finally:
+            os.close(held.descriptor)
+        disk.sync_directory(path.parent)
+    return Rewritten(path, old.st_size, path.stat().st_size)
+
+
+@contextlib.contextmanager
+def _locked(path: Path) -> Iterator[os.stat_result]:
+    """Hold etcd's own lock on the file at `path`."""
+    descriptor = os.open(path, os.O_RDWR | os.O_CLOEXEC)
+    try:
+        try:
+            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError as problem:
+            raise errors.DIRECTORY_IN_USE.error(
+                f"`{path}` is in use",
+                where=str(path),
+                why="a running etcd, or another command, has locked the file",
+                next_step="stop etcd on this host first; to defragment running members, leave DIR out: `backstay defragment`",
+            ) from problem
+        found = os.fstat(descriptor)
+        if not os.path.samestat(found, path.stat()):
+            raise errors.DIRECTORY_IN_USE.error(
+                f"another program replaced `{path}` just now, so the file was not defragmented",
+                where=str(path),
+                next_step="make sure that no other program uses the directory, then try again",
+            )
+        yield found
+    finally:
+        os.close(descriptor)
+
+
+def _write(old: Database, file: DurableFile) -> None:
+    """Copy all buckets and items. The meta pages are written last: without them, a partial file cannot be opened."""
+    file.write([bytes(_METAS * old.page_size)])
+    built = build(_buckets(old), file.write, page_size=old.page_size)
+    file.sync()
+    file.write_at(built.meta_pages, 0)
+    file.sync()
+
+
+def _buckets(database: Database) -> Iterator[tuple[bytes, Iterator[tuple[bytes, bytes]]]]:
+    for name in sorted(database.buckets()):
+        bucket = database.bucket(name)
+        assert bucket is not None
+        yield name, bucket.items()
+
+
+def _compare(old: Database, path: Path) -> None:
+    """Raise `RESTORE_UNPROVEN` unless the new file has every bucket and every item of the old one."""
+    with contextlib.closing(MappedFile(path, refuse_in_use=False)) as mapped:
+        new = open_database(mapped.buffer)
+        is_same = old.buckets() == new.buckets() and all(
+            item == other
+            for (_, items), (_, others) in zip(_buckets(old), _buckets(new), strict=True)
+            for item, other in zip_longest(items, others)
+        )
+    if not is_same:
+        raise errors.RESTORE_UNPROVEN.error(
+            "the defragmented copy of the database differs from the original, which was not changed",
+            where=str(path),
+            next_step="check the disk and the memory of this host, then try again; if the error repeats, report a bug in backstay",
+        )

@@ -1,0 +1,166 @@
+"""Defragments a running cluster, one member after the other.
+
+A server continues to defragment after its client has timed out. So the next member begins only when the previous one has reported
+success and answers reads again; after a time-out, the round ends. Two rounds at once would make two members unavailable. A key
+with a lease, `LOCK`, prevents that. If the store has no space left, the key cannot be written, and the round runs without it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, replace
+
+from backstay import errors
+from backstay.cluster.start_timeouts import WITHOUT_LEADER
+from backstay.defragment.plan import Round, Turn, round_of
+from backstay.etcd.client import Client
+from backstay.etcd.connection_options import ConnectionOptions, Endpoint
+from backstay.etcd.health import check_health
+from backstay.etcd.messages.results import AlarmType, Member
+from backstay.etcd.messages.transactions import Compare, Operation
+from backstay.etcd.recipes.lock_and_election import Session
+from backstay.runtime.clock import Clock
+
+LOCK = b"/backstay/maintenance"
+PATIENCE_SECONDS = 600.0
+CATCHING_UP_SECONDS = 60.0
+_LEASE_SECONDS = 60
+_POLL_SECONDS = 0.5
+_READ_KEY = b"health"
+_UNKNOWN_OUTCOMES = (errors.DeadlineExceeded, errors.StreamBroken, errors.EndpointUnreachable)
+
+
+@dataclass(frozen=True, slots=True)
+class Defragmented:
+    """The result of one member: its size before and after, in bytes, and how long it was unavailable."""
+
+    name: str
+    endpoint: str
+    before: int
+    after: int
+    seconds: float
+
+
+def plan_round(options: ConnectionOptions, clock: Clock) -> Round:
+    """Plan a round over all members of the cluster. Raises `DEFRAGMENT_REFUSED`, and the errors of the connection."""
+    with Client(options, clock=clock) as client:
+        try:
+            members = client.cluster.members().members
+        except errors.BackstayError as problem:
+            if isinstance(problem, WITHOUT_LEADER):
+                # `_planned` raises a better error, which names the unhealthy member.
+                _planned(client.cluster.members(linearizable=False).members, options, clock)
+            raise
+    return _planned(members, options, clock)
+
+
+def _planned(members: Sequence[Member], options: ConnectionOptions, clock: Clock) -> Round:
+    silent = [member for member in members if not member.client_urls]
+    if silent:
+        raise errors.DEFRAGMENT_REFUSED.error(
+            "cannot defragment the cluster, because a member is not healthy",
+            where=silent[0].name or "a new member",
+            why="the member was added to the cluster, but never started",
+        )
+    endpoints = tuple(Endpoint.parse(member.client_urls[0]) for member in members)
+    return round_of(members, check_health(replace(options, endpoints=endpoints), clock=clock))
+
+
+def compact(options: ConnectionOptions, revision: int, clock: Clock) -> None:
+    """Compact the history before `revision`. Keys keep their present values. Does nothing if that history was compacted already."""
+    with Client(options, clock=clock) as client, suppress(errors.RevisionCompacted):
+        client.kv.compact(revision, physical=True)
+
+
+def take_turn(options: ConnectionOptions, planned: Round, turn: Turn, clock: Clock) -> Defragmented:
+    """Defragment the next member.
+
+    Before that, all members are checked again, because the previous turn may have taken minutes. Raises `DEFRAGMENT_REFUSED` if a
+    member is no longer healthy, and `DEFRAGMENT_UNFINISHED`.
+    """
+    if turn is not planned.turns[0]:
+        _wait_for_all(options, clock)
+    return _defragment(options, turn, clock)
+
+
+def _defragment(options: ConnectionOptions, turn: Turn, clock: Clock) -> Defragmented:
+    """Defragment one member, and wait until it serves again. Raises `DEFRAGMENT_UNFINISHED` if it does not."""
+    begun = clock.monotonic()
+    with Client(replace(options.only(turn.endpoint), long_timeout_seconds=PATIENCE_SECONDS), clock=clock) as client:
+        try:
+            client.maintenance.defragment(timeout_seconds=PATIENCE_SECONDS)
+        except _UNKNOWN_OUTCOMES as problem:
+            raise _unfinished(turn, f"the member may still be defragmenting: {problem.what}") from problem
+        while clock.monotonic() - begun < 2 * PATIENCE_SECONDS:
+            after = _size_when_serving(client)
+            if after is not None:
+                return Defragmented(turn.name, str(turn.endpoint), turn.size, after, clock.monotonic() - begun)
+            clock.sleep(_POLL_SECONDS)
+    raise _unfinished(turn, "the member has finished, but does not answer reads")
+
+
+def _wait_for_all(options: ConnectionOptions, clock: Clock) -> None:
+    """Wait until all members are healthy. The member that was just defragmented may have to catch up."""
+    deadline = clock.monotonic() + CATCHING_UP_SECONDS
+    while True:
+        try:
+            plan_round(options, clock)
+            return
+        except errors.BackstayError:
+            if clock.monotonic() > deadline:
+                raise
+        clock.sleep(_POLL_SECONDS)
+
+
+def _unfinished(turn: Turn, why: str) -> errors.BackstayError:
+    return errors.DEFRAGMENT_UNFINISHED.error(
+        f"member {turn.name} has not answered since its defragmentation began",
+        where=str(turn.endpoint),
+        why=f"{why}; the remaining members were not defragmented",
+    )
+
+
+def _size_when_serving(client: Client) -> int | None:
+    try:
+        client.kv.range(_READ_KEY, count_only=True)
+        return client.maintenance.status().database_size_bytes
+    except errors.BackstayError:
+        return None
+
+
+def disarm(options: ConnectionOptions, clock: Clock) -> int:
+    """Disarm the NOSPACE alarms, so that the cluster accepts writes again. Returns how many there were."""
+    with Client(options, clock=clock) as client:
+        raised = client.maintenance.alarms(AlarmType.NOSPACE)
+        for alarm in raised:
+            client.maintenance.deactivate_alarm(alarm.member_id, AlarmType.NOSPACE)
+    return len(raised)
+
+
+def run_round(
+    options: ConnectionOptions, planned: Round, clock: Clock, *, compacts: bool, report: Callable[[Defragmented], None]
+) -> int:
+    """Defragment all members, and call `report` after each. Returns how many alarms were disarmed. Raises `CLUSTER_BUSY`."""
+    with _alone(options, clock, can_write=not planned.has_no_space):
+        if compacts:
+            compact(options, planned.revision, clock)
+        for turn in planned.turns:
+            report(take_turn(options, planned, turn, clock))
+        return disarm(options, clock) if planned.has_no_space else 0
+
+
+@contextmanager
+def _alone(options: ConnectionOptions, clock: Clock, *, can_write: bool) -> Iterator[None]:
+    if not can_write:
+        yield
+        return
+    with Client(options, clock=clock) as client, Session(client, ttl_seconds=_LEASE_SECONDS) as session:
+        free, ours = Compare.version(LOCK, "=", 0), Operation.put(LOCK, b"defragment", lease=session.lease_id)
+        if not client.kv.txn((free,), (ours,)).succeeded:
+            raise errors.CLUSTER_BUSY.error(
+                "another program is defragmenting this cluster", where=LOCK.decode(),
+                why="the other program has locked the cluster with this key in etcd",
+                next_step="wait until the other program has finished; if it was killed, its lock expires after a minute",
+            )  # fmt: skip
+        yield

@@ -1,0 +1,71 @@
+"""Plans the order in which the members of a cluster are defragmented: followers first, the leader last.
+
+A member is unavailable while its database is rewritten. If one of three members were down already, the cluster would lose its
+quorum. So all members must be healthy.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from backstay import errors
+from backstay.etcd.connection_options import Endpoint
+from backstay.etcd.health import LAG_LIMIT, EndpointHealth
+from backstay.etcd.messages.results import AlarmType, Member
+
+
+@dataclass(frozen=True, slots=True)
+class Turn:
+    """One member. `size` is that of its database in bytes, `in_use` the expected size afterwards."""
+
+    endpoint: Endpoint
+    name: str
+    is_leader: bool
+    size: int
+    in_use: int
+
+
+@dataclass(frozen=True, slots=True)
+class Round:
+    """All turns in order. Every member has reached `revision`. With `has_no_space`, the cluster refuses writes."""
+
+    turns: tuple[Turn, ...]
+    revision: int
+    has_no_space: bool
+
+
+def round_of(members: Sequence[Member], healths: Sequence[EndpointHealth]) -> Round:
+    """Plan the round. `healths` are in the order of `members`. Raises `DEFRAGMENT_REFUSED` unless all of them are healthy."""
+    for member, health in zip(members, healths, strict=True):
+        if health.status is None:
+            raise _refused(member, f"it does not answer: {health.problem}")
+        if health.status.is_learner:
+            raise _refused(member, "it is still a learner: promote or remove it first")
+        if health.problem is not None:
+            raise _refused(member, f"the member does not answer reads: {health.problem}")
+        if health.is_corrupt:
+            raise _refused(
+                member, "the member has the alarm CORRUPT: its data differs from the data of the other members"
+            )
+    statuses = [health.status for health in healths if health.status is not None]
+    newest = max(status.raft_applied_index for status in statuses)
+    turns: list[Turn] = []
+    for member, health, status in zip(members, healths, statuses, strict=True):
+        if newest - status.raft_applied_index > LAG_LIMIT:
+            raise _refused(
+                member,
+                f"the member is {newest - status.raft_applied_index} log entries behind: wait until it has caught up",
+            )
+        sizes = status.database_size_bytes, status.database_in_use_bytes
+        turns.append(Turn(health.endpoint, member.name, status.is_leader, *sizes))
+    raised = {alarm.alarm for health in healths for alarm in health.alarms}
+    turns.sort(key=lambda turn: turn.is_leader)
+    return Round(tuple(turns), min(status.header.revision for status in statuses), AlarmType.NOSPACE in raised)
+
+
+def _refused(member: Member, why: str) -> errors.BackstayError:
+    name = member.name or "a member that never started"
+    return errors.DEFRAGMENT_REFUSED.error(
+        "cannot defragment the cluster, because a member is not healthy", where=name, why=why
+    )

@@ -1,0 +1,160 @@
+"""Writes files and directories that appear under their final name complete or not at all.
+
+If several processes write the same target at once, the first one to finish succeeds, and the others get an error.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import os
+import shutil
+from collections.abc import Iterator
+from pathlib import Path
+
+from backstay import errors
+from backstay.durable.disk import Buffers, Disk
+from backstay.durable.legacy_cleanup import remove_released_leftover
+from backstay.durable.os_errors import refuse_occupied, translated
+from backstay.durable.replacement import copy_access, replaced_file
+from backstay.durable.temporary import Held, hold_directory, hold_file, is_temporary, remove_leftovers
+
+
+class DurableFile:
+    """A file being written under a temporary name; `durable_file` publishes or removes it."""
+
+    def __init__(self, disk: Disk, held: Held) -> None:
+        self.path = held.path
+        """The temporary name, for callers that read the written data."""
+        self.size = 0
+        self.keeps_access = True
+        """False if the file replaces another one, but could not get its owner and group."""
+        self._disk = disk
+        self._descriptor = held.descriptor
+
+    def write(self, buffers: Buffers) -> None:
+        """Append `buffers`."""
+        self._disk.write(self._descriptor, buffers)
+        self.size += sum(map(len, buffers))
+
+    def write_at(self, data: bytes, offset: int) -> None:
+        """Write `data` at `offset`, which must be inside the written part or directly after it."""
+        self._disk.write_at(self._descriptor, data, offset)
+        self.size = max(self.size, offset + len(data))
+
+    def sync(self) -> None:
+        """Wait until everything written so far is on stable storage."""
+        self._disk.sync(self._descriptor)
+
+    @property
+    def descriptor(self) -> int:
+        """The file descriptor, for reading the written data back (mmap, pread)."""
+        return self._descriptor
+
+
+@contextlib.contextmanager
+def durable_file(disk: Disk, final: Path, *, mode: int = 0o600, replaces: bool = False) -> Iterator[DurableFile]:
+    """Write `final` under a temporary name beside it.
+
+    If the block ends normally, the file gets its final name; after an exception it is removed. An existing file is replaced only if
+    `replaces` is set; it keeps its links, owner and mode (`replacement`). Raises `TARGET_EXISTS`, `TARGET_FULL`,
+    `TARGET_UNWRITABLE` or `INPUT_OUTPUT` for errors of the operating system.
+    """
+    with translated(final):
+        if os.path.lexists(final) and not replaces:
+            raise errors.TARGET_EXISTS.error(f"`{final}` exists", where=str(final))
+        if replaces:
+            final = replaced_file(final)
+        _tidy(final)
+        held = hold_file(disk, final.parent, mode, name=final.name)
+        try:
+            file = DurableFile(disk, held)
+            if replaces:
+                file.keeps_access = copy_access(final, held.descriptor)
+            yield file
+            file.sync()
+            if replaces:
+                disk.replace(held.path, final)
+            else:
+                _publish(disk, held, final)
+        except BaseException:
+            with contextlib.suppress(OSError):
+                held.path.unlink()
+            raise
+        finally:
+            os.close(held.descriptor)
+        disk.sync_directory(final.parent)
+
+
+PARENT_MODE = 0o755
+"""The mode of parent directories, even if the directory itself is private to its owner."""
+
+
+def make_parents(disk: Disk, path: Path) -> None:
+    """Create the missing directories above `path`. Raises declared errors."""
+    with translated(path):
+        make_directories(disk, path.absolute().parent, PARENT_MODE)
+
+
+def make_directories(disk: Disk, directory: Path, mode: int) -> None:
+    """Create `directory` and its missing parents, each durably. Raises `OSError`."""
+    missing = [parent for parent in (directory, *directory.parents) if not parent.exists()]
+    for ancestor in reversed(missing):
+        disk.make_directory(ancestor, mode)
+        disk.sync_directory(ancestor.parent)
+
+
+def rewrite(disk: Disk, path: Path, data: bytes, *, mode: int = 0o644) -> None:
+    """Replace a small file, keeping its links, owner and mode. A new file gets `mode`, and missing parents are created."""
+    make_parents(disk, path)
+    is_there = path.exists()
+    with durable_file(disk, path, mode=path.stat().st_mode & 0o777 if is_there else mode, replaces=is_there) as file:
+        file.write([data])
+
+
+def write_durable(disk: Disk, final: Path, data: bytes, *, mode: int = 0o600) -> None:
+    """Write a small file durably."""
+    with durable_file(disk, final, mode=mode) as file:
+        file.write([data])
+
+
+@contextlib.contextmanager
+def durable_directory(disk: Disk, final: Path, *, mode: int = 0o700) -> Iterator[Path]:
+    """Fill a directory under a temporary name beside `final`; it appears complete or not at all.
+
+    The block gets the temporary path, and must sync everything that it writes there (`durable_file`, `Disk.sync_directory`).
+    """
+    with translated(final):
+        refuse_occupied(final)
+        _tidy(final)
+        held = hold_directory(disk, final.parent, mode, name=final.name)
+        try:
+            yield held.path
+            disk.sync_directory(held.path)
+            _publish(disk, held, final)
+        except BaseException:
+            shutil.rmtree(held.path, ignore_errors=True)
+            raise
+        finally:
+            os.close(held.descriptor)
+        disk.sync_directory(final.parent)
+
+
+def _tidy(final: Path) -> None:
+    """Remove leftovers of killed runs beside `final`. If the parent directory is itself incomplete, it has no leftovers."""
+    if not is_temporary(final.parent):
+        remove_leftovers(final.parent)
+        remove_released_leftover(final)
+
+
+def _publish(disk: Disk, held: Held, final: Path) -> None:
+    try:
+        disk.publish(held.path, final)
+    except OSError as problem:
+        if problem.errno not in (errno.EEXIST, errno.ENOTEMPTY):
+            raise
+        raise errors.TARGET_EXISTS.error(
+            f"`{final}` was created by another program while this command was running",
+            where=str(final),
+            why="backstay never overwrites existing files or directories",
+        ) from problem

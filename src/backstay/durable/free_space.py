@@ -1,0 +1,62 @@
+"""Checks for free space before long work that would fail without it."""
+
+from __future__ import annotations
+
+import os
+import resource
+from collections.abc import Callable
+from pathlib import Path
+
+from backstay import errors
+from backstay.durable.temporary import leftover_bytes
+from backstay.text.values import size_text
+
+
+def free_bytes(directory: Path) -> int | None:
+    """The free bytes in the file system of `directory`; None if the file system does not report them. Raises `OSError`."""
+    figures = os.statvfs(directory)
+    # Some network and user-space file systems do not report blocks at all.
+    return figures.f_bavail * figures.f_frsize if figures.f_blocks else None
+
+
+FreeBytes = Callable[[Path], int | None]
+"""The bytes that an ordinary user can still write below a directory; None if unknown."""
+
+
+def require_room(
+    directory: Path,
+    needed_bytes: int,
+    what: str,
+    *,
+    largest_file_bytes: int = 0,
+    next_step: str = "",
+    count_free: FreeBytes | None = None,
+) -> int | None:
+    """Raise `TARGET_FULL` if `directory`, or its nearest existing parent, has no space for `needed_bytes` of `what`.
+
+    It also raises if this process may not write a file of `largest_file_bytes`. `next_step` is the next step in the error.
+    Returns the free space; None if unknown. Leftovers of killed runs count as free space, because the next write removes them.
+    """
+    existing = next(ancestor for ancestor in (directory.absolute(), *directory.absolute().parents) if ancestor.is_dir())
+    try:
+        free = (count_free or free_bytes)(existing)
+    except OSError:
+        return None  # writing will report the problem
+    if free is not None:
+        free += leftover_bytes(existing)
+    if free is not None and free < needed_bytes:
+        raise errors.TARGET_FULL.error(
+            f"not enough free space in `{existing}` for {what}",
+            where=str(existing),
+            why=f"{size_text(needed_bytes)} are needed, and {size_text(free)} are free",
+            next_step=next_step,
+        )
+    limit = resource.getrlimit(resource.RLIMIT_FSIZE)[0]
+    if limit != resource.RLIM_INFINITY and limit < largest_file_bytes:
+        raise errors.TARGET_FULL.error(
+            f"{what} is larger than any file that this process may write",
+            where=str(existing),
+            why=f"the file needs {size_text(largest_file_bytes)}, and the limit is {size_text(limit)}",
+            next_step="raise the limit with `ulimit -f unlimited` in the shell, or with LimitFSIZE= in the systemd unit",
+        )
+    return free

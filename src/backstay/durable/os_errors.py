@@ -1,0 +1,62 @@
+"""Turns problems with writing into declared errors: existing targets, and errors of the operating system."""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import os
+from collections.abc import Iterator
+from pathlib import Path
+
+from backstay import errors
+from backstay.durable.hints import step_for
+from backstay.errors.suggest import suggest
+from backstay.text.values import size_text
+
+
+def refuse_occupied(target: Path) -> None:
+    """Raise `TARGET_EXISTS` unless `target` is absent or an empty directory."""
+    if not os.path.lexists(target):
+        return
+    if not target.is_dir() or target.is_symlink():
+        raise errors.TARGET_EXISTS.error(f"`{target}` exists and is not a directory", where=str(target))
+    if names := sorted(path.name for path in target.iterdir()):
+        more = f" and {len(names) - 1} more" if len(names) > 1 else ""
+        raise errors.TARGET_EXISTS.error(
+            f"`{target}` exists and is not an empty directory: it contains {names[0]}{more}", where=str(target)
+        )
+
+
+@contextlib.contextmanager
+def translated(target: Path, *, needed_bytes: int = 0) -> Iterator[None]:
+    """Turn an `OSError` about `target` into a declared error. `needed_bytes` is the least space that `target` needs."""
+    try:
+        yield
+    except OSError as problem:
+        raise target_error(problem, target, needed_bytes=needed_bytes) from problem
+
+
+def missing_directory(target: Path) -> errors.BackstayError:
+    """The declared error for a target whose parent directory does not exist."""
+    return errors.TARGET_UNWRITABLE.error(
+        f"cannot write `{target}`",
+        where=str(target.parent),
+        why=f"the directory `{target.parent}` does not exist",
+        next_step=f"create the directory first: `{suggest('mkdir -p {}', target.parent)}`",
+    )
+
+
+def target_error(problem: OSError, target: Path, *, needed_bytes: int = 0) -> errors.BackstayError:
+    """The declared error for an `OSError` while writing `target`; for a full disk it includes `needed_bytes`."""
+    why = problem.strerror or str(problem)
+    where, step = str(problem.filename or target), step_for(problem.errno)
+    if problem.errno in (errno.ENOSPC, errno.EDQUOT):
+        why += f"; it needs at least {size_text(needed_bytes)}" if needed_bytes else ""
+        return errors.TARGET_FULL.error(f"cannot write `{target}`: no space left", where=where, why=why)
+    if problem.errno in (errno.EEXIST, errno.ENOTEMPTY):
+        return errors.TARGET_EXISTS.error(f"`{target}` exists", where=where, why=why)
+    if problem.errno == errno.ENOENT and not target.absolute().parent.is_dir():
+        return missing_directory(target)
+    if problem.errno in (errno.EACCES, errno.EPERM, errno.EROFS, errno.ENOENT, errno.ENOTDIR):
+        return errors.TARGET_UNWRITABLE.error(f"cannot write `{target}`", where=where, why=why, next_step=step)
+    return errors.INPUT_OUTPUT.error(f"cannot write `{target}`", where=where, why=why, next_step=step)

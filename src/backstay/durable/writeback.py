@@ -1,0 +1,63 @@
+"""Flushes a large file to disk while it is still being written, so that the last sync is short."""
+
+from __future__ import annotations
+
+from concurrent.futures import Future, ThreadPoolExecutor
+
+from backstay.durable.atomic_write import DurableFile
+from backstay.durable.disk import Buffers
+
+_FLUSH_BYTES = 64 << 20
+
+
+class Flushing:
+    """Flushes a file after every 64 MiB on one thread, and can write the file on a second thread.
+
+    The end of the `with` block waits for both threads, and raises their errors.
+    """
+
+    def __init__(self, file: DurableFile) -> None:
+        self._file = file
+        self._flusher = ThreadPoolExecutor(1, thread_name_prefix="backstay-flush")
+        self._writer = ThreadPoolExecutor(1, thread_name_prefix="backstay-write")
+        self._flushes: list[Future[None]] = []
+        self._writing: Future[None] | None = None
+        self._waiting = 0
+
+    def __enter__(self) -> Flushing:
+        return self
+
+    def __exit__(self, kind: object, problem: object, trace: object) -> None:
+        for thread in (self._writer, self._flusher):
+            thread.shutdown(cancel_futures=problem is not None)
+        if problem is None:
+            self.settle()
+            for flush in self._flushes:
+                flush.result()
+
+    def write(self, buffers: Buffers) -> None:
+        """Append `buffers` on the second thread, after waiting for the previous write. Do not change `buffers` before `settle`."""
+        self.settle()
+        self._writing = self._writer.submit(self._file.write, buffers)
+        self.written(sum(map(len, buffers)))
+
+    def settle(self) -> None:
+        """Wait until everything is written. Raises `OSError`."""
+        if self._writing is not None:
+            self._writing.result()
+            self._writing = None
+
+    def written(self, size: int) -> None:
+        """Report that the caller has written `size` more bytes."""
+        self._waiting += size
+        if self._waiting >= _FLUSH_BYTES:
+            self._flush()
+
+    def flush(self) -> None:
+        """Start flushing everything that was written so far."""
+        self.settle()
+        self._flush()
+
+    def _flush(self) -> None:
+        self._waiting = 0
+        self._flushes.append(self._flusher.submit(self._file.sync))

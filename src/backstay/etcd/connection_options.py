@@ -1,0 +1,217 @@
+"""How to connect to an etcd, as values: endpoints, credentials, options.
+
+This module is pure: it opens no file and resolves no name. Secrets do not appear in `repr`.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from dataclasses import field, replace
+from typing import Literal
+from urllib.parse import urlsplit
+
+from backstay import errors
+from backstay.etcd import timeouts
+from backstay.runtime.quick_dataclass import dataclass
+
+DEFAULT_PORT = 2379
+
+Scheme = Literal["http", "https", "unix", "unixs"]
+
+_MISTYPED = re.compile(
+    r"(?:(?P<scheme>[A-Za-z][A-Za-z0-9+.-]*)(?::/+|//+)|https?:)?(?:[^@/\s]*@)?"
+    r"(?P<host>\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9._-]+)(?::(?P<port>\d{1,5}))?(?:[/?#].*)?"
+)
+_BRACKETED_NAME = re.compile(r"^\[([A-Za-z0-9._-]+)\]")
+"""A name or an IPv4 address in brackets, such as `[10.0.0.11]:2379`. Go accepts it, but Python allows only IPv6 in brackets."""
+_IPV6 = re.compile(r"\[(?:[0-9A-Fa-f.]*:){2,}[0-9A-Fa-f.]*(?:%[A-Za-z0-9_.\-]+)?\]")
+_HOST_PATTERN = re.compile(r"[A-Za-z0-9._\-]+|[0-9A-Fa-f:.]+(%[A-Za-z0-9_.\-]+)?")
+
+
+@dataclass(frozen=True, slots=True)
+class Endpoint:
+    """One address of one member. For the schemes `unix` and `unixs`, `host` is the socket's path and `port` is 0."""
+
+    scheme: Scheme
+    host: str
+    port: int = DEFAULT_PORT
+
+    @classmethod
+    def parse(cls, text: str, *, default_scheme: Scheme = "http") -> Endpoint:
+        """`text` as etcdctl accepts it: `HOST`, `HOST:PORT`, `http[s]://HOST[:PORT]`, `unix[s]:PATH`.
+
+        Raises `USAGE` for anything else.
+        """
+        stripped = text.strip()
+        written, separator, rest = stripped.partition("://")
+        if not separator:
+            written, separator, rest = stripped.partition(":")
+            if written.lower() not in ("unix", "unixs"):
+                written, rest = default_scheme, stripped
+        scheme = written.lower()  # a scheme is the same in capitals (RFC 3986)
+        if scheme in ("unix", "unixs"):
+            if not rest:
+                raise _bad_endpoint(text, "the socket's path is missing")
+            return cls("unix" if scheme == "unix" else "unixs", rest, 0)
+        rest = _BRACKETED_NAME.sub(r"\1", rest)
+        if _has_needless_brackets(written + rest):
+            raise _bad_endpoint(text, "only an IPv6 address has brackets")
+        if scheme not in ("http", "https"):
+            raise _bad_endpoint(text, f"the scheme `{scheme}` is not one of http, https, unix, unixs")
+        try:
+            parts = urlsplit(f"//{rest}")
+            host, port = parts.hostname, parts.port
+        except ValueError as problem:
+            raise _bad_endpoint(text, str(problem)) from problem
+        if parts.path not in ("", "/") or parts.query or parts.fragment or parts.username is not None:
+            raise _bad_endpoint(text, "only a host and a port may follow the scheme")
+        if not host or not _HOST_PATTERN.fullmatch(host):
+            raise _bad_endpoint(text, "the host is missing or has invalid characters")
+        if port == 0:
+            raise _bad_endpoint(text, "the port must be from 1 to 65535")
+        return cls("https" if scheme == "https" else "http", host, DEFAULT_PORT if port is None else port)
+
+    @property
+    def is_tls(self) -> bool:
+        """Whether the connection is encrypted."""
+        return self.scheme in ("https", "unixs")
+
+    @property
+    def is_unix(self) -> bool:
+        """Whether the address is a Unix socket."""
+        return self.scheme in ("unix", "unixs")
+
+    @property
+    def address(self) -> str:
+        """`HOST:PORT` (IPv6 in brackets), or the socket's path."""
+        if self.is_unix:
+            return self.host
+        return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
+
+    @property
+    def target(self) -> str:
+        """The address in gRPC's form."""
+        return f"unix:{self.host}" if self.is_unix else f"dns:///{self.address}"
+
+    def __str__(self) -> str:
+        return f"{self.scheme}:{self.host}" if self.is_unix else f"{self.scheme}://{self.address}"
+
+
+def _has_needless_brackets(text: str) -> bool:
+    """Whether `text` has brackets, but not around an IPv6 address. Go programs print a list in brackets, and people copy that."""
+    without = _IPV6.sub("", text)
+    return "[" in without or "]" in without
+
+
+def _bad_endpoint(text: str, why: str) -> errors.BackstayError:
+    better = meant_endpoint(text)
+    step = f"write it as `{better}`" if better else "write an endpoint such as `https://127.0.0.1:2379`"
+    return errors.USAGE.error(f"`{text}` is not an endpoint", why=why, next_step=step)
+
+
+def meant_endpoint(text: str) -> str:
+    """The endpoint that a mistyped text probably means, such as `https//10.0.0.11:2379`; empty if there is no good guess.
+
+    `Endpoint.parse` accepts every result that is not empty.
+    """
+    plain = text.strip(" \t\r\n\"'<>`\u201c\u201d\u2018\u2019")
+    if _has_needless_brackets(plain):
+        plain = plain.replace("[", "").replace("]", "")
+    if plain != text.strip():
+        try:
+            Endpoint.parse(plain)
+            return plain
+        except errors.BackstayError:
+            return meant_endpoint(plain)
+    found = _MISTYPED.fullmatch(text.strip())
+    if found is None:
+        return ""
+    scheme = "http" if (found["scheme"] or "").lower() == "http" else "https"
+    better = f"{scheme}://{found['host']}:{found['port'] or DEFAULT_PORT}"
+    try:
+        return "" if better == text.strip() else str(Endpoint.parse(better))
+    except errors.BackstayError:
+        return ""
+
+
+@dataclass(frozen=True, slots=True)
+class Credentials:
+    """The client's identity, and the certificates it trusts. The paths name PEM files, which are read on connecting.
+
+    `token` is an etcd token and cannot be combined with `user`. `insecure_skip_tls_verify` accepts every certificate of a
+    server. With `insecure_transport`, endpoints without a scheme use http, even if certificates are given.
+    """
+
+    cacert: str = ""
+    cert: str = ""
+    key: str = field(default="", repr=False)
+    user: str = ""
+    password: str = field(default="", repr=False)
+    token: str = field(default="", repr=False)
+    server_name: str = ""
+    insecure_skip_tls_verify: bool = False
+    insecure_transport: bool = False
+
+    def __post_init__(self) -> None:
+        if bool(self.cert) != bool(self.key):
+            given, missing = ("--cert", "--key") if self.cert else ("--key", "--cert")
+            raise errors.USAGE.error(
+                f"{given} is given without {missing}",
+                why="etcd accepts a client certificate only together with its private key",
+                next_step=f"add {missing}, or omit {given}",
+            )
+        if self.user and self.token:
+            raise errors.USAGE.error("a user name and a token cannot be used together", next_step="omit one of them")
+        if self.password and not self.user:
+            raise errors.USAGE.error("a password is given without a user name", next_step="give the name with --user")
+
+    @property
+    def wants_tls(self) -> bool:
+        """Whether an endpoint without a scheme means https."""
+        return not self.insecure_transport and bool(self.cacert or self.cert or self.insecure_skip_tls_verify)
+
+
+@dataclass(frozen=True, slots=True)
+class ConnectionOptions:
+    """Everything a client needs. There must be an endpoint. Deadlines are in seconds; `timeouts.py` has their defaults."""
+
+    endpoints: tuple[Endpoint, ...]
+    credentials: Credentials = Credentials()
+    dial_timeout_seconds: float = timeouts.DIAL
+    command_timeout_seconds: float = timeouts.COMMAND
+    long_timeout_seconds: float = timeouts.LONG
+    idle_timeout_seconds: float = timeouts.STREAM_IDLE
+    watch_resume_seconds: float = timeouts.WATCH_RESUME
+    keepalive_interval_seconds: float = timeouts.KEEPALIVE_INTERVAL
+    keepalive_timeout_seconds: float = timeouts.KEEPALIVE_TIMEOUT
+
+    def __post_init__(self) -> None:
+        if not self.endpoints:
+            raise errors.USAGE.error(
+                "no endpoint is given", next_step="add --endpoints with the address of an etcd member"
+            )
+        for name in ("dial_timeout", "command_timeout", "long_timeout", "idle_timeout", "watch_resume"):
+            if getattr(self, f"{name}_seconds") <= 0:
+                special = {"watch_resume": "time to resume a watch", "long_timeout": "timeout of long requests"}
+                words = special.get(name, name.replace("_", " "))
+                raise errors.USAGE.error(f"the {words} must be more than 0 seconds")
+
+    @classmethod
+    def of(cls, endpoints: Iterable[str], credentials: Credentials | None = None) -> ConnectionOptions:
+        """Options with the default deadlines. An endpoint without a scheme is https if the credentials need TLS."""
+        credentials = credentials or Credentials()
+        scheme: Scheme = "https" if credentials.wants_tls else "http"
+        return cls(tuple(Endpoint.parse(text, default_scheme=scheme) for text in endpoints), credentials)
+
+    def only(self, endpoint: Endpoint) -> ConnectionOptions:
+        """The same options for one endpoint."""
+        return replace(self, endpoints=(endpoint,))
+
+    def seconds(self, deadline: timeouts.Deadline) -> float:
+        """The length of `deadline` in seconds."""
+        return {
+            timeouts.Deadline.COMMAND: self.command_timeout_seconds,
+            timeouts.Deadline.LONG: max(self.long_timeout_seconds, self.command_timeout_seconds),
+            timeouts.Deadline.IDLE: self.idle_timeout_seconds,
+        }[deadline]

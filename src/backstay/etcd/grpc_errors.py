@@ -1,0 +1,150 @@
+"""Translates a failed call to a declared error, from gRPC's status code and etcd's text.
+
+Like etcd's own clients, this module first compares etcd's text, which is the same in all releases. The code counts only for other
+texts, because several errors have the same code, `UNKNOWN`. The `why` of the error is always etcd's exact text.
+"""
+
+from __future__ import annotations
+
+from enum import IntEnum
+
+from backstay import errors
+from backstay.etcd.connection_options import Endpoint
+
+
+class StatusCode(IntEnum):
+    """gRPC's status codes."""
+
+    OK = 0
+    CANCELLED = 1
+    UNKNOWN = 2
+    INVALID_ARGUMENT = 3
+    DEADLINE_EXCEEDED = 4
+    NOT_FOUND = 5
+    ALREADY_EXISTS = 6
+    PERMISSION_DENIED = 7
+    RESOURCE_EXHAUSTED = 8
+    FAILED_PRECONDITION = 9
+    ABORTED = 10
+    OUT_OF_RANGE = 11
+    UNIMPLEMENTED = 12
+    INTERNAL = 13
+    UNAVAILABLE = 14
+    DATA_LOSS = 15
+    UNAUTHENTICATED = 16
+
+
+_TOKEN_REFUSALS = (
+    "invalid auth token",
+    "revision of auth store is old",
+    "user name is empty",
+    "auth: revision in header is old",
+)
+"""If etcd answers with one of these texts, a new token may help; etcd's own client does the same."""
+
+_KIND_BY_TEXT: tuple[tuple[str, errors.ErrorKind], ...] = (
+    ("required revision has been compacted", errors.REVISION_COMPACTED),
+    ("required revision is a future revision", errors.REVISION_FUTURE),
+    ("permission denied", errors.PERMISSION_DENIED),
+    ("authentication failed", errors.AUTHENTICATION_FAILED),
+    *((text, errors.AUTHENTICATION_FAILED) for text in _TOKEN_REFUSALS),
+    ("etcdserver: request timed out", errors.DEADLINE_EXCEEDED),
+    ("context deadline exceeded", errors.DEADLINE_EXCEEDED),
+)
+
+_TLS_SIGNS = ("handshake", "certificate", "wrong_version_number", "wrong version number", "ssl", "tls")
+
+
+class CallFailed(Exception):
+    """The end of a call that did not succeed. `text` is etcd's message, or the client's own message about the connection.
+
+    If `is_unsent` is true, the server has certainly not handled the call.
+    """
+
+    def __init__(self, code: StatusCode, text: str, *, is_unsent: bool = False) -> None:
+        super().__init__(text)
+        self.code = code
+        self.text = text
+        self.is_unsent = is_unsent
+
+    @property
+    def is_about_connection(self) -> bool:
+        """Whether the connection failed; otherwise etcd answered with an error."""
+        return self.code is StatusCode.UNAVAILABLE and not _is_from_etcd(self.text)
+
+    @property
+    def is_worth_resuming(self) -> bool:
+        """Whether a broken stream should be opened again. etcd's own client does so for the same two codes."""
+        return self.code in (StatusCode.UNAVAILABLE, StatusCode.INTERNAL)
+
+    @property
+    def wants_new_token(self) -> bool:
+        """Whether a new token may help after this refusal."""
+        return any(refusal in self.text for refusal in _TOKEN_REFUSALS)
+
+
+def _is_from_etcd(text: str) -> bool:
+    return text.startswith(("etcdserver:", "auth:", "raft:", "mvcc:", "context deadline exceeded"))
+
+
+def translate(problem: CallFailed, endpoint: Endpoint, *, doing: str = "the request") -> errors.BackstayError:
+    """The declared error for `problem`; `doing` names the call (`KV/Range`) in the message."""
+    return translate_text(problem.code, problem.text, endpoint, doing=doing)
+
+
+def translate_text(
+    code: StatusCode, text: str, endpoint: Endpoint, *, doing: str = "the request"
+) -> errors.BackstayError:
+    """Like `translate`, but for an error without a `CallFailed`, such as the reason why etcd has cancelled a watch."""
+    where = str(endpoint)
+    doing = f"the request {doing}" if "/" in doing else doing
+    for fragment, kind in _KIND_BY_TEXT:
+        if fragment in text:
+            return kind.error(_what(kind, doing), where=where, why=text, next_step=_step(text))
+    if code is StatusCode.DEADLINE_EXCEEDED:
+        return errors.DEADLINE_EXCEEDED.error(f"etcd did not complete {doing} in time", where=where, why=text)
+    if code is StatusCode.UNAVAILABLE:
+        if _is_from_etcd(text):
+            return errors.CLUSTER_UNAVAILABLE.error(f"etcd cannot serve {doing} now", where=where, why=text)
+        lowered = text.lower()
+        if endpoint.is_tls and any(sign in lowered for sign in _TLS_SIGNS):
+            return errors.ENDPOINT_TLS.error(f"the TLS connection to {endpoint} failed", where=where, why=text)
+        return errors.ENDPOINT_UNREACHABLE.error(f"no connection to {endpoint}", where=where, why=text)
+    if code is StatusCode.PERMISSION_DENIED:
+        return errors.PERMISSION_DENIED.error(_what(errors.PERMISSION_DENIED, doing), where=where, why=text)
+    if code is StatusCode.UNAUTHENTICATED:
+        return errors.AUTHENTICATION_FAILED.error(_what(errors.AUTHENTICATION_FAILED, doing), where=where, why=text)
+    return errors.REQUEST_REFUSED.error(
+        f"etcd refused {doing}", where=where, why=text or code.name, next_step=_step(text)
+    )
+
+
+def _what(kind: errors.ErrorKind, doing: str) -> str:
+    return {
+        errors.REVISION_COMPACTED.code: f"{doing} needs a revision that etcd has already compacted",
+        errors.REVISION_FUTURE.code: f"{doing} needs a revision that does not exist yet",
+        errors.PERMISSION_DENIED.code: f"etcd's access control refused {doing}",
+        errors.AUTHENTICATION_FAILED.code: f"etcd rejected the user, the password or the token of {doing}",
+        errors.DEADLINE_EXCEEDED.code: f"etcd did not complete {doing} in time",
+    }[kind.code]
+
+
+def _step(text: str) -> str:
+    """A next step for this text that is better than the catalogue's; empty if there is none."""
+    if "user name is empty" in text:
+        return "authentication is on in this etcd: give --user and --password"
+    if "user name not found" in text:
+        return (
+            "give an existing user with --user and --password; without --user, etcd uses the common name of the "
+            "client certificate"
+        )
+    if text.startswith("unknown method"):
+        return "this release of etcd does not support the request: connect to a member with a newer release"
+    if "database space exceeded" in text:
+        return (
+            "the database has reached its size limit: compact and defragment etcd, then run `etcdctl alarm disarm`; if you need "
+            "all the data, raise etcd's --quota-backend-bytes"
+        )
+    if "corrupt cluster" in text:
+        return "the data of a member is corrupt: find this member with `backstay ctl endpoint hashkv --cluster`"
+    return ""

@@ -1,0 +1,217 @@
+"""Makes the TLS context of a connection from the user's certificate and key files.
+
+This module accepts the same keys and the same irregular files as Go's TLS. The files are checked in detail only after a failure,
+to find out which file is bad.
+"""
+
+from __future__ import annotations
+
+import grp
+import os
+import ssl
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from datetime import datetime
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from backstay import errors
+from backstay.etcd.connection_options import Credentials, Endpoint
+from backstay.https.pem import Block, blocks_of, tidy_pem
+from backstay.runtime.clock import Clock
+
+if TYPE_CHECKING:
+    from cryptography import x509
+
+SIZE_LIMIT_BYTES = 4 << 20
+
+_CIPHERS = "DEFAULT:@SECLEVEL=1"
+"""Accept RSA keys from 1024 bits on, as Go does. Many distributions require 2048."""
+_RENEW = "renew the certificate (kubeadm: `kubeadm certs renew all`), or give another with --cert and --key"
+_REPLACE_CA = (
+    "if etcd has a newer CA, give its certificate with --cacert; otherwise create a new CA, and new certificates that it "
+    "signs (`kubeadm certs renew` does not renew a CA)"
+)
+_no_passphrase: Callable[[], str] = lambda: ""  # noqa: E731  without it OpenSSL would ask on the terminal
+
+
+def server_name(endpoint: Endpoint, credentials: Credentials) -> str:
+    """The name that the server's certificate must have."""
+    return credentials.server_name or ("localhost" if endpoint.is_unix else endpoint.host.rstrip("."))
+
+
+def context_of(credentials: Credentials, clock: Clock, protocol: str = "h2") -> ssl.SSLContext:
+    """The TLS settings for these credentials.
+
+    Raises `CREDENTIALS_UNREADABLE` or `CREDENTIALS_INVALID`, naming the file.
+    """
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.set_ciphers(_CIPHERS)
+    context.set_alpn_protocols([protocol])
+    # As in Go, the file may contain an intermediate certificate or the server's own certificate instead of a root certificate.
+    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
+    if credentials.insecure_skip_tls_verify:
+        context.check_hostname = False
+        context.verify_mode = ssl.CERT_NONE
+    elif credentials.cacert:
+        _trust(context, credentials.cacert)
+    else:
+        context.load_default_certs()
+    if credentials.cert:
+        try:
+            _identify(context, credentials)
+        except (OSError, ValueError) as problem:  # `ssl.SSLError` is an `OSError`
+            check(credentials, clock)
+            raise _invalid(credentials.key, f"TLS cannot use it ({_first_line(problem)})") from problem
+    return context
+
+
+def _trust(context: ssl.SSLContext, path: str) -> None:
+    """Trust the readable certificates of a file."""
+    content = _read(path, "--cacert")
+    for block in blocks_of(content):
+        if block.label == "CERTIFICATE":
+            try:
+                context.load_verify_locations(cadata=block.der)
+            except ssl.SSLError:
+                continue
+    if not context.cert_store_stats()["x509"]:
+        _certificates(path, content)
+        raise _invalid(path, "it contains no certificate that TLS can use")
+
+
+def _identify(context: ssl.SSLContext, credentials: Credentials) -> None:
+    """Load the client certificate and its key. Raises `OSError` or `ValueError`."""
+    chain = [block for block in blocks_of(_read(credentials.cert, "--cert")) if block.label == "CERTIFICATE"]
+    keys = [block for block in blocks_of(_read(credentials.key, "--key")) if block.is_key]
+    if not chain or not keys:
+        raise ValueError("a certificate or a private key in PEM format is missing")
+    with _as_file(chain) as chain_path, _as_file(keys[:1]) as key_path:
+        context.load_cert_chain(chain_path, key_path, password=_no_passphrase)
+
+
+@contextmanager
+def _as_file(blocks: list[Block]) -> Iterator[str]:
+    """Write the blocks to a pipe, and yield its path for OpenSSL. A temporary file would put the private key on a disk."""
+    reader, writer = os.pipe()
+    writing = threading.Thread(target=_write, args=(writer, b"".join(block.text() for block in blocks)), daemon=True)
+    writing.start()
+    try:
+        yield f"/dev/fd/{reader}"
+    finally:
+        os.close(reader)
+        writing.join()
+
+
+def _write(descriptor: int, data: bytes) -> None:
+    with suppress(BrokenPipeError), open(descriptor, "wb") as file:
+        file.write(data)
+
+
+def check(credentials: Credentials, clock: Clock) -> None:
+    """Find out whether the files are the reason of a failure. Raises `CREDENTIALS_INVALID`, naming the file."""
+    now = clock.now()
+    if credentials.cacert and not credentials.insecure_skip_tls_verify:
+        authorities = _certificates(credentials.cacert, _read(credentials.cacert, "--cacert"))
+        if all(authority.not_valid_after_utc < now for authority in authorities):
+            raise _expired(credentials.cacert, authorities[0].not_valid_after_utc, _REPLACE_CA)
+    if credentials.cert:
+        leaf = _certificates(credentials.cert, _read(credentials.cert, "--cert"))[0]
+        _check_dates(credentials.cert, leaf, now)
+        _check_key(credentials, leaf, _read(credentials.key, "--key"))
+
+
+def unreadable(path: str, problem: OSError, *, flag: str = "") -> errors.BackstayError:
+    """`CREDENTIALS_UNREADABLE` for `path`. The next step suggests sudo, or the group that may read the file."""
+    what = f"cannot read `{path}`" + (f" ({flag})" if flag else "")
+    why = problem.strerror or str(problem)
+    if isinstance(problem, PermissionError):
+        group = readable_by_group(Path(path))
+        step = "run the command with sudo" + (f", or as a member of the group `{group}`" if group else "")
+    elif isinstance(problem, FileNotFoundError):
+        step = "check the path"
+    else:
+        step = ""
+    return errors.CREDENTIALS_UNREADABLE.error(what, where=path, why=why, next_step=step)
+
+
+def readable_by_group(path: Path) -> str:
+    """The name of the group that may read `path`; empty if there is none or it is unknown."""
+    try:
+        status = path.stat()
+        if not status.st_mode & 0o040:
+            return ""
+        return grp.getgrgid(status.st_gid).gr_name
+    except (OSError, KeyError):  # a parent directory is unreadable, or the group has no name
+        return ""
+
+
+def _read(path: str, flag: str) -> bytes:
+    try:
+        with open(path, "rb") as file:
+            content = file.read(SIZE_LIMIT_BYTES + 1)
+    except OSError as problem:
+        raise unreadable(path, problem, flag=flag) from problem
+    if len(content) > SIZE_LIMIT_BYTES:
+        raise _invalid(path, "the file is too large for a certificate or key")
+    if not content.strip():
+        raise _invalid(path, "the file is empty")
+    return tidy_pem(content)
+
+
+def _invalid(path: str, why: str) -> errors.BackstayError:
+    return errors.CREDENTIALS_INVALID.error(f"the certificate or key file `{path}` cannot be used", where=path, why=why)
+
+
+def _expired(path: str, when: datetime, next_step: str) -> errors.BackstayError:
+    return errors.CREDENTIALS_INVALID.error(
+        f"the certificate `{path}` has expired",
+        where=path,
+        why=f"it was valid until {when:%Y-%m-%d %H:%M:%S} UTC",
+        next_step=next_step,
+    )
+
+
+def _certificates(path: str, content: bytes) -> list[x509.Certificate]:
+    from cryptography import x509
+
+    try:
+        return x509.load_pem_x509_certificates(_readable(content, "CERTIFICATE"))
+    except ValueError as problem:
+        raise _invalid(path, f"it contains no PEM certificate ({_first_line(problem)})") from problem
+
+
+def _check_dates(path: str, certificate: x509.Certificate, now: datetime) -> None:
+    if certificate.not_valid_after_utc < now:
+        raise _expired(path, certificate.not_valid_after_utc, _RENEW)
+    if certificate.not_valid_before_utc > now:
+        begins = certificate.not_valid_before_utc
+        raise _invalid(path, f"it is valid only from {begins:%Y-%m-%d %H:%M:%S} UTC; is this machine's clock right?")
+
+
+def _check_key(credentials: Credentials, leaf: x509.Certificate, content: bytes) -> None:
+    from cryptography.exceptions import UnsupportedAlgorithm
+    from cryptography.hazmat.primitives import serialization
+
+    try:
+        key = serialization.load_pem_private_key(_readable(content, "PRIVATE KEY"), password=None)
+    except TypeError as problem:
+        raise _invalid(
+            credentials.key, "the key is encrypted with a passphrase, which etcd's tools cannot use"
+        ) from problem
+    except (ValueError, UnsupportedAlgorithm) as problem:
+        raise _invalid(credentials.key, f"it contains no PEM private key ({_first_line(problem)})") from problem
+    encoding, form = serialization.Encoding.DER, serialization.PublicFormat.SubjectPublicKeyInfo
+    if key.public_key().public_bytes(encoding, form) != leaf.public_key().public_bytes(encoding, form):
+        raise _invalid(credentials.key, f"it is not the key of the certificate `{credentials.cert}`")
+
+
+def _readable(content: bytes, label: str) -> bytes:
+    """The PEM blocks whose label ends with `label`, with lines of 64 characters; the whole content if there are none."""
+    return b"".join(block.text() for block in blocks_of(content) if block.label.endswith(label)) or content
+
+
+def _first_line(problem: Exception) -> str:
+    said = str(problem).partition(". See http")[0]  # without the link to the library's FAQ
+    return (said.splitlines() or [""])[0][:120]

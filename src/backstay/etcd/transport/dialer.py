@@ -1,0 +1,35 @@
+"""Connects to an endpoint with the user's credentials, and explains a failure. Both clients use it."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from backstay.etcd.connection_options import ConnectionOptions, Endpoint
+from backstay.etcd.http2.session import Session
+from backstay.etcd.transport import client_tls, diagnosis
+from backstay.etcd.transport.handshake import NoGreeting, open_wire
+from backstay.etcd.transport.tls_socket import Wire
+from backstay.runtime.clock import Clock
+
+
+class Dialed(NamedTuple):
+    """A connection on which the server speaks HTTP/2. `authority` is the server's name in the requests."""
+
+    wire: Wire
+    session: Session
+    authority: str
+
+
+def dial(endpoint: Endpoint, options: ConnectionOptions, clock: Clock, *, patient: bool) -> Dialed:
+    """Connect within the dial timeout. With `patient`, failed attempts are repeated until the timeout.
+
+    Raises `ENDPOINT_UNREACHABLE`, `ENDPOINT_TLS`, `CREDENTIALS_UNREADABLE` or `CREDENTIALS_INVALID`.
+    """
+    credentials, seconds = options.credentials, options.dial_timeout_seconds
+    context = client_tls.context_of(credentials, clock) if endpoint.is_tls else None
+    name = client_tls.server_name(endpoint, credentials)
+    try:
+        wire, session = open_wire(endpoint, context, name, seconds, patient=patient)
+    except (OSError, NoGreeting) as problem:
+        raise diagnosis.explain(endpoint, credentials, problem, clock) from problem
+    return Dialed(wire, session, "localhost" if endpoint.is_unix else endpoint.address)

@@ -1,0 +1,194 @@
+"""Opens a connection to an endpoint: name, socket, TLS, and the first frames of HTTP/2.
+
+Both clients use it. A name may have several addresses, and a balancer may send a connection to a member that is down. So the
+addresses are tried side by side, and a connection that was refused or closed at once is tried again a few times. Like etcdctl
+from 3.5 on, both clients use the proxy in `HTTPS_PROXY`; if the proxy does not reach the member, they connect directly.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import ipaddress
+import os
+import queue
+import select
+import socket
+import ssl
+import sys
+import threading
+import time
+from collections.abc import Sequence
+from typing import Any
+
+from backstay.etcd.connection_options import Endpoint
+from backstay.etcd.http2.frames import ProtocolError
+from backstay.etcd.http2.session import Session
+from backstay.etcd.transport.tls_socket import SecureWire, Wire
+from backstay.https.proxies import UnsupportedProxy, proxy_for, tunnel
+
+NEXT_ADDRESS_SECONDS = 0.25
+"""If an address has not answered after this time, the next address of the name is tried at the same time (RFC 8305)."""
+_PAUSES = (0.02, 0.05, 0.1, 0.2)
+"""The pauses before the connection is tried again."""
+_READ_BYTES = 65536
+
+_Address = tuple[Any, ...]
+
+
+class NoGreeting(Exception):
+    """The server accepted the connection, but did not begin to speak HTTP/2. `__cause__` has the reason."""
+
+
+def open_wire(
+    endpoint: Endpoint, context: ssl.SSLContext | None, server_name: str, seconds: float, *, patient: bool = False
+) -> tuple[Wire, Session]:
+    """A connection on which the server has begun to speak HTTP/2.
+
+    With `patient`, failed attempts are repeated for `seconds`, because a member that worked before may be restarting. Raises
+    `OSError`, `ssl.SSLError`, or `NoGreeting`. A test lab uses an audit hook to refuse addresses outside the lab.
+    """
+    if not endpoint.is_unix:
+        sys.audit("backstay.connect", endpoint.host, endpoint.port)
+    ends = time.monotonic() + seconds
+    pauses = iter(_PAUSES)
+    while True:
+        try:
+            return _attempt(endpoint, context, server_name, ends)
+        except (ssl.SSLError, socket.gaierror):
+            raise
+        except (OSError, NoGreeting) as problem:
+            pause = next(pauses, _PAUSES[-1] if patient else None)
+            is_definite = isinstance(problem, OSError) and not patient and not _may_be_balanced(endpoint)
+            if pause is None or is_definite or time.monotonic() + pause >= ends:
+                raise
+        time.sleep(pause)
+
+
+def _may_be_balanced(endpoint: Endpoint) -> bool:
+    """Whether another attempt may reach another server. On this host, a refusal means that nothing listens."""
+    return not endpoint.is_unix and endpoint.host not in ("127.0.0.1", "::1", "localhost")
+
+
+def _attempt(endpoint: Endpoint, context: ssl.SSLContext | None, server_name: str, ends: float) -> tuple[Wire, Session]:
+    plain = _through_proxy(endpoint, ends) or connect(endpoint, max(0.001, ends - time.monotonic()))
+    try:
+        wire = Wire(plain) if context is None else SecureWire(plain, context, server_name)
+        try:
+            if isinstance(wire, SecureWire):
+                wire.shake_hands()
+            return wire, _greet(wire)
+        except ssl.SSLError:
+            raise
+        except (OSError, EOFError, ProtocolError) as problem:
+            raise NoGreeting(str(problem)) from problem
+    except BaseException:
+        plain.close()
+        raise
+
+
+def _through_proxy(endpoint: Endpoint, ends: float) -> socket.socket | None:
+    """A connection through the proxy that the environment names; None if there is no proxy, or if it cannot reach the endpoint."""
+    if endpoint.is_unix:
+        return None
+    try:
+        proxy = proxy_for(f"https://{endpoint.address}")
+        return tunnel(proxy, endpoint.address, max(0.001, ends - time.monotonic()) / 2) if proxy is not None else None
+    except (OSError, UnsupportedProxy):
+        return None
+
+
+def _greet(wire: Wire) -> Session:
+    session = Session()
+    while not session.is_ready:
+        wire.socket.sendall(wire.sealed(bytes(session.out)))
+        session.out.clear()
+        data = wire.socket.recv(_READ_BYTES)
+        if not data:
+            raise EOFError("the server closed the connection")
+        for piece in wire.opened(data):
+            session.receive(piece)
+    return session
+
+
+def connect(endpoint: Endpoint, seconds: float) -> socket.socket:
+    """A connected socket with `seconds` as its timeout. Raises `OSError`."""
+    if endpoint.is_unix:
+        plain = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
+        plain.settimeout(seconds)
+        try:
+            plain.connect(os.fspath(endpoint.host))
+        except OSError:
+            plain.close()
+            raise
+        return plain
+    begun = time.monotonic()
+    plain = _first_to_accept(_addresses(endpoint, seconds), begun + seconds)
+    plain.settimeout(seconds)
+    plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    return plain
+
+
+def _addresses(endpoint: Endpoint, seconds: float) -> Sequence[_Address]:
+    """The addresses of the host. A name server that does not answer must not take longer than `seconds`."""
+    ask = (endpoint.host, endpoint.port, 0, socket.SOCK_STREAM)
+    with contextlib.suppress(ValueError):
+        ipaddress.ip_address(endpoint.host)
+        return socket.getaddrinfo(*ask)
+    answer: queue.SimpleQueue[Sequence[_Address] | OSError] = queue.SimpleQueue()
+
+    def look_up() -> None:
+        try:
+            answer.put(socket.getaddrinfo(*ask))
+        except OSError as problem:
+            answer.put(problem)
+
+    threading.Thread(target=look_up, name="backstay-name", daemon=True).start()
+    try:
+        found = answer.get(timeout=seconds)
+    except queue.Empty:
+        raise socket.gaierror(socket.EAI_AGAIN, "the name server does not answer") from None
+    if isinstance(found, OSError):
+        raise found
+    return found
+
+
+def _first_to_accept(addresses: Sequence[_Address], ends: float) -> socket.socket:
+    """The first connection that succeeds. If an address fails or does not answer soon, the next address is tried too."""
+    untried, trying = list(reversed(addresses)), dict[int, socket.socket]()
+    problem: OSError = TimeoutError("timed out")
+    poll = select.poll()
+    try:
+        while (left := ends - time.monotonic()) > 0 and (untried or trying):
+            if untried:
+                try:
+                    plain = _begin(untried.pop())
+                except OSError as failure:
+                    problem = failure
+                    continue
+                trying[plain.fileno()] = plain
+                poll.register(plain, select.POLLOUT)
+            for descriptor, _event in poll.poll(1000 * (min(left, NEXT_ADDRESS_SECONDS) if untried else left)):
+                plain = trying.pop(descriptor)
+                poll.unregister(descriptor)
+                code = plain.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)
+                if not code:
+                    return plain
+                plain.close()
+                problem = OSError(code, os.strerror(code))
+        raise TimeoutError("timed out") if trying else problem
+    finally:
+        for plain in trying.values():
+            plain.close()
+
+
+def _begin(address: _Address) -> socket.socket:
+    """A socket that has begun to connect to `address`."""
+    family, kind, protocol, _, socket_address = address
+    plain = socket.socket(family, kind, protocol)
+    plain.setblocking(False)
+    code = plain.connect_ex(socket_address)
+    if code not in (0, errno.EINPROGRESS):
+        plain.close()
+        raise OSError(code, os.strerror(code))
+    return plain

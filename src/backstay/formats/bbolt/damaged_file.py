@@ -1,0 +1,255 @@
+"""Reads what is left of a damaged bbolt file: the tree with its holes, and leaves to which no tree refers any more.
+
+`reader` stops at the first damage and `check` reports it; this module continues after it. Every page contains its own number
+and kind, so pages are found without meta pages or branches. Only the content of destroyed pages is lost.
+
+    branch  [a .. f .. m .. t]      the child at f is destroyed: a hole from f (inclusive) to m (exclusive)
+             |  X  |  |       the children of f may still be somewhere in the file, and so may older copies of them
+
+bbolt never changes a page in place. It writes a new copy elsewhere and reuses the old place later, so an unused page holds an
+older state of the same keys. The caller, who knows the meaning of the keys, decides which copy counts.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from itertools import pairwise
+from typing import NamedTuple
+
+from backstay.errors import FormatError
+from backstay.formats.bbolt import layout
+from backstay.formats.bbolt.layout import Buffer, Meta
+from backstay.formats.bbolt.pages import Elements, Leaf, Page, decode_branch, decode_inline_page, decode_page
+from backstay.formats.bbolt.quick_check import keys_in_order
+from backstay.formats.bbolt.reader import MAX_DEPTH, Database, open_database
+
+NO_ROOT = 0
+"""The root page of a database if both meta pages are destroyed."""
+
+_PAGES_LOOKED_AT = 4096
+_LEAST_AGREEING = 2
+
+
+class Hole(NamedTuple):
+    """The keys from `lower` (inclusive) to `upper` (exclusive; None: to the end) are lost, because `page` is unreadable."""
+
+    lower: bytes
+    upper: bytes | None
+    page: int
+    why: str
+
+
+class Found(NamedTuple):
+    """A readable leaf: the number of its page (0 for an inline bucket), how many pages it takes, and its elements.
+
+    `data_at` is the offset of `elements.data` in the file. If some pages of the leaf were overwritten or are after the end of
+    the file, `broken` has the numbers of those pages, and `elements` has only the elements that remain.
+    """
+
+    number: int
+    page_count: int
+    elements: Elements
+    data_at: int = 0
+    broken: frozenset[int] = frozenset()
+
+
+def open_remains(buffer: Buffer) -> Database:
+    """The database in `buffer`, even if neither meta page is valid: then its root is `NO_ROOT`.
+
+    Raises `FormatError` if even the page size cannot be determined.
+    """
+    try:
+        return open_database(buffer)
+    except FormatError as problem:
+        page_size = _page_size(buffer)
+        if page_size is None:
+            raise
+        meta = Meta(page_size, NO_ROOT, 0, layout.NO_FREELIST, len(buffer) // page_size, 0)
+        return Database(buffer, (meta, problem.why or problem.what), page_size)
+
+
+def any_key(key: bytes) -> bool:
+    """The default `is_key`: accepts every key."""
+    return True
+
+
+def walk(database: Database, header: bytes, is_key: Callable[[bytes], bool] = any_key) -> Iterator[Found | Hole]:
+    """Every readable leaf of the bucket with this `header` (the value of its element), in key order, and every hole.
+
+    `is_key` distinguishes the bucket's own keys from data that was written over them.
+    """
+    if len(header) < layout.BUCKET_HEADER_SIZE:
+        yield Hole(b"", None, 0, f"the header of the bucket has {len(header)} bytes, not 16")
+        return
+    root, _ = layout.BUCKET_HEADER.unpack_from(header)
+    if root != NO_ROOT:
+        yield from walk_tree(database, root, is_key)
+        return
+    try:
+        yield Found(0, 0, Leaf(decode_inline_page(header[layout.BUCKET_HEADER_SIZE :])).load())
+    except FormatError as problem:
+        yield Hole(b"", None, 0, str(problem))
+
+
+def walk_tree(database: Database, root: int, is_key: Callable[[bytes], bool] = any_key) -> Iterator[Found | Hole]:
+    """Every readable leaf and every hole below page `root`, in key order. Neighbouring holes stay separate: one for each page."""
+    seen: set[int] = set()
+    pending: list[tuple[int, int, bytes, bytes | None]] = [(root, 0, b"", None)]
+    while pending:
+        number, depth, lower, upper = pending.pop()
+        try:
+            page = _page(database, number, database.meta.high_water)
+            if number in seen or depth > MAX_DEPTH:
+                raise page.fail(f"page {number} is referenced twice")
+            seen.add(number)
+            if page.is_leaf:
+                found = _found(page)
+                if not found.broken and _is_whole(found.elements, lower, upper, is_key):
+                    yield found
+                else:
+                    yield from _pieces(page, found, lower, upper, is_key)
+                continue
+            children = _children(page, lower, upper)
+        except FormatError as problem:
+            yield Hole(lower, upper, number, problem.what)
+            continue
+        bounds = [*(key for key, _ in children[1:]), upper]
+        pending += [
+            (child, depth + 1, key, bound)
+            for (key, child), bound in zip(reversed(children), reversed(bounds), strict=True)
+        ]
+
+
+def leaf_at(database: Database, number: int) -> Found | None:
+    """The leaf that begins at page `number`, even after the high-water mark of the meta page; None if the page is not a leaf."""
+    try:
+        page = _page(database, number, pages_in_file(database))
+        return _found(page) if page.is_leaf else None
+    except FormatError:
+        return None
+
+
+def branch_at(database: Database, number: int) -> list[tuple[bytes, int]] | None:
+    """(first key, page) of the children of the branch in page `number`; None if it is not a branch."""
+    try:
+        page = _page(database, number, pages_in_file(database))
+        return _children(page, b"", None) if page.is_branch else None
+    except FormatError:
+        return None
+
+
+def pages_in_file(database: Database) -> int:
+    """The number of complete pages in the file, used or not."""
+    return len(database.buffer) // database.page_size
+
+
+def in_order(
+    found: Found, page_size: int, lower: bytes, upper: bytes | None, is_key: Callable[[bytes], bool]
+) -> list[Found]:
+    """The elements whose keys ascend within the bounds. A new piece begins after each element that is left out."""
+    pieces, before, broken = [list[tuple[int, int, int, int]]()], b"", set(found.broken)
+    data, spans, _ = found.elements
+    for span in spans:
+        key = data[span[1] : span[2]]
+        if before < key and lower <= key and (upper is None or key < upper) and is_key(key):
+            pieces[-1].append(span)
+            before = key
+            continue
+        broken.add((found.data_at + span[2] - 1) // page_size)
+        if pieces[-1]:
+            pieces.append([])
+    return [
+        found._replace(elements=found.elements._replace(spans=piece), broken=frozenset(broken))
+        for piece in pieces
+        if piece
+    ]
+
+
+def _found(page: Page) -> Found:
+    table_end = page.offset + layout.HEADER_SIZE + page.count * layout.ELEMENT_SIZE
+    page_count = page.overflow + 1
+    if page.end <= len(page.buffer):
+        return Found(page.number, page_count, Leaf(page).load(), table_end)
+    data = page.buffer[table_end:]
+    spans, any_flags = [], 0
+    for flags, key, value, end in Leaf(page).spans():
+        if table_end <= key and end <= len(page.buffer):
+            spans.append((flags, key - table_end, value - table_end, end - table_end))
+            any_flags |= flags
+    page_size = (page.end - page.offset) // page_count
+    return Found(
+        page.number,
+        page_count,
+        Elements(data, spans, any_flags != 0),
+        table_end,
+        frozenset({len(page.buffer) // page_size}),
+    )
+
+
+def _is_whole(elements: Elements, lower: bytes, upper: bytes | None, is_key: Callable[[bytes], bool]) -> bool:
+    """Whether the keys belong to the bucket: they ascend within the bounds; without an upper bound, `is_key` must accept them."""
+    if not keys_in_order(elements, lower, upper):
+        return False
+    return upper is not None or all(is_key(elements.data[key:value]) for _, key, value, _ in elements.spans)
+
+
+def _pieces(
+    page: Page, found: Found, lower: bytes, upper: bytes | None, is_key: Callable[[bytes], bool]
+) -> Iterator[Found | Hole]:
+    """The usable parts of a leaf that also has foreign keys, with holes for the rest. Raises `FormatError` if nothing is usable."""
+    pieces = in_order(found, (page.end - page.offset) // (page.overflow + 1), lower, upper, is_key)
+    if not pieces:
+        raise page.fail(f"page {page.number} has other keys than its parent expects")
+    data, begin = found.elements.data, lower
+    for piece in pieces:
+        first, last = piece.elements.spans[0], piece.elements.spans[-1]
+        if first is not found.elements.spans[0]:
+            yield _overwritten(page, begin, data[first[1] : first[2]])
+        yield piece
+        begin = data[last[1] : last[2]] + b"\0"
+    if last is not found.elements.spans[-1] or page.end > len(page.buffer):
+        yield _overwritten(page, begin, upper)
+
+
+def _overwritten(page: Page, lower: bytes, upper: bytes | None) -> Hole:
+    return Hole(lower, upper, page.number, f"page {page.number} continues on pages that were overwritten")
+
+
+def _page(database: Database, number: int, high_water: int) -> Page:
+    """The header of page `number`. Unlike `decode_page`, this accepts a leaf that is cut off by the end of the file."""
+    buffer, offset = database.buffer, number * database.page_size
+    if 2 <= number < high_water and offset + layout.HEADER_SIZE <= len(buffer):
+        said, flags, count, overflow = layout.PAGE_HEADER.unpack_from(buffer, offset)
+        end = offset + (overflow + 1) * database.page_size
+        table_end = offset + layout.HEADER_SIZE + count * layout.ELEMENT_SIZE
+        if said == number and flags == layout.FLAG_LEAF and end > len(buffer) >= table_end:
+            return Page(buffer, number, flags, count, overflow, offset, end)
+    return decode_page(buffer, number, database.page_size, high_water)
+
+
+def _children(page: Page, lower: bytes, upper: bytes | None) -> list[tuple[bytes, int]]:
+    """The children of a branch. Raises `FormatError` if its keys do not ascend within the bounds."""
+    if not page.is_branch:
+        raise page.fail(f"page {page.number} is neither branch nor leaf")
+    children = [(key, number) for key, number in decode_branch(page)]
+    keys = [key for key, _ in children]
+    rises = all(before < after for before, after in pairwise(keys))
+    if not children or not rises or keys[0] < lower or (upper is not None and keys[-1] >= upper):
+        raise page.fail(f"page {page.number} has other keys than its parent expects")
+    return children
+
+
+def _page_size(buffer: Buffer) -> int | None:
+    """The page size at which the most page headers have the right page number; None if there are too few."""
+    best, most = None, _LEAST_AGREEING - 1
+    for page_size in layout.page_sizes():
+        numbers = range(2, min(len(buffer) // page_size, _PAGES_LOOKED_AT))
+        agreeing = sum(_says_its_number(buffer, number, page_size) for number in numbers)
+        if agreeing > most:
+            best, most = page_size, agreeing
+    return best
+
+
+def _says_its_number(buffer: Buffer, number: int, page_size: int) -> bool:
+    said, flags, _, _ = layout.PAGE_HEADER.unpack_from(buffer, number * page_size)
+    return said == number and flags in (layout.FLAG_BRANCH, layout.FLAG_LEAF, layout.FLAG_FREELIST)

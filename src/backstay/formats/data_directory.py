@@ -1,0 +1,293 @@
+"""Checks the names in a data directory: which belong to etcd, which are leftovers, and which are missing (etcd-files section 7).
+
+Pure: the caller lists the directory and passes the listings. Other modules check the content of the files.
+
+    DATA/       0700  member/ (proxy/ is from etcd 2 or earlier); a distribution such as k3s may add its own files
+      member/     0700  snap/, wal/; wal.tmp and wal.broken.* are left over from an interrupted creation
+        snap/       0700    db, TERM-INDEX.snap, INDEX.snap.db (a database received from the leader);
+                            tmp*, db.tmp*, *.snap.broken are left over
+        wal/        0700    SEQUENCE-INDEX.wal; 0.tmp and 1.tmp are spare segments; *.wal.broken are copies made by a
+                            repair. The directory may be elsewhere (--wal-dir)
+
+    0000000000000000-0000000000000000.wal    0000000000000003-00000000000000cd.snap    00000000000000cd.snap.db
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from enum import Enum
+from typing import NamedTuple
+
+from backstay.errors import findings
+from backstay.errors.findings import Finding, FindingKind, Severity
+from backstay.formats.raft_snapshot import RaftSnapshotName
+from backstay.formats.raft_snapshot import parse_name as parse_raft_snapshot_name
+from backstay.formats.wal.layout import SegmentName, parse_segment_name
+
+MEMBER = "member"
+SNAP = "snap"
+WAL = "wal"
+DATABASE = "db"
+DIRECTORY_MODE = 0o700
+FILE_MODE = 0o600
+FIRST_SEGMENT = str(SegmentName(0, 0))
+
+DIRECTORY_NO_MEMBER = findings.declare(
+    "directory-no-member",
+    Severity.ERROR,
+    "The directory has no subdirectory `member`: it is not etcd's data directory, or etcd was never started on it.",
+    "specify the directory that contains `member`",
+)
+DIRECTORY_NO_LOG = findings.declare(
+    "directory-no-log",
+    Severity.ERROR,
+    "The write-ahead log in `member/wal` is missing, and with it the newest writes. If etcd starts on this directory, it "
+    "loses more writes, or never becomes ready.",
+    "do not start etcd on this directory; restore only its database: `backstay snapshot restore DIR/member/snap/db "
+    "--skip-hash-check --data-dir NEW`",
+)
+DIRECTORY_NO_DATABASE = findings.declare(
+    "directory-no-database",
+    Severity.WARNING,
+    "The database `member/snap/db` is missing, but the write-ahead log has all the data: etcd rebuilds the database from "
+    "the log at its next start.",
+    "start etcd as usual; if you did not delete the database, find out who did",
+)
+DIRECTORY_DATABASE_LOST = findings.declare(
+    "directory-database-lost",
+    Severity.ERROR,
+    "The database `member/snap/db` is missing, and the write-ahead log has only a part of the data; etcd refuses to start.",
+    "restore the newest snapshot that passes `backstay snapshot verify FILE`",
+)
+DIRECTORY_PROXY = findings.declare(
+    "directory-proxy",
+    Severity.ERROR,
+    "The directory has both a `member` and a `proxy` directory; etcd refuses to start.",
+    "if this host is a member of the cluster, move `proxy` out of the directory; otherwise move `member` out",
+)
+DIRECTORY_MODE_WRONG = findings.declare(
+    "directory-mode",
+    Severity.WARNING,
+    "Other users have access to the data directory, which contains every secret of the cluster. etcd 3.4.10 to 3.4.12 "
+    "refuse to start.",
+    "run `chmod 0700 DIRECTORY`",
+)
+DIRECTORY_RECEIVED_DATABASE = findings.declare(
+    "directory-received-database",
+    Severity.WARNING,
+    "The member was stopped while it received a new database from the leader, so its own database `db` is old.",
+    "use the data directory of another member; or start etcd on this one, which then switches to the new database",
+)
+DIRECTORY_REPAIRED = findings.declare(
+    "directory-repaired",
+    Severity.NOTE,
+    "etcd found a damaged file in this directory at an earlier start, and renamed or copied it.",
+    "nothing to do; if it happens again, read etcd's log",
+)
+DIRECTORY_LEFTOVER = findings.declare(
+    "directory-leftover",
+    Severity.NOTE,
+    "The directory has temporary files of an interrupted operation; etcd deletes or ignores them.",
+    "nothing to do",
+)
+DIRECTORY_UNKNOWN_NAME = findings.declare(
+    "directory-unknown-name",
+    Severity.NOTE,
+    "The data directory has files that do not belong to etcd; etcd ignores them.",
+    "move these files to another directory",
+)
+
+_FOREIGN = ("config", "name", "fixtures", "lost+found")
+"""Names that are allowed beside `member`: two files of k3s and RKE2, certificates of --auto-tls, and a volume's `lost+found`."""
+
+_NAMES_SHOWN = 5
+_RECEIVED = re.compile(r"([0-9a-f]{16})\.snap\.db", re.ASCII)
+
+
+class Folder(Enum):
+    """The four directories that are listed."""
+
+    DATA = "."
+    MEMBER = "member"
+    SNAP = "member/snap"
+    WAL = "member/wal"
+
+
+class NameKind(Enum):
+    """The kind of a file, according to its name."""
+
+    DIRECTORY = "a directory of etcd"
+    PROXY = "the directory of a proxy"
+    DATABASE = "the database"
+    RECEIVED_DATABASE = "a database received from the leader"
+    RAFT_SNAPSHOT = "a raft snapshot"
+    SEGMENT = "a segment of the log"
+    SPARE = "a spare segment"
+    LEFTOVER = "a leftover"
+    BROKEN = "renamed by etcd"
+    FOREIGN = "of another program"
+    UNKNOWN = "unknown"
+
+
+class ListedName(NamedTuple):
+    """One name in a listing. `mode` has the permission bits; None if unknown."""
+
+    name: str
+    size: int = 0
+    mode: int | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Listings:
+    """The content of the four directories; None for a missing one. `data_mode` is the mode of DATA itself."""
+
+    data: Sequence[ListedName]
+    member: Sequence[ListedName] | None = None
+    snap: Sequence[ListedName] | None = None
+    wal: Sequence[ListedName] | None = None
+    data_mode: int | None = None
+
+
+@dataclass(slots=True)
+class DirectoryContents:
+    """The files of a data directory by kind, with segments and raft snapshots in ascending order."""
+
+    database: ListedName | None = None
+    segments: list[tuple[SegmentName, ListedName]] = field(default_factory=list)
+    raft_snapshots: list[tuple[RaftSnapshotName, ListedName]] = field(default_factory=list)
+    received_databases: list[tuple[int, ListedName]] = field(default_factory=list)
+    findings: list[Finding] = field(default_factory=list)
+
+
+def received_database_name(index: int) -> str:
+    """The name of a database received from the leader, before it replaces `db`; `index` is the index of its raft snapshot."""
+    return f"{index:016x}.snap.db"
+
+
+def parse_received_database_name(name: str) -> int | None:
+    """The raft index in the name of a database received from the leader; None for any other name."""
+    found = _RECEIVED.fullmatch(name)
+    return int(found[1], 16) if found else None
+
+
+def classify(folder: Folder, name: str) -> NameKind:
+    """The kind of the file `name` in `folder`."""
+    if folder is Folder.DATA:
+        return _classify_data(name)
+    if folder is Folder.MEMBER:
+        if name in (SNAP, WAL):
+            return NameKind.DIRECTORY
+        return NameKind.LEFTOVER if name == "wal.tmp" or name.startswith("wal.broken.") else NameKind.UNKNOWN
+    if folder is Folder.SNAP:
+        return _classify_snap(name)
+    if parse_segment_name(name):
+        return NameKind.SEGMENT
+    if name in ("0.tmp", "1.tmp"):
+        return NameKind.SPARE
+    return NameKind.BROKEN if name.endswith(".wal.broken") else _touched(name)
+
+
+def check_directory(listings: Listings) -> DirectoryContents:
+    """Sort the listed names by kind, and report problems."""
+    contents = DirectoryContents()
+    odd: dict[tuple[Folder, NameKind], list[str]] = {}
+    folders = {
+        Folder.DATA: listings.data,
+        Folder.MEMBER: listings.member,
+        Folder.SNAP: listings.snap,
+        Folder.WAL: listings.wal,
+    }
+    for folder, listed in folders.items():
+        for entry in listed or ():
+            kind = classify(folder, entry.name)
+            if kind in _REPORTED:
+                odd.setdefault((folder, kind), []).append(entry.name)
+            else:
+                _sort_in(contents, kind, entry)
+            if kind is NameKind.DIRECTORY:
+                _check_mode(contents, entry.name if folder is Folder.DATA else f"{MEMBER}/{entry.name}", entry.mode)
+    contents.segments.sort()
+    contents.raft_snapshots.sort(key=lambda pair: (pair[0].index, pair[0].term))
+    contents.received_databases.sort()
+    _check_mode(contents, Folder.DATA.value, listings.data_mode)
+    for (folder, kind), names in odd.items():
+        contents.findings.append(_REPORTED[kind].at(folder.value, _name_some(names)))
+    _check_completeness(contents, listings)
+    return contents
+
+
+def _check_completeness(contents: DirectoryContents, listings: Listings) -> None:
+    report = contents.findings.append
+    if listings.member is None:
+        report(DIRECTORY_NO_MEMBER.at(Folder.DATA.value, "`member` does not exist"))
+        return
+    if any(entry.name == "proxy" for entry in listings.data):
+        report(DIRECTORY_PROXY.at(Folder.DATA.value, "`member` and `proxy` both exist"))
+    if not contents.segments:
+        report(DIRECTORY_NO_LOG.at(Folder.WAL.value, "the directory has no .wal file"))
+    if contents.database is None:
+        where = f"{Folder.SNAP.value}/{DATABASE}"
+        first = str(contents.segments[0][0]) if contents.segments else "missing"
+        if first == FIRST_SEGMENT and not contents.raft_snapshots:
+            report(DIRECTORY_NO_DATABASE.at(where, "the file does not exist; the log begins with entry 1"))
+        else:
+            taken = f"raft snapshots: {len(contents.raft_snapshots)}"
+            report(DIRECTORY_DATABASE_LOST.at(where, f"the file does not exist; {taken}, first .wal file: {first}"))
+    for index, entry in contents.received_databases:
+        evidence = f"received from the leader at raft index {index}, but not used yet; {entry.size} bytes"
+        report(DIRECTORY_RECEIVED_DATABASE.at(f"{Folder.SNAP.value}/{entry.name}", evidence))
+
+
+def _sort_in(contents: DirectoryContents, kind: NameKind, entry: ListedName) -> None:
+    if kind is NameKind.DATABASE:
+        contents.database = entry
+    elif segment := parse_segment_name(entry.name):
+        contents.segments.append((segment, entry))
+    elif raft_snapshot := parse_raft_snapshot_name(entry.name):
+        contents.raft_snapshots.append((raft_snapshot, entry))
+    elif (index := parse_received_database_name(entry.name)) is not None:
+        contents.received_databases.append((index, entry))
+
+
+def _check_mode(contents: DirectoryContents, where: str, mode: int | None) -> None:
+    if mode is not None and mode & 0o777 != DIRECTORY_MODE:
+        contents.findings.append(DIRECTORY_MODE_WRONG.at(where, f"the mode is {mode & 0o777:04o}, not 0700"))
+
+
+def _classify_data(name: str) -> NameKind:
+    if name == MEMBER:
+        return NameKind.DIRECTORY
+    if name in _FOREIGN:
+        return NameKind.FOREIGN
+    return NameKind.PROXY if name == "proxy" else _touched(name)
+
+
+def _classify_snap(name: str) -> NameKind:
+    if name == DATABASE:
+        return NameKind.DATABASE
+    if parse_raft_snapshot_name(name):
+        return NameKind.RAFT_SNAPSHOT
+    if parse_received_database_name(name) is not None:
+        return NameKind.RECEIVED_DATABASE
+    if name.startswith(("tmp", "db.tmp")):
+        return NameKind.LEFTOVER
+    return NameKind.BROKEN if name.endswith(".snap.broken") else _touched(name)
+
+
+def _touched(name: str) -> NameKind:
+    """The kind of a name that fits nothing else. etcd writes and removes `.touch` to test whether the directory is writable."""
+    return NameKind.LEFTOVER if name == ".touch" else NameKind.UNKNOWN
+
+
+def _name_some(names: list[str]) -> str:
+    shown = ", ".join(name[:80] for name in sorted(names)[:_NAMES_SHOWN])
+    return shown if len(names) <= _NAMES_SHOWN else f"{shown} and {len(names) - _NAMES_SHOWN} more"
+
+
+_REPORTED: dict[NameKind, FindingKind] = {
+    NameKind.LEFTOVER: DIRECTORY_LEFTOVER,
+    NameKind.BROKEN: DIRECTORY_REPAIRED,
+    NameKind.UNKNOWN: DIRECTORY_UNKNOWN_NAME,
+}

@@ -1,0 +1,48 @@
+"""The machine that etcd runs on: its installation, processes, units, containers and static pods.
+
+    interface                 the interface of a host; `local` implements it for this machine
+    discovery/                finds the etcd of a host, from its files
+    procfs                    processes and sockets; `systemd`, `journald`, `containers` and `accounts` read the other parts
+    control_plane             the programs of a control plane, and the supervisor of each
+    static_pods               stops and starts static pods; `services` does the same for units
+    bootstrap_guard_manifest  keeps etcd from creating a cluster on an empty disk; `bootstrap_guard_unit` does the same for a unit
+
+All code that reads or changes a host uses the interface, so tests can run this code on a temporary directory with real processes.
+"""
+
+from typing import TYPE_CHECKING
+
+from backstay.runtime.lazy_imports import lazy_names
+
+if TYPE_CHECKING:
+    from backstay.host.interface import (
+        ClockState,
+        Connection,
+        Container,
+        ContainerControl,
+        DiskSpace,
+        Host,
+        Listener,
+        LockHolder,
+        Process,
+        UnitControl,
+        UnitState,
+    )
+    from backstay.host.local import LocalHost
+
+__all__ = [
+    "ClockState",
+    "Connection",
+    "Container",
+    "ContainerControl",
+    "DiskSpace",
+    "Host",
+    "Listener",
+    "LocalHost",
+    "LockHolder",
+    "Process",
+    "UnitControl",
+    "UnitState",
+]
+
+__getattr__ = lazy_names(__name__, dict.fromkeys(__all__, "interface") | {"LocalHost": "local"})

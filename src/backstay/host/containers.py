@@ -1,0 +1,61 @@
+"""Lists and stops containers with `crictl`. Some hosts do not have it, because kubeadm no longer installs it."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+from pathlib import Path
+
+from backstay import errors
+from backstay.host.interface import Container
+from backstay.runtime.child_processes import environment_for
+
+COMMAND_SECONDS = 30.0
+_POD_UID = "io.kubernetes.pod.uid"
+"""The label with the uid of a pod, which has no dashes if the pod is static. Container names do not prove that a pod is static."""
+_SETTINGS = ("CONTAINER_RUNTIME_ENDPOINT", "IMAGE_SERVICE_ENDPOINT", "CRI_CONFIG_FILE")
+
+
+class Crictl:
+    """Containers by their Kubernetes name."""
+
+    def __init__(self, crictl: Path) -> None:
+        self._crictl = str(crictl)
+
+    def list(self, name: str) -> tuple[Container, ...]:
+        done = self._run("ps", "--all", "--name", f"^{name}$", "--output", "json")
+        if done.returncode != 0:
+            return ()
+        try:
+            found = json.loads(done.stdout).get("containers") or []
+            return tuple(
+                Container(
+                    container["id"],
+                    container["metadata"]["name"],
+                    (container.get("labels") or {}).get("io.kubernetes.pod.name", ""),
+                    container["state"],
+                )
+                for container in found
+                if "-" not in (container.get("labels") or {}).get(_POD_UID, "")
+            )
+        except (ValueError, KeyError, TypeError, AttributeError):
+            return ()
+
+    def stop(self, container: Container, timeout_seconds: int) -> None:
+        done = self._run(
+            "stop", "--timeout", str(timeout_seconds), container.id, seconds=COMMAND_SECONDS + timeout_seconds
+        )
+        if done.returncode != 0:
+            raise errors.HOST_REFUSED.error(
+                f"cannot stop the container {container.name}", where=container.id, why=done.stderr.strip()
+            )
+
+    def _run(self, *arguments: str, seconds: float = COMMAND_SECONDS) -> subprocess.CompletedProcess[str]:
+        command = [self._crictl, *arguments]
+        try:
+            return subprocess.run(
+                command, env=environment_for(*_SETTINGS),
+                stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=seconds, check=False,
+            )  # fmt: skip
+        except (OSError, subprocess.TimeoutExpired) as problem:
+            return subprocess.CompletedProcess(command, 1, "", str(problem))

@@ -1,0 +1,171 @@
+"""Reads etcd's settings, which may be flags, `ETCD_*` variables, or the YAML file of --config-file.
+
+Pure. All three give the same mapping, from the flag's name without the leading dashes to its value as text:
+
+    --listen-client-urls=http://127.0.0.1:2379        {"listen-client-urls": "http://127.0.0.1:2379"}
+    ETCD_LISTEN_CLIENT_URLS=http://127.0.0.1:2379
+    listen-client-urls: http://127.0.0.1:2379
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import NamedTuple
+from urllib.parse import urlsplit
+
+from backstay.formats.go_yaml import load_yaml
+from backstay.host.discovery.host_files import HostFiles
+
+VARIABLE_PREFIX = "ETCD_"
+DEFAULT_CLIENT_URL = "http://127.0.0.1:2379"
+DEFAULT_NAME = "default"
+
+PATHS = (
+    "data-dir",
+    "wal-dir",
+    "config-file",
+    "cert-file",
+    "key-file",
+    "trusted-ca-file",
+    "peer-cert-file",
+    "peer-key-file",
+    "peer-trusted-ca-file",
+)
+"""The flags whose values are files or directories."""
+
+_NEGATIVE = re.compile(r"-[0-9]+")
+"""A value such as that of `--quota-backend-bytes -1`. No flag of etcd begins with a digit."""
+_SIMPLE_LINE = re.compile(r"""^\s*([a-z][a-z-]+):\s+["']?([^"'#\n]*?)["']?\s*(?:#.*)?$""", re.MULTILINE)
+
+_TRANSPORTS = {"client-transport-security": "", "peer-transport-security": "peer-"}
+_EVERYWHERE = ("0.0.0.0", "::", "")
+_LOOPBACK = ("localhost", "127.0.0.1", "::1")
+
+
+def paths(files: HostFiles, settings: Mapping[str, str]) -> dict[str, Path]:
+    """The paths in `settings`, translated from paths on the host to paths that this process can open."""
+    return {name: files.path(settings[name]) for name in PATHS if settings.get(name)}
+
+
+def of_words(words: Sequence[str]) -> dict[str, str]:
+    """The flags in a command line; a flag without a value gets `true`."""
+    flags: dict[str, str] = {}
+    position = 0
+    while position < len(words):
+        word = words[position]
+        position += 1
+        if not word.startswith("-") or word in ("-", "--"):
+            continue
+        name, equals, value = word.lstrip("-").partition("=")
+        if not equals and position < len(words) and _is_value(words[position]):
+            value, equals = words[position], "="
+            position += 1
+        flags[name] = value if equals else "true"
+    return flags
+
+
+def _is_value(word: str) -> bool:
+    """Whether a word after a flag without `=` is the value of this flag."""
+    return not word.startswith("-") or _NEGATIVE.fullmatch(word) is not None
+
+
+def strays(words: Sequence[str]) -> tuple[str, ...]:
+    """The words among flags that are neither flags nor their values. etcd refuses them."""
+    return tuple(
+        word
+        for index, word in enumerate(words)
+        if not word.startswith("-") and (index == 0 or not words[index - 1].startswith("-") or "=" in words[index - 1])
+    )
+
+
+def of_variables(variables: Mapping[str, str]) -> dict[str, str]:
+    """The flags that are set by `ETCD_*` variables."""
+    return {
+        name.removeprefix(VARIABLE_PREFIX).lower().replace("_", "-"): value
+        for name, value in variables.items()
+        if name.startswith(VARIABLE_PREFIX) and value
+    }
+
+
+def of_yaml(text: str) -> dict[str, str]:
+    """The flags in a file for --config-file. Raises `ValueError` if it is not such a file."""
+    settings = load_yaml(text)
+    if not isinstance(settings, Mapping):
+        raise ValueError("the file contains no settings of etcd")
+    flags: dict[str, str] = {}
+    for name, value in settings.items():
+        prefix = _TRANSPORTS.get(str(name))
+        if prefix is not None and isinstance(value, Mapping):
+            flags.update(
+                {
+                    f"{prefix}{inner}": _text(inner_value)
+                    for inner, inner_value in value.items()
+                    if inner_value is not None
+                }
+            )
+        elif isinstance(value, str | int | float):
+            flags[str(name)] = _text(value)
+        elif isinstance(value, list) and name == "log-outputs":
+            flags[name] = ",".join(map(_text, value))
+    return flags
+
+
+class SettingsFile(NamedTuple):
+    """The settings of a --config-file. If the file is not valid YAML, `problem` is the reason, and `settings` may be incomplete."""
+
+    settings: dict[str, str]
+    problem: str = ""
+
+
+def of_file(text: str) -> SettingsFile:
+    """The flags in a file for --config-file. If the file has a mistake, only lines of the form `name: value` are read."""
+    try:
+        return SettingsFile(of_yaml(text))
+    except ValueError as problem:
+        return SettingsFile(dict(_SIMPLE_LINE.findall(text)), str(problem))
+
+
+def _text(value: object) -> str:
+    return str(value).lower() if isinstance(value, bool) else str(value)
+
+
+def client_urls(flags: Mapping[str, str]) -> tuple[str, ...]:
+    """The addresses of a member, in the order in which a program on the same host should try them.
+
+    An address that etcd listens on comes before the advertised address, which a firewall may block. If etcd listens on all
+    addresses (0.0.0.0), the advertised address comes first, because etcd's certificate may not be valid for 127.0.0.1.
+    """
+    listening = _urls(flags.get("listen-client-urls", "")) or [DEFAULT_CLIENT_URL]
+    advertised = [url for url in _urls(flags.get("advertise-client-urls", "")) if _host(url) not in _EVERYWHERE]
+    sockets = [url for url in listening if url.startswith("unix")]
+    everywhere = [url for url in listening if url not in sockets and _host(url) in _EVERYWHERE]
+    explicit = [url for url in listening if url not in sockets and url not in everywhere]
+    loopback = [url for url in explicit if _host(url) in _LOOPBACK]
+    others = [url for url in explicit if url not in loopback]
+    own = [_on_loopback(url) for url in everywhere]
+    return tuple(dict.fromkeys([*loopback, *others, *advertised, *own, *sockets]))
+
+
+def _urls(text: str) -> list[str]:
+    return [url.rstrip("/") for part in text.split(",") if (url := part.strip())]
+
+
+def _host(url: str) -> str:
+    try:
+        return urlsplit(url).hostname or ""
+    except ValueError:
+        return ""
+
+
+def _on_loopback(url: str) -> str:
+    scheme, _, rest = url.partition("://")
+    _, colon, port = rest.rpartition(":")
+    return f"{scheme}://127.0.0.1:{port}" if colon and port.isdigit() else f"{scheme}://127.0.0.1:2379"
+
+
+def hosts_of_cluster(flags: Mapping[str, str]) -> frozenset[str]:
+    """The hosts of all members that the flags name. The same credentials are valid for all of them."""
+    peers = [part.partition("=")[2] for part in flags.get("initial-cluster", "").split(",")]
+    return frozenset(host for url in [*peers, *client_urls(flags)] if (host := _host(url)))

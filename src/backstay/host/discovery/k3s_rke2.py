@@ -1,0 +1,228 @@
+"""Finds a k3s or RKE2 server, where it keeps Kubernetes' objects, and its etcd if it has one.
+
+By default k3s keeps the objects in SQLite. It makes certificates for etcd even then, so only the directory `db/etcd` proves that
+there is an etcd. RKE2 runs etcd as a static pod, and k3s runs etcd inside its own process. Both write etcd's settings to a file in
+etcd's data directory.
+"""
+
+from __future__ import annotations
+
+import posixpath
+from collections.abc import Mapping, Sequence
+from typing import NamedTuple
+
+from backstay.formats.go_yaml import load_yaml
+from backstay.host.discovery import credentials, etcd_flags, systemd_unit
+from backstay.host.discovery.credentials import Pair
+from backstay.host.discovery.host_files import HostFiles, Presence
+from backstay.host.discovery.installation import ETCD_DATASTORE, Installation, InstallationKind, KubernetesServer
+
+DEFAULT_ENDPOINT = "https://127.0.0.1:2379"
+
+_SQLITE = "SQLite"
+_DATABASES = {"mysql": "MySQL", "postgres": "PostgreSQL", "nats": "NATS", "sqlite": _SQLITE}
+"""The database by the first letters of --datastore-endpoint."""
+
+
+class Distribution(NamedTuple):
+    """The names and default paths of k3s or of RKE2."""
+
+    kind: InstallationKind
+    program: str
+    unit: str
+
+    @property
+    def usual_directory(self) -> str:
+        """The default of --data-dir."""
+        return f"/var/lib/rancher/{self.program}"
+
+
+K3S = Distribution(InstallationKind.K3S, "k3s", "k3s.service")
+RKE2 = Distribution(InstallationKind.RKE2, "rke2", "rke2-server.service")
+
+
+class Server(NamedTuple):
+    """A server with its settings, by the names of its flags. All paths are as the host sees them.
+
+    `sources` are the files that can hold settings: first the configuration files, then the unit and its environment files.
+    `joined_in` are the configuration files that set `server:`. `unreadable` has the configuration files that exist but could not be
+    read, each with its error; their settings are missing from `settings`.
+    """
+
+    distribution: Distribution
+    unit: str
+    settings: Mapping[str, str]
+    data_dir: str
+    sources: Sequence[str]
+    joined_in: Sequence[str]
+    unreadable: Mapping[str, OSError | ValueError]
+
+    @property
+    def joins(self) -> str:
+        """The address of the server whose cluster it joins when its disk is empty; "" if it starts a new cluster."""
+        return next((url for name in ("server", "s", "url") if (url := self.settings.get(name))), "")
+
+    @property
+    def directory(self) -> str:
+        """The directory that has db/ and tls/."""
+        return f"{self.data_dir}/server"
+
+    @property
+    def etcd_directory(self) -> str:
+        return f"{self.directory}/db/etcd"
+
+    @property
+    def etcd_manifest(self) -> str:
+        """The manifest of etcd's static pod; only RKE2 has one."""
+        return f"{self.data_dir}/agent/pod-manifests/etcd.yaml"
+
+
+def find_servers(files: HostFiles) -> list[Server]:
+    """The servers of this host: at most one, unless files of an earlier installation are left."""
+    return [server for distribution in (RKE2, K3S) if (server := find_server(files, distribution)) is not None]
+
+
+def find_server(files: HostFiles, distribution: Distribution) -> Server | None:
+    """The server of `distribution` on this host; None if the host has no such server, or only an agent."""
+    unit, service = _started_as(files, distribution)
+    words = (service.arguments_of(distribution.program) if service is not None else None) or []
+    variables = service.variables if service is not None else {}
+    configurations = _configurations(files, distribution, words)
+    configured, unreadable = _read_configurations(files, configurations)
+    told = {name: value for settings in configured.values() for name, value in settings.items()}  # the last file counts
+    told |= _variables(distribution, variables) | etcd_flags.of_words(words)
+    data_dir = posixpath.normpath(told.get("data-dir") or told.get("d") or distribution.usual_directory)
+    sources = [*configurations, *(service.files if service is not None else ())]
+    joined_in = [path for path, settings in configured.items() if "server" in settings]
+    found = Server(distribution, unit, told, data_dir, sources, joined_in, unreadable)
+    is_there = files.presence(found.directory) is not Presence.ABSENT or "server" in words
+    return found if is_there else None
+
+
+def describe(files: HostFiles, server: Server) -> KubernetesServer:
+    """Describe the server for other packages, including where it keeps Kubernetes' objects."""
+    datastore = _datastore(files, server)
+    database = f"{server.directory}/db/state.db" if datastore == _SQLITE else ""
+    return KubernetesServer(
+        kind=server.distribution.kind,
+        unit=server.unit,
+        directory=files.path(server.directory),
+        datastore=datastore,
+        database=files.path(database) if database else None,
+        snapshots=files.path(server.settings.get("etcd-snapshot-dir") or f"{server.directory}/db/snapshots"),
+        configuration=files.path(server.sources[0]),
+        told_in=files.last_with(server.sources, server.data_dir)
+        if server.settings.keys() & {"data-dir", "d"}
+        else None,
+        joins=server.joins,
+    )
+
+
+def read_etcd(files: HostFiles, server: Server) -> Installation:
+    """The server's own etcd, from its settings file. Raises `ValueError` if that file cannot be understood."""
+    tls, data = f"{server.directory}/tls/etcd", server.etcd_directory
+    settings = (
+        etcd_flags.of_yaml(files.read(f"{data}/config")) if files.why_unreadable(f"{data}/config") is None else {}
+    )
+    pairs = [Pair(f"{tls}/{name}.crt", f"{tls}/{name}.key") for name in ("client", "server-client")]
+    choice = credentials.choose(files, f"{tls}/server-ca.crt", pairs)
+    return Installation(
+        kind=server.distribution.kind,
+        name=settings.get("name", ""),
+        found_in=files.path(data),
+        client_urls=etcd_flags.client_urls(settings) if "listen-client-urls" in settings else (DEFAULT_ENDPOINT,),
+        credentials=choice.credentials,
+        data_dir=files.path(settings.get("data-dir") or data),
+        flags=settings,
+        paths=etcd_flags.paths(files, settings),
+        problem=choice.problem,
+        unit=server.unit,
+    )
+
+
+def read_external_etcd(files: HostFiles, server: Server) -> Installation:
+    """The external etcd that --datastore-endpoint names."""
+    told = server.settings
+    pair = Pair(told.get("datastore-certfile", ""), told.get("datastore-keyfile", ""))
+    choice = credentials.choose(
+        files, told.get("datastore-cafile", ""), [pair] if pair.certificate and pair.key else []
+    )
+    return Installation(
+        kind=InstallationKind.EXTERNAL,
+        name="",
+        found_in=files.path(server.directory),
+        client_urls=tuple(url.strip() for url in told["datastore-endpoint"].split(",") if url.strip()),
+        credentials=choice.credentials,
+        problem=choice.problem,
+        unit=server.unit,
+    )
+
+
+def uses_external_etcd(server: Server) -> bool:
+    """Whether --datastore-endpoint names an etcd."""
+    return server.settings.get("datastore-endpoint", "").startswith(("http://", "https://"))
+
+
+def _datastore(files: HostFiles, server: Server) -> str:
+    endpoint = server.settings.get("datastore-endpoint", "")
+    if uses_external_etcd(server):
+        return "an external etcd"
+    if endpoint:
+        return next((name for begin, name in _DATABASES.items() if endpoint.startswith(begin)), "another database")
+    if files.presence(server.etcd_directory) is not Presence.ABSENT:
+        return ETCD_DATASTORE
+    if server.settings.get("disable-etcd") == "true":
+        return "the etcd of other servers"
+    will_have_etcd = server.distribution is RKE2 or server.settings.keys() & {"cluster-init", "server"}
+    return ETCD_DATASTORE if will_have_etcd else _SQLITE
+
+
+def _started_as(files: HostFiles, distribution: Distribution) -> tuple[str, systemd_unit.UnitService | None]:
+    """The unit that runs the server, with its contents; the default unit's name and None if no unit runs it."""
+    for name in sorted(
+        systemd_unit.unit_names(files, f"{distribution.program}*.service"),
+        key=lambda unit_name: unit_name != distribution.unit,
+    ):
+        path = systemd_unit.find_unit(files, name)
+        try:
+            service = systemd_unit.read_service(files, path) if path is not None else None
+            words = service.arguments_of(distribution.program) if service is not None else None
+        except (OSError, ValueError):
+            continue
+        if words is not None and "server" in words:
+            return name, service
+    return distribution.unit, None
+
+
+def _configurations(files: HostFiles, distribution: Distribution, words: list[str]) -> list[str]:
+    """The configuration file, and the files in its drop-in directory `config.yaml.d`."""
+    given = etcd_flags.of_words(words)
+    main = given.get("config") or given.get("c") or f"/etc/rancher/{distribution.program}/config.yaml"
+    return [main, *files.names(f"{main}.d", "*.yaml")]
+
+
+def _read_configurations(
+    files: HostFiles, paths: Sequence[str]
+) -> tuple[dict[str, dict[str, str]], dict[str, OSError | ValueError]]:
+    """The settings of each configuration file, and the error of each file that cannot be read. A file may be missing or empty."""
+    configured: dict[str, dict[str, str]] = {}
+    unreadable: dict[str, OSError | ValueError] = {}
+    for path in paths:
+        try:
+            text = files.read(path)
+            configured[path] = etcd_flags.of_yaml(text) if load_yaml(text) is not None else {}
+        except (FileNotFoundError, NotADirectoryError):
+            continue
+        except (OSError, ValueError) as problem:
+            unreadable[path] = problem
+    return configured, unreadable
+
+
+def _variables(distribution: Distribution, variables: Mapping[str, str]) -> dict[str, str]:
+    """The settings in environment variables: `K3S_DATA_DIR` sets --data-dir."""
+    prefix = f"{distribution.program.upper()}_"
+    return {
+        name.removeprefix(prefix).lower().replace("_", "-"): value
+        for name, value in variables.items()
+        if name.startswith(prefix)
+    }

@@ -1,0 +1,71 @@
+"""Finds the files that this host's kubelet runs as static pods.
+
+The kubelet runs every regular file in its manifest directory whose name has no leading dot, whatever the extension: so it also
+runs copies and backups. The kubelet's flags or its configuration file set the directory.
+"""
+
+from __future__ import annotations
+
+import posixpath
+from collections.abc import Iterator, Mapping
+
+from backstay.formats.go_yaml import load_yaml
+from backstay.host.discovery import etcd_flags, systemd_unit
+from backstay.host.discovery.host_files import HostFiles
+from backstay.host.discovery.installation import StaticPod
+from backstay.host.discovery.pod_manifest import read_pod
+
+USUAL_DIRECTORY = "/etc/kubernetes/manifests"
+_DIRECTORY_OF_OKD_3 = "/etc/origin/node/pods"
+_CONFIGURATIONS = ("/var/lib/kubelet/config.yaml", "/etc/kubernetes/kubelet.conf")
+"""The kubelet's configuration file on hosts of kubeadm, and on hosts of OpenShift."""
+
+
+def manifests_path(files: HostFiles) -> str:
+    """The directory (or the one file) that the kubelet reads manifests from."""
+    settings = _flags_of_kubelet(files)
+    if named := settings.get("pod-manifest-path"):
+        return posixpath.normpath(named)
+    configurations = [settings["config"]] if "config" in settings else list(_CONFIGURATIONS)
+    if "config-dir" in settings:
+        configurations = [*files.names(settings["config-dir"], "*.conf")[::-1], *configurations]
+    for path in configurations:
+        if named := _static_pod_path(files, path):
+            return posixpath.normpath(named)
+    is_okd = files.is_present(_DIRECTORY_OF_OKD_3) and not files.is_present(USUAL_DIRECTORY)
+    return _DIRECTORY_OF_OKD_3 if is_okd else USUAL_DIRECTORY
+
+
+def manifests_in(files: HostFiles, directory: str) -> list[str]:
+    """The files in the directory `directory` that a kubelet reads as manifests, sorted; `directory` itself if it is a file."""
+    if files.is_file(directory):
+        return [directory]
+    return [path for path in files.names(directory, "[!.]*") if files.is_file(path)]
+
+
+def static_pods(files: HostFiles, paths: list[str]) -> Iterator[StaticPod]:
+    """The pods in the files `paths`. Files that are not a pod's manifest are skipped, as the kubelet does."""
+    for path in paths:
+        try:
+            pod = read_pod(files.read(path))
+        except (OSError, ValueError):
+            continue
+        yield StaticPod(files.path(path), pod.name, pod.programs)
+
+
+def _flags_of_kubelet(files: HostFiles) -> Mapping[str, str]:
+    unit = systemd_unit.find_unit(files, "kubelet.service")
+    try:
+        words = systemd_unit.read_service(files, unit).arguments_of("kubelet") if unit is not None else None
+    except (OSError, ValueError):
+        return {}
+    return etcd_flags.of_words(words or ())
+
+
+def _static_pod_path(files: HostFiles, path: str) -> str:
+    try:
+        configuration = load_yaml(files.read(path))
+    except (OSError, ValueError):
+        return ""
+    found = configuration.get("staticPodPath") if isinstance(configuration, Mapping) else None
+    return found if isinstance(found, str) else ""

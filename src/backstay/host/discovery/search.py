@@ -1,0 +1,237 @@
+"""Searches all places that can describe an etcd of this host, chooses one installation and gives the reasons for the choice.
+
+A file that exists but cannot be understood becomes a finding, and the search goes on. An etcd whose data directory exists is
+preferred; among several, the order of `InstallationKind` decides.
+"""
+
+from __future__ import annotations
+
+import posixpath
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
+from pathlib import Path
+
+from backstay.errors.findings import Finding, Severity, declare
+from backstay.host.discovery import credentials, docker, k3s_rke2, kubelet, static_pod, systemd, systemd_unit
+from backstay.host.discovery.host_files import HostFiles, Presence
+from backstay.host.discovery.installation import CONTROL_PLANE, EtcdHost, Installation, InstallationKind, StaticPod
+
+INSTALLATION_UNREADABLE = declare(
+    "installation-unreadable",
+    Severity.WARNING,
+    "A configuration file of an etcd on this host cannot be read, or has a mistake.",
+    "correct the file, or run the command with sudo if only root may read the file; or name the member "
+    "with --endpoints, --cacert, --cert and --key",
+)
+
+ETCD_MANIFESTS = ("etcd.yaml", "etcd.yml", "etcd.json", "etcd.manifest", "etcd-pod.yaml")
+"""Usual names of etcd's manifest, kubeadm's first, OpenShift's last. If such a file cannot be understood, that is a finding."""
+API_SERVER_MANIFEST = "kube-apiserver.yaml"
+
+Reader = Callable[[], Installation]
+
+
+def discover(root: Path = Path("/"), *, files: HostFiles | None = None) -> EtcdHost:
+    """Find the etcd of the host below `root`. Raises no error: files that cannot be read are in the `findings` of the result."""
+    files = files or HostFiles(root)
+    servers = k3s_rke2.find_servers(files)
+    manifests = _manifests(files, servers)
+    pods = tuple(kubelet.static_pods(files, manifests))
+    found: list[Installation] = []
+    findings = [
+        _unreadable(files, path, problem) for candidate in servers for path, problem in candidate.unreadable.items()
+    ]
+    looked_at: list[str] = []
+    for origin, reader in _readers(files, servers, manifests, pods):
+        looked_at.append(origin)
+        if reader is None or _is_known(origin, found):
+            continue
+        try:
+            found.append(reader())
+        except (OSError, ValueError) as problem:
+            findings.append(_unreadable(files, origin, problem))
+    installations = _without_repetitions(found)
+    chosen = min(installations, key=_rank, default=None)
+    server = k3s_rke2.describe(files, servers[0]) if servers else None
+    reasons = _reasons(installations, chosen, findings)
+    if chosen is None and server is not None and not server.has_etcd:
+        reasons = (
+            f"{server.program} keeps its objects in {server.datastore}, so there is no etcd on this host",
+            *reasons[1:],
+        )
+    return EtcdHost(
+        found=tuple(installations),
+        chosen=chosen,
+        reasons=reasons,
+        looked_at=tuple(looked_at),
+        findings=tuple(findings),
+        static_pods=pods,
+        server=server,
+        manifests=files.path(kubelet.manifests_path(files)),
+    )
+
+
+def _unreadable(files: HostFiles, path: str, problem: OSError | ValueError) -> Finding:
+    why = str(problem)
+    if isinstance(problem, OSError) and problem.strerror:
+        is_itself = problem.filename in (None, str(files.path(path)))
+        why = problem.strerror if is_itself else f"{problem.filename}: {problem.strerror}"
+    return INSTALLATION_UNREADABLE.at(str(files.path(path)), why)
+
+
+def _manifests(files: HostFiles, servers: Sequence[k3s_rke2.Server]) -> list[str]:
+    """All manifests that a kubelet of this host reads. Files with the usual names come first."""
+    directories = [kubelet.manifests_path(files), *(posixpath.dirname(server.etcd_manifest) for server in servers)]
+    paths = [path for directory in dict.fromkeys(directories) for path in kubelet.manifests_in(files, directory)]
+    return sorted(paths, key=lambda path: _rank_of_name(posixpath.basename(path)))
+
+
+def _rank_of_name(name: str) -> tuple[int, bool]:
+    """The sort key: first etcd's usual names in their order, then kubeadm's names of the other control plane programs."""
+    rank = ETCD_MANIFESTS.index(name) if name in ETCD_MANIFESTS else len(ETCD_MANIFESTS)
+    return rank, name.removesuffix(".yaml") not in CONTROL_PLANE
+
+
+def _readers(
+    files: HostFiles, servers: Sequence[k3s_rke2.Server], manifests: Sequence[str], pods: Sequence[StaticPod]
+) -> Iterator[tuple[str, Reader | None]]:
+    """Every place to search, with the function that reads it, or with None if the place does not exist."""
+    running_etcd = {pod.path for pod in pods if "etcd" in pod.programs}
+    if not any(posixpath.basename(path) in ETCD_MANIFESTS for path in manifests):
+        yield f"{kubelet.manifests_path(files)}/{ETCD_MANIFESTS[0]}", None
+    for path in manifests:
+        if posixpath.basename(path) in ETCD_MANIFESTS or files.path(path) in running_etcd:
+            is_rke2 = any(path == server.etcd_manifest for server in servers)
+            kind = InstallationKind.RKE2 if is_rke2 else InstallationKind.STATIC_POD
+            yield path, partial(static_pod.read_etcd, files, path, kind)
+    for distribution in (k3s_rke2.RKE2, k3s_rke2.K3S):
+        yield from _of_server(files, distribution, servers)
+    is_there = files.presence(MARK) is not Presence.ABSENT
+    yield MARK, partial(read_files, files) if is_there else None
+    found = systemd.units_of_etcd(files)
+    for unit in found or [f"{systemd_unit.DIRECTORIES[0]}/{systemd.UNIT}"]:
+        yield unit, partial(systemd.read_unit, files, unit) if found else None
+    for settings in docker.containers_of_etcd(files):
+        yield settings, partial(docker.read_container, files, settings)
+    for settings in systemd.SETTINGS_FILES:
+        is_there = files.presence(settings) is not Presence.ABSENT
+        yield settings, partial(systemd.read_settings, files, settings) if is_there else None
+    for path in manifests:
+        if posixpath.basename(path) == API_SERVER_MANIFEST:
+            yield path, partial(static_pod.read_api_server, files, path)
+
+
+def _of_server(
+    files: HostFiles, distribution: k3s_rke2.Distribution, servers: Sequence[k3s_rke2.Server]
+) -> Iterator[tuple[str, Reader | None]]:
+    server = next((candidate for candidate in servers if candidate.distribution is distribution), None)
+    if server is None:
+        yield f"{distribution.usual_directory}/server/db/etcd", None
+    elif k3s_rke2.uses_external_etcd(server):
+        yield server.directory, partial(k3s_rke2.read_external_etcd, files, server)
+    else:
+        is_there = files.presence(server.etcd_directory) is not Presence.ABSENT
+        yield server.etcd_directory, partial(k3s_rke2.read_etcd, files, server) if is_there else None
+
+
+def _is_known(path: str, found: list[Installation]) -> bool:
+    """Whether an earlier place has already described the etcd that `path` describes."""
+    kinds = {installation.kind for installation in found}
+    if path in systemd.SETTINGS_FILES:
+        # The search has read this file already, together with the unit of that etcd.
+        return not kinds.isdisjoint({InstallationKind.SYSTEMD, InstallationKind.SETTINGS_FILE})
+    return path == MARK and InstallationKind.STATIC_POD in kinds
+
+
+def _without_repetitions(found: list[Installation]) -> list[Installation]:
+    """The installations without duplicates: two are the same if they share the data directory, or an external address."""
+    kept: list[Installation] = []
+    for installation in (candidate for candidate in found if not _is_wrong_guess(candidate, found)):
+        is_same_data = installation.data_dir is not None and any(
+            installation.data_dir == other.data_dir for other in kept
+        )
+        is_same_etcd = installation.kind is InstallationKind.EXTERNAL and any(
+            not set(installation.client_urls).isdisjoint(other.client_urls) for other in kept
+        )
+        if not is_same_data and not is_same_etcd:
+            kept.append(installation)
+    return kept
+
+
+def _is_wrong_guess(installation: Installation, found: Sequence[Installation]) -> bool:
+    """Whether only kubeadm's certificates suggest this etcd, and they belong to an etcd that a unit or a container runs."""
+    if installation.kind is not InstallationKind.KUBEADM_FILES:
+        return False
+    started = (other for other in found if other.kind in (InstallationKind.SYSTEMD, InstallationKind.CONTAINER))
+    return any(
+        other.data_dir == installation.data_dir or installation.found_in in other.paths.values() for other in started
+    )
+
+
+def _rank(installation: Installation) -> tuple[bool, int, bool]:
+    """The sort key: the installation with the lowest key is chosen.
+
+    A unit that does not start at boot is often left over from an earlier installation, so containers come before such a unit.
+    """
+    kinds = list(InstallationKind)
+    kind = (
+        installation.kind
+        if installation.is_enabled
+        else max(installation.kind, InstallationKind.CONTAINER, key=kinds.index)
+    )
+    return _lacks_data(installation), kinds.index(kind), not installation.is_enabled
+
+
+def _lacks_data(installation: Installation) -> bool:
+    """Whether the data directory certainly does not exist."""
+    if installation.data_dir is None:
+        return False
+    try:
+        installation.data_dir.stat()
+    except PermissionError:
+        return False
+    except OSError:
+        return True
+    return False
+
+
+def _reasons(found: list[Installation], chosen: Installation | None, findings: list[Finding]) -> tuple[str, ...]:
+    skipped = [f"`{finding.subject}` was skipped: {finding.evidence}" for finding in findings]
+    if chosen is None:
+        return ("no etcd was found in the usual places of this host", *skipped)
+    data = f", data in {chosen.data_dir}" if chosen.data_dir else ""
+    log = f", log in {chosen.wal_dir}" if chosen.wal_dir else ""
+    reasons = [f"found {chosen} at {chosen.endpoint}{data}{log}"]
+    if chosen.credentials.cert:
+        reasons.append(f"the client certificate is {chosen.credentials.cert}")
+    for other in found:
+        if other is not chosen:
+            why = "its data directory does not exist" if _lacks_data(other) else "this kind has a lower priority"
+            reasons.append(f"also found and not used: {other} at {other.endpoint}, because {why}")
+    return (*reasons, *skipped)
+
+
+# --- kubeadm without a manifest ---
+#
+# Finds kubeadm's etcd by its usual paths when its manifest is missing, for example moved away during a repair.
+
+
+MARK = "/etc/kubernetes/pki/etcd/ca.crt"
+DATA_DIRECTORY = "/var/lib/etcd"
+ENDPOINT = "https://127.0.0.1:2379"
+
+_SERVER = "/etc/kubernetes/pki/etcd/server"
+
+
+def read_files(files: HostFiles, mark: str = MARK) -> Installation:
+    """The etcd whose certificates kubeadm has made."""
+    choice = credentials.choose(files, mark, credentials.pairs_near(f"{_SERVER}.crt", f"{_SERVER}.key"))
+    return Installation(
+        kind=InstallationKind.KUBEADM_FILES,
+        name="",
+        found_in=files.path(mark),
+        client_urls=(ENDPOINT,),
+        credentials=choice.credentials,
+        data_dir=files.path(DATA_DIRECTORY),
+        problem=choice.problem,
+    )

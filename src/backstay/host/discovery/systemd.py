@@ -1,0 +1,181 @@
+"""Reads an etcd that systemd runs: its unit, and the settings files that guides and packages create."""
+
+from __future__ import annotations
+
+import posixpath
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+
+from backstay.host.discovery import (
+    command_lines,
+    credentials,
+    etcd_flags,
+    k0s_snap,
+    shell_scripts,
+    systemd_syntax,
+    systemd_unit,
+)
+from backstay.host.discovery.container_commands import container_of, environment_files, variables_of
+from backstay.host.discovery.credentials import Pair
+from backstay.host.discovery.host_files import HostFiles
+from backstay.host.discovery.installation import Installation, InstallationKind
+from backstay.host.discovery.pod_manifest import Container, version_of
+from backstay.host.discovery.static_pod import describe_api_server
+
+UNIT = "etcd.service"
+SETTINGS_FILES = (
+    "/etc/default/etcd",
+    "/etc/sysconfig/etcd",
+    "/etc/etcd.env",
+    "/etc/etcd/etcd.conf",
+    "/etc/etcd/etcd.conf.yml",
+    "/etc/etcd/etcd.conf.yaml",
+)
+"""The usual settings files of guides and packages. They hold variables or the YAML of --config-file."""
+
+INIT_SCRIPT = "/etc/init.d/etcd"
+_RUNNING = "/run/systemd/system"
+"""This directory exists only while systemd runs."""
+_USUAL_PLACE = "/var/lib/etcd"
+_ROOT = "/"
+"""The working directory of a service that sets none."""
+
+
+def units_of_etcd(files: HostFiles) -> list[str]:
+    """The unit files that run an etcd: `etcd.service`, even if it has a mistake, and all other units that certainly run etcd."""
+    found = [path] if (path := systemd_unit.find_unit(files, UNIT)) is not None else []
+    for name in [*systemd_unit.unit_names(files, "*etcd*.service"), k0s_snap.K0S_UNIT]:
+        if name != UNIT and (path := systemd_unit.find_unit(files, name)) is not None and _runs_etcd(files, path):
+            found.append(path)
+    if not found and files.is_file(INIT_SCRIPT):
+        found.append(INIT_SCRIPT)
+    return found
+
+
+def read_unit(files: HostFiles, host_path: str) -> Installation:
+    """The etcd of a unit. Raises `OSError`, and `ValueError` with the mistake in the unit."""
+    is_unit = host_path != INIT_SCRIPT
+    unit_itself = (
+        systemd_unit.read_service(files, host_path) if is_unit else shell_scripts.init_script(files, host_path)
+    )
+    service = shell_scripts.unwrapped(files, unit_itself) if is_unit else unit_itself
+    container = container_of(service.words)
+    words: Sequence[str] | None = (
+        service.arguments_of("etcd") if container is None else container.arguments_of("etcd") or container.words
+    )
+    told = k0s_snap.settings_from_command(files, service.words)
+    if words is None and told is None:
+        raise ValueError("ExecStart= of the systemd unit does not run etcd")
+    if container is not None:
+        variables = dict(container.variables)
+        for path in environment_files(service.words):
+            variables = {**variables_of(files.read(path)), **variables}
+        service = replace(service, variables=variables, files=[*service.files, *environment_files(service.words)])
+    typed, told_by_variables = etcd_flags.of_words(words or ()), etcd_flags.of_variables(service.variables)
+    unit = posixpath.basename(host_path) if is_unit else UNIT  # systemd generates a unit for each init script
+    has_systemd = is_unit or files.is_present(_RUNNING)
+    kind = InstallationKind.SYSTEMD if has_systemd else InstallationKind.SETTINGS_FILE
+    found = describe(files, host_path, kind, told or {**told_by_variables, **typed}, service, unit, container)
+    named = (word for word in service.words if posixpath.basename(word) == "etcd" and " " not in word)
+    program = next(named, "") if container is None else ""
+    in_shell = next((path for word in service.words if (path := command_lines.output_of(word))), "")
+    return replace(
+        found,
+        typed=frozenset(typed),
+        set_twice=tuple(sorted(typed.keys() & told_by_variables.keys())) if "config-file" not in found.flags else (),
+        program=files.path(program) if program else None,
+        is_enabled=systemd_unit.is_enabled(files, unit) or not is_unit,
+        open_files=service.open_files,
+        service_type=service.type,
+        strays=etcd_flags.strays(words or ()) if container is None else (),
+        working_directory=files.path(service.working_directory) if service.working_directory else None,
+        output=files.path(output) if (output := service.output or in_shell) else None,
+        image=container.image if container is not None else "",
+        version=version_of(container.image) if container is not None else "",
+    )
+
+
+def read_settings(files: HostFiles, host_path: str) -> Installation:
+    """The etcd of a settings file for which no unit was found. Raises the same errors as `read_unit`."""
+    variables = systemd_syntax.variables(files.read_bytes(host_path))
+    settings = etcd_flags.of_variables(variables) or ({} if variables else etcd_flags.of_yaml(files.read(host_path)))
+    if not settings:
+        raise ValueError("the file contains no settings of etcd")
+    service = systemd_unit.UnitService([host_path], "", variables, _USUAL_PLACE)
+    return describe(files, host_path, InstallationKind.SETTINGS_FILE, settings, service)
+
+
+def read_api_server_unit(files: HostFiles, host_path: str) -> Installation:
+    """The etcd that the API server of a unit uses. Raises the same errors as `read_unit`."""
+    service = systemd_unit.read_service(files, host_path)
+    found = describe_api_server(files, host_path, service.arguments_of("kube-apiserver") or ())
+    return replace(found, sources=tuple(map(files.path, service.files)))
+
+
+def _runs_etcd(files: HostFiles, path: str) -> bool:
+    try:
+        service = shell_scripts.unwrapped(files, systemd_unit.read_service(files, path))
+        started = (
+            service.arguments_of("etcd"),
+            container_of(service.words),
+            k0s_snap.settings_from_command(files, service.words),
+        )
+    except (OSError, ValueError):
+        return False
+    return any(start is not None for start in started)
+
+
+def describe(
+    files: HostFiles,
+    host_path: str,
+    kind: InstallationKind,
+    settings: Mapping[str, str],
+    service: systemd_unit.UnitService,
+    unit: str = "",
+    container: Container | None = None,
+) -> Installation:
+    """The etcd that `service` or `container` starts with `settings`."""
+    started_in = service.working_directory or _ROOT
+    sources = list(service.files)
+
+    def on_host(path: str) -> str | None:
+        whole = posixpath.join(started_in, path)
+        return whole if container is None else container.on_host(whole)
+
+    settings = dict(settings)
+    settings_problem = ""
+    if "config-file" in settings:  # etcd then ignores its variables and other flags
+        path = on_host(settings["config-file"]) or settings["config-file"]
+        read, settings_problem = etcd_flags.of_file(files.read(path))
+        settings = {"config-file": settings["config-file"], **read}
+        sources.append(path)
+    own = Pair(service.variables.get("ETCDCTL_CERT", ""), service.variables.get("ETCDCTL_KEY", ""))
+    if authority := service.variables.get("ETCDCTL_CACERT", ""):
+        settings.setdefault("trusted-ca-file", authority)
+    name = settings.get("name", etcd_flags.DEFAULT_NAME)
+    named = {flag: settings[flag] for flag in etcd_flags.PATHS if settings.get(flag)}
+    told = named.setdefault("data-dir", f"{name}.etcd")
+    outside = {flag: on_host(path) for flag, path in named.items()}
+    paths = {flag: path or named[flag] for flag, path in outside.items()}
+    choice = credentials.of_server(files, paths, [own] if own.certificate and own.key else [])
+    return Installation(
+        kind=kind,
+        name=name,
+        found_in=files.path(host_path),
+        client_urls=etcd_flags.client_urls(settings),
+        credentials=choice.credentials,
+        data_dir=files.path(paths["data-dir"]),
+        flags=settings,
+        paths=etcd_flags.paths(files, paths),
+        problem=choice.problem,
+        unit=unit,
+        told_in=(files.last_with(sources, paths["data-dir"]) or files.last_with(sources, told))
+        if "data-dir" in settings
+        else None,
+        unmounted=tuple(flag for flag, path in outside.items() if path is None),
+        mounted=tuple(mount.inside for mount in container.mounts) if container is not None else (),
+        user=service.user if container is None else container.user,
+        group=service.group if container is None else container.group,
+        settings_problem=settings_problem,
+        sources=tuple(map(files.path, dict.fromkeys(sources))),
+    )

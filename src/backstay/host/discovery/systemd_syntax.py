@@ -1,0 +1,159 @@
+"""The syntax of systemd's files, by systemd's own rules: unit files, environment files and quoted words.
+
+    settings(content)     the assignments of a unit file, as (section, name, value)
+    variables(content)    the variables of an EnvironmentFile=
+    words(text)           the words of ExecStart= and Environment=
+
+Pure. This module ignores what systemd ignores with a warning: `export NAME=...` in an environment file, a line without `=`,
+and a line of a unit that is not UTF-8. Called by `systemd_unit`, which merges files.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from typing import NamedTuple
+
+_NAME = re.compile(r"[A-Za-z_][A-Za-z0-9_]*", re.ASCII)
+_LINE_END = re.compile(r"\r\n|\n\r|[\n\r\0]")
+_LINE_BREAKS = "\n\r"
+_SPACE = f" \t{_LINE_BREAKS}"
+_ESCAPED = {"a": "\a", "b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t", "v": "\v", "s": " "} | {
+    char: char for char in "\\\"'"
+}
+_NUMBER = re.compile(r"x([0-9a-fA-F]{2})|u([0-9a-fA-F]{4})|U([0-9a-fA-F]{8})|([0-7]{3})", re.ASCII)
+
+
+class Setting(NamedTuple):
+    """One assignment of a unit file."""
+
+    section: str
+    name: str
+    value: str
+
+
+def settings(content: bytes) -> Iterator[Setting]:
+    """The assignments of a unit file. A comment between the parts of a continued line is ignored, and does not end the line."""
+    section, begun = "", ""
+    text = content.decode("utf-8", "surrogateescape").removeprefix("\ufeff")
+    for line in _LINE_END.split(text):
+        if line.lstrip(_SPACE)[:1] in ("#", ";"):
+            continue
+        line = begun + line
+        if _ends_in_backslash(line):
+            begun = f"{line[:-1]} "
+            continue
+        begun, line = "", line.strip(_SPACE)
+        if line.startswith("["):
+            section = line.strip("[]")
+        elif "=" in line and _is_utf8(line):
+            name, _, value = line.partition("=")
+            yield Setting(section, name.strip(_SPACE), value.strip(_SPACE))
+
+
+def variables(content: bytes) -> dict[str, str]:
+    """The variables of an environment file.
+
+    Spaces around `=` are ignored, a quoted value may have several lines, and a backslash escapes the next character.
+    """
+    found: dict[str, str] = {}
+    text = content.decode("utf-8", "surrogateescape").partition("\0")[0]
+    position = 0
+    while position < len(text):
+        line_end = _end_of_line(text, position)
+        if text[position:line_end].lstrip(_SPACE)[:1] in ("#", ";", ""):
+            position = line_end + 1
+            continue
+        name, equals, _ = text[position:line_end].partition("=")
+        if not equals:
+            position = line_end + 1
+            continue
+        value, position = _value(text, position + len(name) + 1)
+        if _NAME.fullmatch(name.strip(_SPACE)) and _is_utf8(value):
+            found[name.strip(_SPACE)] = value
+    return found
+
+
+def words(text: str) -> list[str]:
+    """The words of a command line or of Environment=, without quotes and escapes. Raises `ValueError` for an open quote."""
+    found: list[str] = []
+    word, quote, is_word, position = "", "", False, 0
+    while position < len(text):
+        letter = text[position]
+        position += 1
+        if letter == "\\":
+            letter, position = _unescaped(text, position)
+            word, is_word = word + letter, True
+        elif quote:
+            word, quote = (word, "") if letter == quote else (word + letter, quote)
+        elif letter in "'\"":
+            quote, is_word = letter, True
+        elif letter not in _SPACE:
+            word, is_word = word + letter, True
+        elif is_word:
+            found.append(word)
+            word, is_word = "", False
+    if quote:
+        raise ValueError(f"`{text[:80]}` has a quotation mark that is not closed")
+    return [*found, word] if is_word else found
+
+
+def _value(text: str, position: int) -> tuple[str, int]:
+    """The value that begins at `position`, and the position of the next line. Quotes count only at the beginning of the value."""
+    quoted, position = "", _after_blanks(text, position)
+    while position < len(text) and (quote := text[position]) in "'\"":
+        part, position = _quoted(text, position + 1, quote)
+        quoted, position = quoted + part, _after_blanks(text, position)
+    plain, kept = "", 0
+    while position < len(text) and text[position] not in _LINE_BREAKS:
+        letter = text[position]
+        position += 1
+        if letter == "\\":
+            plain += text[position : position + 1].strip(_LINE_BREAKS)
+            position, kept = position + 1, len(plain)
+        else:
+            plain += letter
+    return quoted + plain[:kept] + plain[kept:].rstrip(_SPACE), position + 1
+
+
+def _quoted(text: str, position: int, quote: str) -> tuple[str, int]:
+    """The quoted text that begins at `position`, and the position behind the closing quote."""
+    value = ""
+    while position < len(text) and text[position] != quote:
+        letter = text[position]
+        position += 1
+        if letter == "\\" and quote == '"' and position < len(text):
+            letter = text[position]
+            position += 1
+            letter = letter if letter in '"\\`$' else "" if letter == "\n" else f"\\{letter}"
+        value += letter
+    return value, position + 1
+
+
+def _after_blanks(text: str, position: int) -> int:
+    while text[position : position + 1] in (" ", "\t"):
+        position += 1
+    return position
+
+
+def _unescaped(text: str, position: int) -> tuple[str, int]:
+    """The character for the escape whose backslash is before `position`, and the position after it. An unknown escape stays."""
+    if number := _NUMBER.match(text, position):
+        digits, base = (number[4], 8) if number[4] else (number[1] or number[2] or number[3], 16)
+        return chr(min(int(digits, base), 0x10FFFF)), number.end()
+    letter = text[position : position + 1]
+    return _ESCAPED.get(letter, f"\\{letter}"), position + 1
+
+
+def _end_of_line(text: str, position: int) -> int:
+    found = re.compile(f"[{_LINE_BREAKS}]").search(text, position)
+    return len(text) if found is None else found.start()
+
+
+def _ends_in_backslash(line: str) -> bool:
+    """Whether the line ends in a backslash that is not itself escaped."""
+    return (len(line) - len(line.rstrip("\\"))) % 2 == 1
+
+
+def _is_utf8(text: str) -> bool:
+    return not any("\ud800" <= letter <= "\udfff" for letter in text)

@@ -1,0 +1,230 @@
+"""Reads a systemd service: the unit file merged with its drop-ins, as systemd.unit(5) describes.
+
+    /etc/systemd/system/etcd.service                  the unit file: the first directory that has one wins
+    /usr/lib/systemd/system/etcd.service.d/10-a.conf  drop-ins: those of all directories, sorted by name;
+    /etc/systemd/system/etcd.service.d/10-a.conf      if two have the same name, the first directory wins
+
+It reads only the settings that matter for etcd and the kubelet: ExecStart, Environment=, EnvironmentFile=, UnsetEnvironment=,
+WorkingDirectory=, User=, Group=, LimitNOFILE=, StandardOutput= and Type=. It expands only the common specifiers, such as %i.
+"""
+
+from __future__ import annotations
+
+import posixpath
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+
+from backstay.host.discovery import command_lines, systemd_syntax
+from backstay.host.discovery.host_files import HostFiles, Presence
+from backstay.text.encoding import marked_encoding
+
+DIRECTORIES = (
+    "/etc/systemd/system",
+    "/run/systemd/system",
+    "/run/systemd/generator",
+    "/usr/local/lib/systemd/system",
+    "/usr/lib/systemd/system",
+    "/lib/systemd/system",
+)
+"""The directories of unit files, in the order of their precedence. On most hosts, the last two are the same directory.
+
+Programs such as Podman's Quadlet write the units in `generator`, again at each reload. `SourcePath=` names the file to edit.
+"""
+
+_ASSIGNMENT = re.compile(r"([A-Za-z_]\w*)=(.*)", re.ASCII | re.DOTALL)
+_PREFIXES = "@-:+!|"
+_TO_FILES = ("file", "append", "truncate")
+
+
+@dataclass(frozen=True, slots=True)
+class UnitService:
+    """The merged settings of a service. A setting that is missing is "".
+
+    `files` are all files that were read: the unit, the drop-ins, then the environment files. `command` is the last ExecStart.
+    """
+
+    files: Sequence[str]
+    command: str
+    variables: Mapping[str, str]
+    working_directory: str
+    user: str = ""
+    group: str = ""
+    open_files: str = ""
+    type: str = ""
+    output: str = ""
+    """The file to which the service writes its output, "" for the journal."""
+
+    @property
+    def words(self) -> list[str]:
+        """All words of the command, variables filled in."""
+        return command_lines.expand_variables(systemd_syntax.words(self.command.lstrip(_PREFIXES)), self.variables)
+
+    def arguments_of(self, program: str) -> list[str] | None:
+        """The words that `program` is started with, variables filled in; None if the service does not run it."""
+        found = command_lines.arguments_of(program, systemd_syntax.words(self.command.lstrip(_PREFIXES)))
+        return command_lines.expand_variables(found, self.variables) if found is not None else None
+
+
+@dataclass(slots=True)
+class _Lines:
+    """The values of the settings in [Service], in the order in which systemd reads them.
+
+    A drop-in adds values. An empty value removes all earlier values of the setting.
+    """
+
+    commands: list[str] = field(default_factory=list)
+    assignments: list[str] = field(default_factory=list)
+    files: list[str] = field(default_factory=list)
+    working_directories: list[str] = field(default_factory=list)
+    unset: list[str] = field(default_factory=list)
+    users: list[str] = field(default_factory=list)
+    groups: list[str] = field(default_factory=list)
+    open_files: list[str] = field(default_factory=list)
+    outputs: list[str] = field(default_factory=list)
+    types: list[str] = field(default_factory=list)
+
+    def take(self, name: str, value: str) -> None:
+        lists = {
+            "ExecStart": self.commands,
+            "Environment": self.assignments,
+            "EnvironmentFile": self.files,
+            "WorkingDirectory": self.working_directories,
+            "UnsetEnvironment": self.unset,
+            "User": self.users,
+            "Group": self.groups,
+            "LimitNOFILE": self.open_files,
+            "StandardOutput": self.outputs,
+            "Type": self.types,
+        }
+        if (lines := lists.get(name)) is not None:
+            if value:
+                lines.append(value)
+            else:
+                lines.clear()
+
+
+def find_unit(files: HostFiles, name: str) -> str | None:
+    """The file of the unit `name`; None if no directory has such a file, or if the unit is masked.
+
+    An instance such as `etcd@main.service` usually has no file of its own. The answer is then the path that it would have in the
+    directory of its template, `etcd@.service`.
+    """
+    for unit_name in dict.fromkeys([name, _template_of(name)]):
+        for directory in DIRECTORIES:
+            if files.presence(f"{directory}/{unit_name}") is not Presence.ABSENT:
+                return None if _is_masked(files, f"{directory}/{unit_name}") else f"{directory}/{name}"
+    return None
+
+
+def _template_of(path: str) -> str:
+    """`etcd@.service` for `etcd@main.service`; the name itself if it is not an instance."""
+    return re.sub(r"@[^/]*(\.\w+)$", r"@\1", path)
+
+
+def unit_names(files: HostFiles, pattern: str) -> list[str]:
+    """The sorted names of all units that match a shell `pattern`, including the enabled instances of templates."""
+    wanted = [name for directory in DIRECTORIES for name in files.names(directory, "*.wants")]
+    names = {
+        posixpath.basename(path) for directory in (*DIRECTORIES, *wanted) for path in files.names(directory, pattern)
+    }
+    return sorted(name for name in names if "@." not in name)
+
+
+def is_enabled(files: HostFiles, name: str) -> bool:
+    """Whether systemd starts the unit at boot."""
+    wanted = (link for directory in DIRECTORIES for link in files.names(directory, "*.wants"))
+    return any(files.names(directory, name) for directory in wanted)
+
+
+def read_service(files: HostFiles, path: str) -> UnitService:
+    """The service whose unit file is `path`. Raises `OSError`, and `ValueError` with the mistake in a file."""
+    unit = posixpath.basename(path)
+    lines = _Lines()
+    own = path if files.presence(path) is not Presence.ABSENT else _template_of(path)
+    sources = [own, *_drop_ins(files, unit)]
+    for source in sources:
+        for section, name, value in systemd_syntax.settings(files.read_bytes(source)):
+            if section == "Service":
+                lines.take(name, value)
+            elif name == "SourcePath" and files.is_file(value):
+                sources[0] = value
+    if not lines.commands:
+        if marked_encoding(files.read_bytes(own)) not in ("", "utf-8"):
+            raise ValueError("the unit is saved as UTF-16, which systemd cannot read: save it as UTF-8")
+        raise ValueError("the systemd unit has no ExecStart=")
+    variables: dict[str, str] = {}
+    for line in lines.assignments:
+        for word in systemd_syntax.words(_specified(line, unit, files)):
+            if assignment := _ASSIGNMENT.fullmatch(word):
+                variables[assignment[1]] = assignment[2]
+    for line in lines.files:
+        for source in _environment_files(files, _specified(line, unit, files)):
+            variables.update(systemd_syntax.variables(files.read_bytes(source)))
+            sources.append(source)
+    for name in " ".join(lines.unset).split():
+        variables.pop(name, None)
+
+    def last(values: Sequence[str]) -> str:
+        return _specified(values[-1], unit, files) if values else ""
+
+    directory, user, group = map(last, (lines.working_directories, lines.users, lines.groups))
+    output = last(lines.outputs).partition(":")
+    return UnitService(
+        sources,
+        last(lines.commands),
+        variables,
+        directory.lstrip("-"),
+        user,
+        group,
+        open_files=last(lines.open_files),
+        type=last(lines.types),
+        output=output[2] if output[0] in _TO_FILES else "",
+    )
+
+
+def _drop_ins(files: HostFiles, unit: str) -> list[str]:
+    """The drop-ins of `unit`, of its template and of all services, in the order in which systemd reads them."""
+    stem, dot, kind = unit.rpartition(".")
+    template, at, _ = stem.partition("@")
+    parts = stem.split("-")[:-1]  # `etcd-main.service` also has the drop-ins in `etcd-.service.d`
+    truncated = ["-".join(parts[:length]) + f"-.{kind}.d" for length in range(len(parts), 0, -1)]
+    folders = [f"{unit}.d", *([f"{template}@{dot}{kind}.d"] if at else []), *truncated, f"{kind}.d"]
+    found: dict[str, str] = {}
+    for folder in folders:
+        for directory in DIRECTORIES:
+            for path in files.names(f"{directory}/{folder}", "*.conf"):
+                found.setdefault(posixpath.basename(path), path)
+    return [path for _, path in sorted(found.items()) if not _is_masked(files, path)]
+
+
+def _is_masked(files: HostFiles, path: str) -> bool:
+    """Whether the file is a link to /dev/null, which disables a unit or a drop-in."""
+    return files.presence(path) is Presence.PRESENT and not files.is_file(path)
+
+
+def _environment_files(files: HostFiles, line: str) -> list[str]:
+    """The files of one EnvironmentFile=, which may be a shell pattern. With a leading `-` the file may be missing."""
+    path = line.lstrip("-")
+    folder, name = posixpath.split(path)
+    if any(letter in name for letter in "*?["):
+        return files.names(folder, name)
+    return [] if line.startswith("-") and files.presence(path) is Presence.ABSENT else [path]
+
+
+def _specified(text: str, unit: str, files: HostFiles) -> str:
+    """Replace systemd's specifiers in `text`, such as %i, for a unit of this name."""
+    if "%" not in text:
+        return text
+    host, machine = _first_line(files, "/etc/hostname", "%H"), _first_line(files, "/etc/machine-id", "%m")
+    stem = unit.rpartition(".")[0]
+    prefix, _, instance = stem.partition("@")
+    known = {"%p": prefix, "%i": instance, "%I": instance, "%N": stem, "%n": unit, "%H": host, "%m": machine, "%%": "%"}
+    return re.sub(r"%.", lambda found: known.get(found[0], found[0]), text)
+
+
+def _first_line(files: HostFiles, path: str, otherwise: str) -> str:
+    try:
+        return files.read(path).strip()
+    except (OSError, ValueError):
+        return otherwise

@@ -1,0 +1,46 @@
+"""Reads the newest lines of a unit from systemd's journal with `journalctl`. `LocalHost` uses it.
+
+2026-12-24T18:30:07+0000 cp1 etcd[222]: {"level":"fatal"}        a line of journalctl
+2026-12-24T18:30:07+0000 {"level":"fatal"}                       the same line as `read_journal` returns it
+"""
+
+from __future__ import annotations
+
+import re
+import subprocess
+from pathlib import Path
+
+from backstay.runtime.child_processes import environment_for
+
+LINES = 2000
+COMMAND_SECONDS = 15.0
+_DIRECTORY = "var/log/journal"
+_ORIGIN = re.compile(r"^(\d{4}-\d\d-\d\dT\S+) \S+ \S+?(?:\[\d+\])?: ")
+
+
+def read_journal(journalctl: Path, root: Path, unit: str) -> tuple[str, ...]:
+    """The newest lines of `unit`, oldest first. If `root` is not `/`, they come from the journal files below `root`."""
+    directory_flags = [] if root == Path("/") else ["--directory", str(root / _DIRECTORY)]
+    return tuple(map(without_origin, _lines(journalctl, "--output=short-iso", f"--unit={unit}", *directory_flags)))
+
+
+def read_run(journalctl: Path, run: str) -> tuple[str, ...]:
+    """The output of one run of a unit. `run` is systemd's invocation id."""
+    return _lines(journalctl, "--output=cat", f"_SYSTEMD_INVOCATION_ID={run}")
+
+
+def _lines(journalctl: Path, *chosen: str) -> tuple[str, ...]:
+    command = [str(journalctl), "--no-pager", "--quiet", f"--lines={LINES}", *chosen]
+    try:
+        done = subprocess.run(
+            command, env=environment_for("DBUS_*", "SYSTEMD_*"),
+            stdin=subprocess.DEVNULL, capture_output=True, timeout=COMMAND_SECONDS, check=False,
+        )  # fmt: skip
+    except (OSError, subprocess.TimeoutExpired):
+        return ()
+    return tuple(done.stdout.decode(errors="replace").splitlines())
+
+
+def without_origin(line: str) -> str:
+    """The time and the message of a line, without the names of the host and the program. A message may have several lines."""
+    return _ORIGIN.sub(r"\1 ", line).lstrip()

@@ -1,0 +1,211 @@
+"""Reads `/proc`: processes, TCP sockets and their owners.
+
+    /proc/net/tcp:  sl  local_address rem_address   st ... inode
+                     0: 0100007F:094B 00000000:0000 0A ... 31337
+
+Addresses are in hex, in the byte order of the machine, one 32-bit word at a time; state 0A is listening, 01 is established. The
+owner of a socket is the process with `socket:[INODE]` among its descriptors; other users' descriptors are hidden.
+
+A process in a pod has the pod's uid in its control group. The uid of a static pod has 32 hex digits and no dashes. All other pods
+have a UUID from the API server; systemd replaces its dashes by underscores.
+
+The kernel returns the table in pieces. If a socket is opened or closed while the table is read, a row may appear twice.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import ipaddress
+import os
+import re
+import struct
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+from typing import NamedTuple
+
+from backstay.host.discovery.default_route import addresses_in
+from backstay.host.interface import LockHolder, Process
+
+LISTEN = 0x0A
+ESTABLISHED = 0x01
+
+_POD = re.compile(r"pod([0-9a-f]{32}|[0-9a-f]{8}(?:[-_][0-9a-f]{4}){3}[-_][0-9a-f]{12})")
+
+
+class Socket(NamedTuple):
+    """One row of a TCP table."""
+
+    local_address: str
+    local_port: int
+    remote_address: str
+    remote_port: int
+    state: int
+    inode: str
+
+    @property
+    def identity(self) -> tuple[object, ...]:
+        """The two ends of the socket, and for a listener also its inode, because several sockets can listen at one address."""
+        return (*self[:4], self.inode if self.state == LISTEN else None)
+
+
+def processes(proc: Path) -> Iterator[Process]:
+    """Every process with a command line; kernel threads have none."""
+    uptime, own_pod = _uptime_seconds(proc), _pod_of(proc / "self")
+    for entry in sorted(proc.iterdir(), key=lambda path: (len(path.name), path.name)):
+        if not entry.name.isdigit():
+            continue
+        try:
+            command_line = (entry / "cmdline").read_bytes()
+            uid = entry.stat().st_uid
+            name, state, started = _name_state_and_start(entry)
+            pod = _pod_of(entry)
+        except OSError:
+            continue  # it has ended in the meantime
+        if command_line:
+            arguments = tuple(part.decode(errors="surrogateescape") for part in command_line.rstrip(b"\0").split(b"\0"))
+            age = uptime - started if uptime is not None else None
+            is_workload = len(pod) > 32 and pod != own_pod  # the whole host may run in a pod, including this process
+            is_stopped = state in ("T", "t")
+            variables = _variables(entry) if name == "etcd" else {}
+            yield Process(int(entry.name), name, arguments, uid, age, is_workload, is_stopped, variables)
+
+
+def sockets(proc: Path) -> tuple[Socket, ...]:
+    """Every TCP socket of this network namespace, once."""
+    return tuple({row.identity: row for row in _rows(proc)}.values())
+
+
+def _rows(proc: Path) -> Iterator[Socket]:
+    for table in ("tcp", "tcp6"):
+        try:
+            rows = (proc / "net" / table).read_text(encoding="ascii").splitlines()[1:]
+        except OSError:
+            continue
+        for row in rows:
+            columns = row.split()
+            local, local_port = columns[1].split(":")
+            remote, remote_port = columns[2].split(":")
+            yield Socket(
+                _address(local),
+                int(local_port, 16),
+                _address(remote),
+                int(remote_port, 16),
+                int(columns[3], 16),
+                columns[9],
+            )
+
+
+def socket_owners(proc: Path) -> dict[str, int]:
+    """The process id for the inode of each socket. Sockets of processes that this user may not see are missing."""
+    owners = {}
+    for entry in proc.iterdir():
+        if not entry.name.isdigit():
+            continue
+        try:
+            descriptors = list((entry / "fd").iterdir())
+        except OSError:
+            continue  # another user's process, or it has ended
+        for descriptor in descriptors:
+            # A descriptor that was closed in the meantime is skipped. In our own process, there is always such a descriptor,
+            # because listing the directory needs one.
+            with contextlib.suppress(OSError):
+                link = os.readlink(descriptor)
+                if link.startswith("socket:["):
+                    owners[link[8:-1]] = int(entry.name)
+    return owners
+
+
+def addresses(proc: Path) -> frozenset[str]:
+    """The addresses of this machine: IPv4 addresses from the routing table, IPv6 addresses from `net/if_inet6`."""
+    found: set[str] = set()
+    with contextlib.suppress(OSError):
+        found.update(addresses_in((proc / "net/fib_trie").read_text(encoding="ascii")))
+    with contextlib.suppress(OSError):
+        rows = (proc / "net/if_inet6").read_text(encoding="ascii").splitlines()
+        found.update(str(ipaddress.ip_address(bytes.fromhex(row.split()[0]))) for row in rows)
+    return frozenset(found)
+
+
+def lock_holder(proc: Path, device: int, inode: int) -> LockHolder | None:
+    """The process that has locked a whole file, and the processes that wait for the lock.
+
+    1: FLOCK  ADVISORY  WRITE 2011 fe:00:5327139 0 EOF
+    1: -> FLOCK  ADVISORY  WRITE 2044 fe:00:5327139 0 EOF
+    """
+    mark = f"{os.major(device):02x}:{os.minor(device):02x}:{inode}"
+    try:
+        rows = [row.split() for row in (proc / "locks").read_text(encoding="ascii").splitlines()]
+    except OSError:
+        return None
+    own = [row for row in rows if mark in row]
+    holders = [int(row[4]) for row in own if row[1] != "->"]
+    waiting = tuple(int(row[5]) for row in own if row[1] == "->")
+    return LockHolder(holders[0], waiting) if holders else None
+
+
+def is_running(proc: Path, pid: int) -> bool:
+    """Whether the process exists and is not a zombie."""
+    try:
+        return _stat_fields(proc / str(pid))[0] not in ("Z", "X")
+    except OSError:
+        return False
+
+
+def start_ticks(proc: Path, pid: int) -> int | None:
+    """The start of the process, in clock ticks after boot. Until the next boot, `pid` and this start identify the process."""
+    try:
+        return int(_stat_fields(proc / str(pid))[19])
+    except (OSError, ValueError, IndexError):
+        return None
+
+
+def _address(word: str) -> str:
+    raw = bytes.fromhex(word)
+    if sys.byteorder == "little":
+        raw = b"".join(raw[at : at + 4][::-1] for at in range(0, len(raw), 4))
+    address = ipaddress.ip_address(raw)
+    mapped = address.ipv4_mapped if isinstance(address, ipaddress.IPv6Address) else None
+    return str(mapped or address)
+
+
+def _uptime_seconds(proc: Path) -> float | None:
+    try:
+        return float((proc / "uptime").read_text(encoding="ascii").split()[0])
+    except (OSError, ValueError, IndexError):
+        return None
+
+
+def _name_state_and_start(entry: Path) -> tuple[str, str, float]:
+    """The short name, the letter of the state, and the start in seconds after boot."""
+    name = (entry / "comm").read_text(encoding="utf-8", errors="replace").rstrip("\n")
+    fields = _stat_fields(entry)
+    return name, fields[0], int(fields[19]) / os.sysconf("SC_CLK_TCK")
+
+
+def _variables(entry: Path) -> dict[str, str]:
+    """The environment of a process; empty if this user may not read it."""
+    try:
+        rows = (entry / "environ").read_bytes().decode(errors="replace").split("\0")
+    except OSError:
+        return {}
+    return dict(row.partition("=")[::2] for row in rows if "=" in row)
+
+
+def _pod_of(entry: Path) -> str:
+    """The uid of the innermost pod in which a process runs; "" if the process runs in no pod, or if the pod is hidden."""
+    try:
+        found = _POD.findall((entry / "cgroup").read_text(encoding="utf-8", errors="replace"))
+    except OSError:
+        return ""
+    return found[-1] if found else ""
+
+
+def _stat_fields(entry: Path) -> list[str]:
+    """The fields of `stat` after the name of the process, which may contain spaces and parentheses."""
+    text = (entry / "stat").read_text(encoding="utf-8", errors="replace")
+    return text.rpartition(")")[2].split()
+
+
+ADJTIMEX_BUFFER = struct.Struct("@i4xqqqqi")
+"""The start of `struct timex` on 64-bit machines: modes, offset, frequency, maximum and estimated error (microseconds), status."""

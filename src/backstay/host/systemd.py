@@ -1,0 +1,92 @@
+"""systemd as the service manager of a host, through `systemctl`.
+
+A large etcd takes minutes to start and stop, so this module waits until systemd gives up (TimeoutStartSec=, TimeoutStopSec=).
+"""
+
+from __future__ import annotations
+
+import shutil
+import subprocess
+from collections.abc import Sequence
+from pathlib import Path
+
+from backstay import errors
+from backstay.errors.suggest import arguments, suggest
+from backstay.host.interface import UnitState
+from backstay.host.journald import read_run
+from backstay.runtime.child_processes import environment_for
+
+COMMAND_SECONDS = 90.0
+"""If `systemctl` takes longer, it is called again. The new call waits for the same job."""
+
+_UNDER_WAY = -1000
+"""The exit status that `_run` returns if `systemctl` takes too long. No signal has this number."""
+
+_STATES = {
+    "active": UnitState.ACTIVE,
+    "reloading": UnitState.ACTIVE,
+    "refreshing": UnitState.ACTIVE,
+    "inactive": UnitState.INACTIVE,
+    "failed": UnitState.FAILED,
+    "activating": UnitState.CHANGING,
+    "deactivating": UnitState.CHANGING,
+}
+
+
+def running_systemd() -> Systemd | None:
+    """systemd, if it manages this host. Some hosts have `systemctl` but do not run systemd."""
+    found = shutil.which("systemctl")
+    return Systemd(Path(found)) if found and Path("/run/systemd/system").is_dir() else None
+
+
+class Systemd:
+    """The units of this machine."""
+
+    def __init__(self, systemctl: Path) -> None:
+        self._systemctl = str(systemctl)
+
+    def state(self, unit: str) -> UnitState:
+        done = self._run("show", "--property=LoadState,ActiveState", unit)
+        properties = dict(line.partition("=")[::2] for line in done.stdout.splitlines())
+        if done.returncode != 0 or properties.get("LoadState") in (None, "not-found", "masked"):
+            return UnitState.ABSENT
+        return _STATES.get(properties.get("ActiveState", ""), UnitState.ABSENT)
+
+    def stop(self, unit: str) -> None:
+        self._act("stop", unit)
+
+    def start(self, unit: str) -> None:
+        self._act("start", unit)
+
+    def reload(self) -> None:
+        self._act("daemon-reload")
+
+    def enable(self, units: Sequence[str]) -> None:
+        """Start the units, now and at every boot. Raises `HOST_REFUSED`."""
+        self._act("enable", "--now", *units)
+
+    def output(self, unit: str) -> tuple[str, ...]:
+        """What the last run of `unit` printed; empty if this host has no journal."""
+        run = self._run("show", "--property=InvocationID", "--value", unit).stdout.strip()
+        journalctl = shutil.which("journalctl")
+        return read_run(Path(journalctl), run) if journalctl and run else ()
+
+    def _act(self, *words: str) -> None:
+        while (done := self._run(*words)).returncode == _UNDER_WAY and self.state(words[-1]) is not UnitState.ABSENT:
+            pass
+        if done.returncode != 0:
+            raise errors.HOST_REFUSED.error(
+                f"`{suggest('systemctl {}', arguments(words))}` failed", where=words[-1], why=done.stderr.strip()
+            )
+
+    def _run(self, *arguments: str) -> subprocess.CompletedProcess[str]:
+        command = [self._systemctl, "--no-pager", "--no-ask-password", *arguments]
+        try:
+            return subprocess.run(
+                command, env=environment_for("DBUS_*", "SYSTEMD_*"),
+                stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=COMMAND_SECONDS, check=False,
+            )  # fmt: skip
+        except subprocess.TimeoutExpired as problem:
+            return subprocess.CompletedProcess(command, _UNDER_WAY, "", str(problem))
+        except OSError as problem:
+            return subprocess.CompletedProcess(command, 1, "", str(problem))

@@ -1,1 +1,0 @@
-"""Imports existing backup files into a repository: `finding` lists them, `names` reads their times, and `run` makes points."""

@@ -1,1 +1,0 @@
-"""Retention: decides which backups stay, and deletes the others."""

@@ -1,0 +1,125 @@
+"""Makes an EncryptionConfiguration with a new key, and lists the steps that a person has to take to use it.
+
+resources: [secrets]
+providers:
+- secretbox: {keys: [{name: key-20261125, secret: <fresh>}]}
+- aescbc: {keys: [...]}    from the present configuration, so that old values can be read
+- identity: {}             plain values can be read until they are written again
+"""
+
+from __future__ import annotations
+
+import base64
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any
+
+from backstay import errors
+from backstay.errors.suggest import suggest
+from backstay.kube.audit.encryption import rewrite_command
+from backstay.kube.encryption.providers import KEY_SIZES
+
+PROVIDERS = tuple(sorted(KEY_SIZES, reverse=True))
+"""Providers that need no service. secretbox comes first: aescbc does not authenticate, and aesgcm allows few writes per key."""
+
+PLACE = "/etc/kubernetes/encryption.yaml"
+_KEY_BYTES = 32
+
+
+@dataclass(frozen=True, slots=True)
+class Remedy:
+    """A configuration as text, and the steps to use it. The configuration contains a key; the steps do not."""
+
+    configuration: str
+    steps: tuple[str, ...]
+
+
+def encryption_remedy(
+    resources: Sequence[str], provider: str, now: datetime, random_bytes: Callable[[int], bytes], *, present: str = ""
+) -> Remedy:
+    """A configuration that encrypts `resources` (`secrets`, `widgets.example.com`) with a new key of `provider`, and its steps.
+
+    `present` is the API server's present configuration, which the caller has checked with `read_configuration`. Its resources stay
+    encrypted, and its keys stay, so that old values can be read. Raises `USAGE` if `provider` is not one of `PROVIDERS`.
+    """
+    import yaml
+
+    if provider not in PROVIDERS:
+        raise errors.USAGE.error(
+            f"{provider!r} is not an encryption provider", next_step=f"choose one of {', '.join(PROVIDERS)}"
+        )
+    key = {"name": f"key-{now:%Y%m%d%H%M%S}", "secret": base64.b64encode(random_bytes(_KEY_BYTES)).decode()}
+    first: dict[str, Any] = {provider: {"keys": [key]}}
+    entries = []
+    for entry in _entries(present):
+        older = [existing for existing in entry["providers"] if "identity" not in existing]
+        entries.append({"resources": entry["resources"], "providers": [first, *older, {"identity": {}}]})
+    covered = {name.removesuffix(".") if name != "*." else name for entry in entries for name in entry["resources"]}
+    left = [
+        resource
+        for resource in dict.fromkeys(resources)
+        if not covered & {resource, f"*.{resource.partition('.')[2]}", "*.*"}
+    ]
+    # The first entry that matches a resource counts, so entries for whole groups come last, and `*.*` after them.
+    single = [resource for resource in left if not resource.startswith("*.")]
+    groups = sorted(
+        (resource for resource in left if resource.startswith("*.")), key=lambda resource: resource == "*.*"
+    )
+    new_providers = [first, {"identity": {}}]
+    entries = [
+        *([{"resources": single, "providers": new_providers}] if single else []),
+        *entries,
+        *({"resources": [group], "providers": new_providers} for group in groups),
+    ]
+    document = {
+        "apiVersion": "apiserver.config.k8s.io/v1",
+        "kind": "EncryptionConfiguration",
+        "resources": entries,
+    }
+    every = [name for entry in entries for name in entry["resources"]]
+
+    class Plain(yaml.SafeDumper):
+        """Writes no YAML aliases: nobody expects them in such a file."""
+
+        def ignore_aliases(self, data: Any) -> bool:
+            return True
+
+    text: str = yaml.dump(document, Dumper=Plain, sort_keys=False)
+    return Remedy(text, tuple(_steps(every)))
+
+
+def _entries(present: str) -> list[dict[str, Any]]:
+    from backstay.kube.encryption.yaml_document import plain, read_document
+
+    if not present:
+        return []
+    entries: list[dict[str, Any]] = plain(read_document(present).value)["resources"]
+    return entries
+
+
+def _steps(resources: Sequence[str]) -> list[str]:
+    flag = f"--encryption-provider-config={PLACE}"
+    return [
+        f"Copy the file to {PLACE} on every control-plane node: owner root, mode 0600. Also keep a copy, but NOT beside etcd's "
+        "backups: without its key, no backup of this etcd can be read.",
+        "With several API servers: first roll out the new provider in second place, so that all can decrypt; then this file.",
+        f"Set the flag {flag} of kube-apiserver and mount the file (kubeadm: /etc/kubernetes/manifests/kube-apiserver.yaml), "
+        "one node after the other; wait for `kubectl get --raw /readyz` each time.",
+        *(
+            f"Write the stored objects again: {rewrite_command(resource)}"
+            for resource in resources
+            if "*" not in resource
+        ),
+        *(
+            f"Write every resource that {resource} matches again, in the same way: kubectl get RESOURCE --all-namespaces -o json | "
+            "kubectl replace -f -"
+            for resource in resources
+            if "*" in resource
+        ),
+        "Remove the old revisions from etcd: "
+        "backstay ctl compaction $(backstay ctl endpoint status -w fields | awk '/\"Revision\"/ {print $3; exit}') && "
+        "backstay ctl defrag --cluster",
+        f"Check that no plain value is left: {suggest('backstay kube audit live --encryption-config {}', PLACE)}",
+        "Delete older backups, or keep them where you keep secrets: they hold everything in plain text.",
+    ]

@@ -1,0 +1,80 @@
+"""Finds keys outside the API server's prefix, objects that are stored under a wrong key, and values that cannot be decoded."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+
+from backstay.errors.findings import Finding, Severity, declare
+from backstay.kube.audit.tally import Tallies
+from backstay.kube.keys import COMPACTION_KEY
+from backstay.kube.resources import SPECIAL
+from backstay.kube.safe_access import text
+from backstay.kube.values import KubernetesObject
+
+OUTSIDE = declare(
+    "kube-outside-prefix",
+    Severity.NOTE,
+    "Some keys are outside the API server's prefix: another program or another cluster uses this etcd too.",
+    "if the keys belong to another API server, specify its prefix with --prefix; a restore of etcd restores these keys too",
+)
+BOOTSTRAP = declare(
+    "kube-bootstrap-data",
+    Severity.WARNING,
+    "k3s and RKE2 store all certificates and keys of the cluster in etcd, protected only by the server's token: anyone with "
+    "that token and a backup controls the cluster.",
+    "do not store the token of the k3s or RKE2 server with the backups, and encrypt the backups",
+)
+OTHER_NAME = declare(
+    "kube-other-name",
+    Severity.ERROR,
+    "An object's name differs from the name in its key: somebody moved or forged the value in etcd, which aescbc and "
+    "secretbox do not prevent.",
+    "compare the object with an older backup, and restore the right object from that backup",
+)
+DAMAGED = declare(
+    "kube-undecodable",
+    Severity.ERROR,
+    "Some values cannot be decoded: a single such value makes `kubectl get` fail for its resource type in all namespaces.",
+    "delete the key in etcd, then restore the object with `backstay kube restore BACKUP TYPE/NAME`",
+)
+
+_BOOTSTRAP = re.compile(rb"/bootstrap/[0-9a-f]{12}\Z")
+_KNOWN = re.compile(rb"(?:k3s|rke2)/|/bootstrap/")
+
+
+class KeyChecks:
+    """Checks keys, and whether each value matches its key."""
+
+    def __init__(self) -> None:
+        self._outside, self._names, self._damaged = Tallies(), Tallies(), Tallies()
+        self._bootstrap: list[str] = []
+
+    def add(self, obj: KubernetesObject) -> None:
+        """Check a key and its value."""
+        identity = obj.identity
+        shown = obj.key.decode("utf-8", "backslashreplace")
+        if _BOOTSTRAP.match(obj.key):
+            self._bootstrap.append(shown)
+        elif not identity.name and obj.key != COMPACTION_KEY and not _KNOWN.match(obj.key):
+            self._outside.add(shown.lstrip("/").partition("/")[0] or "/", shown)
+        if obj.problem is not None and obj.problem.code in ("damaged", "no-object") and identity.name:
+            self._damaged.add(identity.group_resource, f"{shown} ({obj.problem.text})")
+        elif obj.json is not None and identity.name and identity.resource not in SPECIAL:
+            metadata = obj.json.get("metadata")
+            name, namespace = text(metadata, "name"), text(metadata, "namespace")
+            if (name, namespace) != (identity.name, identity.namespace):
+                self._names.add(identity.group_resource, f"{shown} is named {namespace}/{name}")
+
+    def findings(self) -> Iterator[Finding]:
+        for key in self._bootstrap:
+            yield BOOTSTRAP.at(
+                key,
+                "this key holds all certificates and private keys of the cluster, protected only by the server's token",
+            )
+        for resource, tally in self._damaged.by_subject.items():
+            yield DAMAGED.at(resource, f"{tally.count} cannot be decoded: {tally}")
+        for resource, tally in self._names.by_subject.items():
+            yield OTHER_NAME.at(resource, f"{tally.count} with a name that differs from the name in the key: {tally}")
+        for start, tally in self._outside.by_subject.items():
+            yield OUTSIDE.at(start, f"keys outside the API server's prefix: {tally.count} ({tally})")

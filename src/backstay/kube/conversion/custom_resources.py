@@ -1,0 +1,79 @@
+"""Converts custom objects with their CustomResourceDefinition: to a version that is served, with the defaults of the schema.
+
+Without a conversion webhook, versions differ only in their name. With a webhook, only the webhook can convert an object. It runs
+in the cluster, so backstay leaves the object as stored.
+"""
+
+from __future__ import annotations
+
+import copy
+from collections.abc import Mapping
+from typing import Any
+
+from backstay.kube.safe_access import is_true, mapping, mappings, text
+from backstay.kube.values import JsonObject
+
+
+class CustomType:
+    """One custom type, in all versions of its definition."""
+
+    def __init__(self, definition: JsonObject | None) -> None:
+        spec = mapping(definition, "spec")
+        self._group = text(spec, "group")
+        self._needs_webhook = text(spec, "conversion", "strategy") == "Webhook"
+        versions = mappings(spec, "versions")
+        self._served = [text(version, "name") for version in versions if is_true(version, "served")]
+        stored = [
+            text(version, "name") for version in versions if is_true(version, "served") and is_true(version, "storage")
+        ]
+        self._preferred = (stored or self._served or [""])[0]
+        self._schemas = {
+            text(version, "name"): schema
+            for version in versions
+            if _has_default(schema := mapping(version, "schema", "openAPIV3Schema"))
+        }
+
+    def served(self, json: JsonObject) -> tuple[JsonObject, str]:
+        """The object as served, and an empty text. If it cannot be converted: the stored object and the reason."""
+        api_version = text(json, "apiVersion")
+        version = api_version.rpartition("/")[2]
+        if version not in self._served and self._preferred:
+            if self._needs_webhook:
+                return (
+                    json,
+                    f"{api_version} is not served any more, and only the webhook of its definition can convert it",
+                )
+            version = self._preferred
+            json = {**json, "apiVersion": f"{self._group}/{version}"}
+        if version in self._schemas:
+            _fill(json, self._schemas[version])
+        return json, ""
+
+
+def _has_default(schema: Any) -> bool:
+    """Whether a schema has a default at any depth."""
+    if isinstance(schema, list):
+        return any(map(_has_default, schema))
+    return isinstance(schema, dict) and ("default" in schema or any(map(_has_default, schema.values())))
+
+
+def _fill(value: Any, schema: Mapping[str, Any]) -> None:
+    """Fill in the defaults of `schema`, from the outside to the inside, as the API server does."""
+    if isinstance(value, list):
+        items = mapping(schema, "items")
+        for element in value if items else ():
+            _fill(element, items)
+    if not isinstance(value, dict):
+        return
+    properties = mapping(schema, "properties")
+    for name, part in properties.items():
+        if not isinstance(part, dict):
+            continue
+        if "default" in part and (name not in value or (value[name] is None and not is_true(part, "nullable"))):
+            value[name] = copy.deepcopy(part["default"])
+        if name in value:
+            _fill(value[name], part)
+    others = mapping(schema, "additionalProperties")
+    for name, element in value.items() if others else ():
+        if name not in properties:
+            _fill(element, others)

@@ -1,0 +1,105 @@
+"""Decodes one key with its value into an object: the key gives the name, then the value is decrypted and decoded.
+
+    ObjectDecoder(layout, release, decryption).decode(item) -> KubernetesObject
+
+The key has the object's name, and the value has its version and kind. Like the API server, the decoder adds
+`metadata.resourceVersion`, which is not stored: it is the revision of the last write.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from backstay.formats.mvcc import KeyValue
+from backstay.kube.decode.plan import Plans
+from backstay.kube.decode.value import Decoded, ValueDecoder
+from backstay.kube.envelope import ENCRYPTED_MAGIC
+from backstay.kube.keys import Layout
+from backstay.kube.release import Release
+from backstay.kube.schema import shipped_table
+from backstay.kube.values import Encoding, Identity, KubernetesObject, Problem
+from backstay.text.values import LeaseId, Revision
+
+if TYPE_CHECKING:  # most values are stored plain
+    from backstay.kube.encryption import Decryption
+
+_NO_NAME = Identity("", "", "", "", "", "")
+
+
+class ObjectDecoder:
+    """Decodes the stored objects of a cluster.
+
+    `decryption` is None if no encryption configuration was given. Without `with_managed_fields`, protobuf is read in half the time,
+    but the objects lack `metadata.managedFields`.
+    """
+
+    def __init__(
+        self,
+        layout: Layout,
+        release: Release,
+        decryption: Decryption | None = None,
+        *,
+        with_managed_fields: bool = True,
+    ) -> None:
+        self.layout = layout
+        self._decryption = decryption
+        self._values = ValueDecoder(Plans(shipped_table(), release, with_managed_fields=with_managed_fields))
+
+    def decode(self, item: KeyValue) -> KubernetesObject:
+        """The object in `item`. Raises nothing: errors go into its `problem`."""
+        identity = self.layout.identify(item.key)
+        value, encrypted = item.value, ""
+        decoded: Decoded | None = None
+        if value.startswith(ENCRYPTED_MAGIC):
+            from backstay.kube.encryption import label_of
+
+            encrypted = label_of(value)
+            opened = self._open(item, identity)
+            if isinstance(opened, Problem):
+                decoded = Decoded(Encoding.BINARY, "", "", None, opened, (), "")
+            else:
+                value = opened
+        if decoded is None:
+            decoded = self._values.decode(value)
+        json, problem = decoded.json, decoded.problem
+        if json is None and problem is None and identity is not None and identity.kind:
+            problem = Problem("no-object", "the value is text instead of an object" if value else "the value is empty")
+        if json is not None:
+            metadata = json.get("metadata")
+            if isinstance(metadata, dict):
+                metadata["resourceVersion"] = str(item.mod_revision)
+        return KubernetesObject(
+            item.key,
+            _named(identity, decoded),
+            Revision(item.create_revision),
+            Revision(item.mod_revision),
+            item.version,
+            LeaseId(item.lease),
+            len(item.value),
+            decoded.encoding,
+            encrypted,
+            json,
+            problem,
+            decoded.notes,
+            decoded.text,
+            decoded.api_version,
+        )
+
+    def _open(self, item: KeyValue, identity: Identity | None) -> bytes | Problem:
+        if self._decryption is None:
+            from backstay.kube.encryption import label_of
+
+            return Problem("encrypted", label_of(item.value))
+        return self._decryption.open(item.key, (identity or _NO_NAME).group_resource, item.value)
+
+
+def _named(identity: Identity | None, decoded: Decoded) -> Identity:
+    """The name from the key, with the version and kind of the value."""
+    group, slash, version = decoded.api_version.rpartition("/")
+    if not slash:
+        version = decoded.api_version
+    known = identity or _NO_NAME
+    return Identity(
+        known.group or (group if identity is None else ""), version, known.resource, decoded.kind or known.kind,
+        known.namespace, known.name,
+    )  # fmt: skip

@@ -1,0 +1,24 @@
+"""Finds objects that a plain `kubectl apply` refuses or changes, so that they need `--server-side`."""
+
+from __future__ import annotations
+
+from backstay.kube.printers.json_text import compact_json
+from backstay.kube.safe_access import mapping
+from backstay.kube.values import JsonObject
+
+_ANNOTATION_BYTES = 256 << 10
+_LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
+
+
+def holds_null(value: object) -> bool:
+    """Whether `value` contains null at any depth."""
+    if isinstance(value, dict | list):
+        return any(map(holds_null, value.values() if isinstance(value, dict) else value))
+    return value is None
+
+
+def is_too_large(json: JsonObject) -> bool:
+    """Whether the annotation that `kubectl apply` adds would make the annotations too large for a server."""
+    annotations = mapping(json, "metadata", "annotations")
+    there = sum(len(str(part).encode("utf-8", "replace")) for annotation in annotations.items() for part in annotation)
+    return there + len(_LAST_APPLIED) + len(compact_json(json).encode("utf-8", "replace")) + 1 > _ANNOTATION_BYTES

@@ -1,0 +1,22 @@
+"""Finds out when objects were deleted, from the tombstones that a later state still has in its history."""
+
+from __future__ import annotations
+
+from collections.abc import Set
+
+from backstay.kube.objects.cluster import Objects
+from backstay.kube.objects.revision_times import Moments, moments_around
+from backstay.sources.selection import Selection
+from backstay.sources.source import FIRST
+from backstay.text.values import Revision
+
+
+def deletions(objects: Objects, keys: Set[bytes], since: Revision = FIRST) -> dict[bytes, Moments]:
+    """The times between which each of `keys` was deleted. Deletions that are compacted, or before `since`, are left out."""
+    revisions: dict[bytes, Revision] = {}
+    for prefix in objects.layout.prefixes if keys else ():
+        for record in objects.source.records(Selection(f"{prefix}/".encode()), since):
+            if record.revision.tombstone and record.item.key in keys:
+                revisions[record.item.key] = Revision(record.revision.main)
+    moments = moments_around(objects, revisions.values())
+    return {key: moments[revision] for key, revision in revisions.items()}

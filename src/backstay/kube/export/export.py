@@ -1,0 +1,216 @@
+"""Exports a source: its objects, ready to be applied and in the right order, read one after the other.
+
+    export = Export(objects, namespace="production", missing_in=live)
+    for ready in export:                 # Ready(identity, json, stage), a few at a time in memory
+        ...
+    export.left                          # for each reason, how many objects were left out
+    export.names                         # for each reason, the names of the first objects that were left out
+    export.partial                       # objects of a newer release, with fields whose names are unknown
+    export.lacking                       # objects that exported objects need, but that neither the target nor the export has
+    export.remarks                       # what Kubernetes would do with some objects, and their names
+
+Objects that are named one by one (`keys`) are always exported if they can be decoded.
+
+A first pass reads only names and kinds. Then one kind is read after the other, so memory does not grow with the store. The
+other modules of `kube.export` hold the rules.
+"""
+
+from __future__ import annotations
+
+import functools
+from collections import Counter
+from collections.abc import Iterator, Sequence, Set
+from typing import NamedTuple
+
+from backstay.kube.export import ExportContext, Left, Stage, applicable, left_out, sort_key, stage_of
+from backstay.kube.export.facts import selects_pods, status_is_data
+from backstay.kube.export.references import Reference, needs, uses
+from backstay.kube.export.warnings import Remark, remark
+from backstay.kube.objects.cluster import Choice, Objects
+from backstay.kube.objects.existence import Names
+from backstay.kube.redaction import is_secret
+from backstay.kube.resources import Resource
+from backstay.kube.safe_access import mapping, text
+from backstay.kube.values import Identity, JsonObject, KubernetesObject
+
+_Kind = tuple[str, str]
+_MOST_NAMED = 10
+
+
+class Ready(NamedTuple):
+    """An object to apply."""
+
+    identity: Identity
+    json: JsonObject
+    stage: Stage
+
+
+class Export:
+    """The objects that a user has to apply to restore the chosen objects. Iterate once; `left` is complete afterwards."""
+
+    def __init__(
+        self,
+        objects: Objects,
+        *,
+        resources: Sequence[Resource] = (),
+        namespace: str | None = None,
+        missing_in: Objects | None = None,
+        with_secrets: bool = False,
+        keeps_addresses: bool = False,
+        takes_children: bool = False,
+        keys: Set[bytes] = frozenset(),
+    ) -> None:
+        self.left: Counter[Left] = Counter()
+        self.names: dict[Left, list[str]] = {}
+        self.partial: dict[str, str] = {}
+        self.remarks: dict[Remark, list[str]] = {}
+        self._keys = keys
+        self._objects = objects
+        self._wanted = {(resource.group, resource.resource) for resource in resources}
+        self._namespace = namespace
+        self._missing_in = missing_in
+        self._source = Names(objects)
+        self._there = Names(missing_in) if missing_in is not None else None
+        self._with_secrets = with_secrets
+        self._keeps_addresses = keeps_addresses
+        self._takes_children = takes_children
+        self._missing: set[bytes] = set()
+        self._exported: set[Reference] = set()
+        self._needed: dict[Reference, str] = {}
+        self._kinds: Counter[_Kind] = Counter()
+
+    def __iter__(self) -> Iterator[Ready]:
+        # An undefined resource can still be applied if it is stored as JSON.
+        self._objects.learn(self._objects.undefined)
+        self._survey()
+        context = self._export_context()
+        only = self._missing if self._missing_in is not None else self._keys or None
+        for resource in self._in_order():
+            for obj in self._objects.objects(self._choice(resource), only=only):
+                why = self._left_out(obj, context)
+                if why is not None:
+                    self.left[why] += 1
+                    if len(names := self.names.setdefault(why, [])) < _MOST_NAMED:
+                        names.append(str(obj.identity))
+                    continue
+                if obj.notes:
+                    self.partial[str(obj.identity)] = obj.notes[0]
+                json = applicable(obj.identity, obj.json or {}, context)
+                volume = self._former_volume(text(json, "spec", "volumeName"))
+                if (said := remark(obj.identity, obj.json or {}, json, volume)) is not None:
+                    self.remarks.setdefault(said[0], []).append(said[1])
+                self._note_needs(obj.identity, json)
+                yield Ready(obj.identity, json, stage_of(obj.identity))
+
+    def _note_needs(self, identity: Identity, json: JsonObject) -> None:
+        """Record the objects that this exported object refers to, if the target does not have them.
+
+        If whole namespaces are exported, the Secrets, ConfigMaps, claims and accounts in them are exported too, and need no check.
+        """
+        if self._there is None:
+            return
+        is_part = bool(self._keys or self._wanted)
+        if not identity.namespace or identity.kind == "Role" or is_part:  # only these objects can be in `_needed`
+            self._exported.add(Reference.to(identity))
+        used = (reference for reference in uses(identity, json) if self._source.has(*reference)) if is_part else ()
+        for need in (*needs(identity, json), *used):
+            if need not in self._needed and not self._there.has(*need):
+                self._needed[need] = str(identity)
+
+    @property
+    def lacking(self) -> dict[Reference, str]:
+        """Objects that neither the target nor the export has, each with an exported object that needs it."""
+        return {
+            reference: needed_by for reference, needed_by in self._needed.items() if reference not in self._exported
+        }
+
+    def _left_out(self, obj: KubernetesObject, context: ExportContext) -> Left | None:
+        if obj.problem is not None and obj.problem.code == "unknown-type":
+            return Left.UNKNOWN
+        why = left_out(obj.identity, obj.json, context)
+        if why is not Left.NOT_READ and self._keys:
+            why = None  # the user named it, so it is exported
+        if why is None and not self._with_secrets and is_secret(obj.identity, obj.json):
+            return Left.SECRET
+        return why
+
+    def _survey(self) -> None:
+        """Collect what the source has. If the target has all objects of a kind, that kind is not read."""
+        there = (head.key for head in self._missing_in.heads()) if self._missing_in is not None else iter(())
+        target_key = next(there, None)
+        for head in self._objects.heads():
+            while target_key is not None and target_key < head.key:  # both are sorted by key
+                target_key = next(there, None)
+            identity = head.identity
+            if not identity.resource or target_key == head.key or (self._keys and head.key not in self._keys):
+                continue
+            if self._missing_in is not None:
+                self._missing.add(head.key)
+            kind = identity.group, identity.resource
+            self._kinds[kind] += self._namespace is None or identity.namespace == self._namespace
+
+    def _in_order(self) -> list[Resource]:
+        known = [resource for resource in self._objects.resources if (resource.group, resource.resource) in self._kinds]
+        if self._wanted:
+            known = [resource for resource in known if (resource.group, resource.resource) in self._wanted]
+        elif self._namespace is not None:
+            known = [resource for resource in known if resource.namespaced or resource.resource == "namespaces"]
+        return sorted(
+            known, key=lambda resource: sort_key(Identity(resource.group, "", resource.resource, resource.kind, "", ""))
+        )
+
+    def _choice(self, resource: Resource) -> Choice:
+        if self._namespace is not None and resource.resource == "namespaces" and not resource.group:
+            return Choice(resource, "", self._namespace)  # the export includes the namespace itself
+        return Choice(resource, self._namespace if resource.namespaced else None)
+
+    def _export_context(self) -> ExportContext:
+        takes_volumes = self._namespace is None and (not self._wanted or ("", "persistentvolumes") in self._wanted)
+        has_custom = any(
+            resource.is_custom and (resource.group, resource.resource) in self._kinds
+            for resource in self._objects.resources
+        )
+        return ExportContext(
+            exists=self._source.has,
+            has_selector=selects_pods(self._objects),
+            lives_in_target=self._lives_in_target if self._missing_in is not None else lambda *_: False,
+            has_volume=functools.lru_cache(maxsize=4096)(functools.partial(self._has_volume, takes_volumes)),
+            keeps_addresses=self._keeps_addresses,
+            takes_children=self._takes_children,
+            status_is_data=status_is_data(self._objects) if has_custom else frozenset(),
+            release=(self._missing_in or self._objects).release,
+        )
+
+    def _lives_in_target(self, group: str, kind: str, namespace: str, name: str, uid: str) -> bool:
+        target = self._missing_in
+        resource = self._objects.resources.of_kind(group, kind)
+        if target is None or resource is None or bool(namespace) != resource.namespaced:
+            return False
+        found = target.get(resource, name, namespace)
+        return found is not None and text(found.json, "metadata", "uid") == uid
+
+    def _volume_in_target(self, name: str) -> JsonObject | None:
+        if self._missing_in is None or not name:
+            return None
+        found = self._missing_in.get(self._objects.find("persistentvolumes"), name)
+        return found.json if found is not None else None
+
+    def _former_volume(self, name: str) -> JsonObject | None:
+        """The volume `name` of a claim, from the target, or from the source if there is no target.
+
+        The `claimRef` of this volume may still name a deleted claim.
+        """
+        if self._missing_in is not None or not name:
+            return self._volume_in_target(name)
+        found = self._objects.get(self._objects.find("persistentvolumes"), name)
+        return found.json if found is not None else None
+
+    def _has_volume(self, takes_volumes: bool, name: str, namespace: str, claim: str) -> bool:
+        resource = self._objects.find("persistentvolumes")
+        if not name:
+            return False
+        if (there := self._volume_in_target(name)) is not None:
+            held = mapping(there, "spec", "claimRef")
+            return not held or (text(held, "namespace"), text(held, "name")) == (namespace, claim)
+        found = self._objects.get(resource, name) if takes_volumes else None
+        return found is not None and left_out(found.identity, found.json, ExportContext()) is None

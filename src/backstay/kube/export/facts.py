@@ -1,0 +1,27 @@
+"""Facts about a whole source that the rules for single objects need: Services that select Pods, custom types without a status."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from backstay.kube.objects.cluster import Choice, Objects
+from backstay.kube.safe_access import mapping, mappings, text
+
+
+def status_is_data(objects: Objects) -> frozenset[str]:
+    """The custom resources of a source whose status is part of the object, by their names (`widgets.example.com`)."""
+    return frozenset(
+        f"{text(obj.json, 'spec', 'names', 'plural')}.{text(obj.json, 'spec', 'group')}"
+        for obj in objects.objects(Choice(objects.find("customresourcedefinitions")))
+        if not any("status" in mapping(version, "subresources") for version in mappings(obj.json, "spec", "versions"))
+    )
+
+
+def selects_pods(objects: Objects) -> Callable[[str, str], bool]:
+    """Returns a function that checks whether the Service with a given namespace and name selects its endpoints by labels."""
+
+    def answer(namespace: str, name: str) -> bool:
+        service = objects.get(objects.find("services"), name, namespace)
+        return service is not None and bool(mapping(service.json, "spec", "selector"))
+
+    return answer

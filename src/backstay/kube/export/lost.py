@@ -1,0 +1,158 @@
+"""What was lost between two states of a cluster: the result of `changes`, without objects that came back or will come back.
+
+    deleted    the object is gone, and nobody creates it again
+    recreated  it exists under a new uid and differs from before in fields that a person writes
+    changed    it differs in fields that a person writes
+    created    it did not exist before
+
+    volumes    the PersistentVolumes of deleted claims, and whether their reclaim policy may have deleted the data
+
+A restored object is not lost: without the server's fields (`kube.export`), both states are equal.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field, replace
+from enum import Enum
+from typing import NamedTuple
+
+from backstay.kube.compare import Change, FieldChange, ObjectChange, compare_objects
+from backstay.kube.compare.changes import changes
+from backstay.kube.compare.noise import STANDARD
+from backstay.kube.export import ExportContext, Left, applicable, left_out
+from backstay.kube.export.facts import selects_pods
+from backstay.kube.objects.cluster import Objects
+from backstay.kube.objects.existence import Names
+from backstay.kube.release import Release
+from backstay.kube.resources import Resource
+from backstay.kube.safe_access import mapping, text
+from backstay.kube.values import KubernetesObject
+from backstay.sources.stored import StoredSource
+
+_BY_ITSELF = frozenset({Left.MADE, Left.OWNED, Left.TOKEN, Left.OVER, Left.ENDING})
+
+
+class Fate(Enum):
+    """What happened to the data of a volume, as far as the objects show."""
+
+    DELETED = "the reclaim policy makes the storage delete the data"
+    GONE = "the object is gone; the policy keeps the data on the storage"
+    THERE = "the volume still exists"
+
+    def __str__(self) -> str:
+        return self.value
+
+
+class Volume(NamedTuple):
+    """A PersistentVolume whose claim is gone. `where` is the driver with its handle, or the kind of volume."""
+
+    name: str
+    claim: str
+    policy: str
+    where: str
+    fate: Fate
+
+
+@dataclass(slots=True)
+class Lost:
+    """The answer to "what did I lose?". Iterate `changes` first; after that the numbers are complete."""
+
+    changes: Iterator[ObjectChange]
+    restored: int = 0
+    """How many objects were created again with the same content."""
+    by_itself: int = 0
+    """How many of the deleted or new objects are created by controllers, nodes or the server."""
+    volumes: list[Volume] = field(default_factory=list)
+
+
+def lost(before: Objects, after: Objects, *, resources: Sequence[Resource] = (), namespace: str | None = None) -> Lost:
+    """The changes from `before` to `after`, without objects that came back or will come back."""
+    answer = Lost(iter(()))
+    found = changes(before, after, resources=resources, namespace=namespace, noise=STANDARD)
+    is_listed = not resources and all(isinstance(objects.source, StoredSource) for objects in (before, after))
+    answer.changes = _judged(answer, found, before, after, by_key=is_listed)
+    return answer
+
+
+def _judged(
+    answer: Lost, found: Iterator[ObjectChange], before: Objects, after: Objects, *, by_key: bool
+) -> Iterator[ObjectChange]:
+    release = max(before.release, after.release)
+    at_first, at_last = (_export_context(objects, release, by_key=by_key) for objects in (before, after))
+    for change in found:
+        _note_volume(answer, change, before, after)
+        if change.change is Change.DELETED:
+            is_own = _comes_by_itself(change.before, at_first)
+        elif change.change is Change.CREATED:
+            is_own = _comes_by_itself(change.after, at_last)
+        else:
+            is_own = _comes_by_itself(change.before, at_first) and _comes_by_itself(change.after, at_last)
+        if is_own:
+            answer.by_itself += 1
+            continue
+        if change.change in (Change.RECREATED, Change.CHANGED):
+            fields = _written_fields(change, at_first, at_last)
+            if not fields:
+                answer.restored += change.change is Change.RECREATED
+                answer.by_itself += change.change is Change.CHANGED
+                continue
+            change = replace(change, fields=fields)
+        yield change
+
+
+def _export_context(objects: Objects, release: Release, *, by_key: bool) -> ExportContext:
+    return ExportContext(exists=Names(objects, by_key=by_key).has, has_selector=selects_pods(objects), release=release)
+
+
+def _comes_by_itself(obj: KubernetesObject | None, context: ExportContext) -> bool:
+    return obj is not None and left_out(obj.identity, obj.json, context) in _BY_ITSELF
+
+
+def _written_fields(change: ObjectChange, at_first: ExportContext, at_last: ExportContext) -> tuple[FieldChange, ...]:
+    before, after = change.before, change.after
+    if before is None or after is None or before.json is None or after.json is None:
+        return change.fields
+    return compare_objects(
+        applicable(before.identity, before.json, at_first), applicable(after.identity, after.json, at_last), STANDARD
+    )
+
+
+def _note_volume(answer: Lost, change: ObjectChange, before: Objects, after: Objects) -> None:
+    identity = change.identity
+    if identity.group or change.change not in (Change.DELETED, Change.RECREATED) or change.before is None:
+        return
+    name = ""
+    if identity.resource == "persistentvolumeclaims":
+        name = text(change.before.json, "spec", "volumeName")
+    elif identity.resource == "persistentvolumes":
+        name = identity.name
+    is_bound_again = change.after is not None and text(change.after.json, "spec", "volumeName") == name
+    if not name or is_bound_again or any(other.name == name for other in answer.volumes):
+        return
+    resource = before.find("persistentvolumes")
+    volume = before.get(resource, name)
+    if volume is None:
+        return
+    spec = mapping(volume.json, "spec")
+    claim = mapping(spec, "claimRef")
+    policy = text(spec, "persistentVolumeReclaimPolicy") or "Retain"
+    is_there = after.get(resource, name) is not None
+    fate = Fate.THERE if is_there else Fate.DELETED if policy == "Delete" else Fate.GONE
+    where = text(spec, "csi", "driver")
+    if where:
+        where += f" {text(spec, 'csi', 'volumeHandle')}"
+    else:
+        where = next((kind for kind, value in spec.items() if isinstance(value, dict) and kind in _KINDS), "")
+    answer.volumes.append(
+        Volume(name, f"{text(claim, 'namespace')}/{text(claim, 'name')}" if claim else "", policy, where, fate)
+    )
+
+
+_KINDS = frozenset(
+    (
+        "hostPath", "local", "nfs", "iscsi", "fc", "rbd", "cephfs", "awsElasticBlockStore", "gcePersistentDisk",
+        "azureDisk", "azureFile", "vsphereVolume", "cinder", "glusterfs", "flexVolume", "portworxVolume", "scaleIO",
+        "storageos", "quobyte", "photonPersistentDisk", "flocker",
+    )
+)  # fmt: skip

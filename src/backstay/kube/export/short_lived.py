@@ -1,0 +1,39 @@
+"""Finds the objects that were created and deleted again between two states, so that neither state has them."""
+
+from __future__ import annotations
+
+from backstay.formats.mvcc import KeyValue
+from backstay.kube.compare.noise import STANDARD
+from backstay.kube.objects.cluster import Objects
+from backstay.kube.printers.columns import items
+from backstay.kube.values import Identity, KubernetesObject
+from backstay.sources.selection import Selection
+from backstay.text.values import Revision
+
+
+def short_lived(before: Objects, after: Objects, namespace: str | None = None) -> list[Identity]:
+    """The objects without an owner that existed only between `before` and `after`, as far as `after` has the history.
+
+    Events, heartbeats and the like are left out. Raises the errors of reading the sources.
+    """
+    since, last = Revision(before.revision + 1), after.revision
+    created: dict[bytes, KeyValue] = {}
+    gone: dict[bytes, Identity] = {}
+    for (main, _, is_deletion), item in after.source.records(Selection(), since):
+        if main > last:
+            break
+        if is_deletion:
+            known = created.pop(item.key, None)
+            obj = after.decode(known) if known is not None else None
+            if obj is not None and _is_wanted(obj, namespace):
+                gone[item.key] = obj.identity
+        elif item.create_revision >= since:
+            gone.pop(item.key, None)
+            created[item.key] = item
+    return [identity for key, identity in gone.items() if before.source.get(key, before.settings.at) is None]
+
+
+def _is_wanted(obj: KubernetesObject, namespace: str | None) -> bool:
+    if not obj.identity.resource or (namespace is not None and obj.identity.namespace != namespace):
+        return False
+    return not STANDARD.leaves_out_object(obj) and not items(obj.json, "metadata", "ownerReferences")

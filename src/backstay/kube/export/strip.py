@@ -1,0 +1,107 @@
+"""Makes an object look as a person would write it: without the fields that the server and controllers have added.
+
+metadata    removes uid, resourceVersion, generation, times, managedFields, finalizers of controllers, owners that are gone
+status      removes all of it, except for custom resources without a status subresource
+by kind     removes addresses of Services, nodes of Pods, bindings of claims, tokens, selectors of Jobs: `strip_by_kind`
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from backstay.kube.conversion.versions import in_served_version
+from backstay.kube.export.api_upgrades import as_accepted
+from backstay.kube.export.object_context import ExportContext
+from backstay.kube.export.strip_by_kind import LAST_APPLIED, RULES
+from backstay.kube.safe_access import group_of, mapping, mappings, text
+from backstay.kube.values import Identity, JsonObject
+
+_SERVERS = frozenset(
+    (
+        "uid", "resourceVersion", "generation", "creationTimestamp", "selfLink", "managedFields", "deletionTimestamp",
+        "deletionGracePeriodSeconds", "clusterName",
+    )
+)  # fmt: skip
+_ANNOTATIONS = frozenset(
+    (
+        LAST_APPLIED, "deployment.kubernetes.io/revision",
+        "deprecated.daemonset.template.generation", "endpoints.kubernetes.io/last-change-trigger-time",
+        "control-plane.alpha.kubernetes.io/leader", "autoscaling.alpha.kubernetes.io/conditions",
+        "autoscaling.alpha.kubernetes.io/current-metrics",
+    )
+)  # fmt: skip
+_FINALIZERS = frozenset(
+    (
+        "orphan", "foregroundDeletion", "kubernetes.io/pvc-protection", "kubernetes.io/pv-protection",
+        "kubernetes.io/vac-protection", "batch.kubernetes.io/job-tracking", "service.kubernetes.io/load-balancer-cleanup",
+        "scheduling.k8s.io/podgroup-protection", "networking.k8s.io/service-cidr-finalizer",
+        "resource.kubernetes.io/delete-protection", "customresourcecleanup.apiextensions.k8s.io", "kubernetes",
+        "external-provisioner.volume.kubernetes.io/finalizer",
+    )
+)  # fmt: skip
+"""Finalizers that Kubernetes' own controllers add to every new object that needs them."""
+
+
+def applicable(identity: Identity, json: JsonObject, surroundings: ExportContext) -> JsonObject:
+    """What to apply to get the object back; `json` stays unchanged."""
+    if surroundings.release is not None:
+        json = in_served_version(json, surroundings.release, prefers_stable=True)
+    json = as_accepted(json)
+    made: JsonObject = {"apiVersion": json.get("apiVersion"), "kind": json.get("kind")}
+    made["metadata"] = _metadata(mapping(json, "metadata"), surroundings)
+    keeps_status = identity.group_resource in surroundings.status_is_data
+    for name, value in json.items():
+        if name not in made and (name != "status" or keeps_status):
+            made[name] = value
+    rule = RULES.get((identity.group, identity.resource))
+    if rule is not None:
+        rule(made, json, surroundings)
+    return {name: _without_empty_times(value) for name, value in made.items()}
+
+
+def _metadata(metadata: JsonObject, context: ExportContext) -> JsonObject:
+    made = {name: value for name, value in metadata.items() if name not in _SERVERS}
+    if text(made, "name"):
+        made.pop("generateName", None)
+    _keep(made, "annotations", lambda name: name not in _ANNOTATIONS)
+    finalizers = metadata.get("finalizers")
+    if isinstance(finalizers, list):
+        kept = [finalizer for finalizer in finalizers if not (isinstance(finalizer, str) and finalizer in _FINALIZERS)]
+        _set(made, "finalizers", kept)
+    if "ownerReferences" in made:
+        namespace = text(metadata, "namespace")
+        owners = mappings(metadata, "ownerReferences")
+        _set(made, "ownerReferences", [owner for owner in owners if _lives(owner, namespace, context)])
+    return made
+
+
+def _lives(owner: JsonObject, namespace: str, context: ExportContext) -> bool:
+    """Whether the target has the owner with exactly this uid: for the garbage collector, any other uid is a missing owner."""
+    group, kind, name, uid = (
+        group_of(text(owner, "apiVersion")), text(owner, "kind"), text(owner, "name"), text(owner, "uid"),
+    )  # fmt: skip
+    return any(context.lives_in_target(group, kind, scope, name, uid) for scope in {namespace, ""})
+
+
+def _keep(holder: JsonObject, name: str, wanted: Any) -> None:
+    found = holder.get(name)
+    if isinstance(found, dict):
+        _set(holder, name, {key: value for key, value in found.items() if wanted(key)})
+
+
+def _set(holder: JsonObject, name: str, value: Any) -> None:
+    if value:
+        holder[name] = value
+    else:
+        holder.pop(name, None)
+
+
+def _without_empty_times(value: Any) -> Any:
+    """Remove `creationTimestamp: null` from templates: nobody writes it, and an apply drops it."""
+    if isinstance(value, dict):
+        return {
+            name: _without_empty_times(element)
+            for name, element in value.items()
+            if element is not None or name != "creationTimestamp"
+        }
+    return [_without_empty_times(element) for element in value] if isinstance(value, list) else value

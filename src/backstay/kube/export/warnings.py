@@ -1,0 +1,52 @@
+"""Remarks about exported objects. They tell the person who applies the export what Kubernetes will do with these objects.
+
+A claim that names a volume is bound only if the volume's `claimRef` has no uid, or the claim's own uid. After a claim is deleted,
+its volume (`Released`) still holds the old uid, and a new claim waits until somebody removes that uid.
+"""
+
+from __future__ import annotations
+
+from enum import Enum
+
+from backstay.kube.export.api_upgrades import has_unknown_effects
+from backstay.kube.export.strip_by_kind import has_unknown_origin
+from backstay.kube.safe_access import mapping, mappings, text
+from backstay.kube.values import Identity, JsonObject
+
+
+class Remark(Enum):
+    """A remark, shown once for all objects that it applies to."""
+
+    PORTS = "Services that keep their node ports, so that `kubectl apply` fails if a port is taken"
+    NEW_VOLUME = "claims that get a new, empty volume, because their old volume is not exported"
+    WAITS = "PersistentVolumes that still name a deleted claim, so that the new claim waits"
+    EFFECTS = (
+        "webhooks that get `sideEffects: NoneOnDryRun`, because API servers refuse the old value "
+        "(check that these webhooks change nothing in a dry run)"
+    )
+
+    def __str__(self) -> str:
+        return self.value
+
+
+def remark(
+    identity: Identity, json: JsonObject, made: JsonObject, volume: JsonObject | None
+) -> tuple[Remark, str] | None:
+    """The remark about an exported object, and the name of the object that it concerns; None if there is no remark.
+
+    `json` is the stored object, and `made` is the exported object. If the object is a claim, `volume` is its PersistentVolume. The
+    `claimRef` of this volume may still name a deleted claim.
+    """
+    if any(map(has_unknown_effects, mappings(json, "webhooks"))):
+        return Remark.EFFECTS, str(identity)
+    if identity.group:
+        return None
+    if identity.resource == "services" and has_unknown_origin(json):
+        has_ports = any("nodePort" in port for port in mappings(made, "spec", "ports"))
+        return (Remark.PORTS, str(identity)) if has_ports else None
+    name = text(json, "spec", "volumeName")
+    if identity.resource != "persistentvolumeclaims" or not name:
+        return None
+    if not text(made, "spec", "volumeName"):
+        return Remark.NEW_VOLUME, str(identity)
+    return (Remark.WAITS, name) if text(mapping(volume, "spec", "claimRef"), "uid") else None

@@ -1,0 +1,134 @@
+"""The history of one object from its stored revisions: when it changed, what changed, and which field manager changed it.
+
+`metadata.managedFields` names the managers with the time of their last write. If a manager's entry is new or different after a
+revision, that manager wrote the revision. If all entries are the same as before, the writer is the manager that owns all changed
+fields, provided that there is only one. Revisions before the compaction are not stored, so the first stored revision may not be the
+object's creation.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from enum import Enum
+from typing import Any, NamedTuple
+
+from backstay.kube.compare import FieldChange, compare_objects
+from backstay.kube.compare.redaction import hidden_field
+from backstay.kube.printers.columns import items, text
+from backstay.kube.redaction import is_secret
+from backstay.kube.secret_values import SecretValues
+from backstay.kube.values import JsonObject, KubernetesObject
+from backstay.text.values import Revision
+
+_LEFT_OUT = ("metadata.managedFields", "metadata.resourceVersion")
+
+
+class Event(Enum):
+    """What happened at a revision."""
+
+    CREATED = "created"
+    CHANGED = "changed"
+    DELETED = "deleted"
+    FOUND = "found"
+    """The oldest stored revision, if the object was created earlier."""
+
+
+class Author(NamedTuple):
+    """A field manager, how it wrote, and through which subresource."""
+
+    manager: str
+    operation: str
+    subresource: str
+
+    def __str__(self) -> str:
+        return f"{self.manager} ({self.subresource})" if self.subresource else self.manager
+
+
+class Chapter(NamedTuple):
+    """What one revision did to an object."""
+
+    revision: Revision
+    event: Event
+    time: str
+    """The time of the write according to the object; empty if the object does not contain this time."""
+    authors: tuple[Author, ...]
+    fields: tuple[FieldChange, ...]
+    object: KubernetesObject | None
+
+
+def chapters(
+    past: Iterable[tuple[Revision, KubernetesObject | None]], *, show_secrets: bool = False
+) -> Iterator[Chapter]:
+    """The chapters of an object, oldest first. Values of Secrets are hidden unless `show_secrets` is set."""
+    before: KubernetesObject | None = None
+    for revision, after in past:
+        if after is None:
+            yield Chapter(revision, Event.DELETED, "", (), (), None)
+        elif before is None:
+            is_first = after.create_revision == after.mod_revision
+            event = Event.CREATED if is_first else Event.FOUND
+            time = text(after.json, "metadata", "creationTimestamp") if is_first else ""
+            yield Chapter(revision, event, time, authors(None, after.json), (), after)
+        else:
+            yield _changed(revision, before, after, show_secrets=show_secrets)
+        before = after
+
+
+def _changed(revision: Revision, before: KubernetesObject, after: KubernetesObject, *, show_secrets: bool) -> Chapter:
+    fields = tuple(
+        change for change in compare_objects(before.json, after.json) if not change.path.startswith(_LEFT_OUT)
+    )
+    if is_secret(after.identity, after.json) and not show_secrets:
+        values = SecretValues(before.json, after.json)
+        fields = tuple(hidden_field(field, values) for field in fields)
+    wrote = authors(before.json, after.json) or _owner(after.json, fields)
+    times = [text(entry, "time") for entry in items(after.json, "metadata", "managedFields") if _author(entry) in wrote]
+    return Chapter(revision, Event.CHANGED, max(times, default=""), wrote, fields, after)
+
+
+def authors(before: JsonObject | None, after: JsonObject | None) -> tuple[Author, ...]:
+    """The managers that wrote `after`.
+
+    Their entries have a new time, or own more fields than before. A manager that only lost fields to another one wrote nothing.
+    """
+    known = {_author(old_entry): old_entry for old_entry in items(before, "metadata", "managedFields")}
+    found = []
+    for entry in items(after, "metadata", "managedFields"):
+        earlier = known.get(_author(entry))
+        if (
+            earlier is None
+            or earlier.get("time") != entry.get("time")
+            or not _owned(entry.get("fieldsV1")) <= _owned(earlier.get("fieldsV1"))
+        ):
+            found.append(_author(entry))
+    return tuple(dict.fromkeys(found))
+
+
+def _owner(after: JsonObject | None, fields: tuple[FieldChange, ...]) -> tuple[Author, ...]:
+    """The manager that owns every changed field; empty if there is no such manager, or more than one.
+
+    If a manager writes twice within a second, its entry stays the same. Then `authors` does not find the manager.
+    """
+    changed = {tuple(f"f:{name}" for name in field.path.partition("[")[0].split(".")[:2]) for field in fields}
+    found = [
+        _author(entry)
+        for entry in items(after, "metadata", "managedFields")
+        if changed and changed <= _owned(entry.get("fieldsV1"))
+    ]
+    return tuple(found) if len(found) == 1 else ()
+
+
+def _owned(fields: Any) -> set[tuple[str, ...]]:
+    """The paths in a field set."""
+    paths: set[tuple[str, ...]] = set()
+    waiting: list[tuple[tuple[str, ...], Any]] = [((), fields)]
+    while waiting:
+        path, value = waiting.pop()
+        paths.add(path)
+        if isinstance(value, dict):
+            waiting += [((*path, name), child) for name, child in value.items()]
+    return paths
+
+
+def _author(entry: JsonObject) -> Author:
+    return Author(text(entry, "manager"), text(entry, "operation"), text(entry, "subresource"))

@@ -1,0 +1,150 @@
+"""Applies a template to a List of many objects while they are read, without keeping the objects.
+
+`kubectl` prints the first part of a template for all objects, then the second part for all objects, and so on. So an `Arrange`
+keeps the texts until the last object is read. If the template fails for one object, nothing is printed, as with `kubectl`. A part
+that uses the list as a whole, such as `{.items[0]}` or `{.items}`, needs all objects at once; this module does not support such
+parts.
+"""
+
+from __future__ import annotations
+
+import itertools
+from collections.abc import Callable, Iterable, Iterator
+from typing import Any, NamedTuple, TypeAlias
+
+from backstay.errors import FormatError
+from backstay.kube.printers.json_text import json_of
+from backstay.kube.printers.jsonpath.evaluator import Template, value_text, walk
+from backstay.kube.printers.jsonpath.nodes import (
+    Constant,
+    Field,
+    Filter,
+    Part,
+    Path,
+    Range,
+    Recursive,
+    Slice,
+    Union,
+    Wildcard,
+)
+from backstay.kube.printers.objects import as_list
+from backstay.kube.values import JsonObject
+
+Arrange: TypeAlias = Callable[[Iterable[tuple[int, list[str]]]], Iterator[list[str]]]
+"""Sorts many texts by their numbers; texts with the same number keep their order."""
+
+_ITEMS = Field("items")
+_EVERY = Slice(None, None, None, is_one=False)
+"""`[*]`, as the parser represents it."""
+
+
+class _Writing(NamedTuple):
+    """How the values that a path finds are printed."""
+
+    one: Callable[[Any], str]
+    begin: str
+    between: str
+    end: str
+    nothing: str
+
+
+def _one_of_a_list(value: Any) -> str:
+    return json_of([value]).removeprefix(_JSON.begin).removesuffix("\n]")
+
+
+_TEXT = _Writing(value_text, "", " ", "", "")
+_JSON = _Writing(_one_of_a_list, "[\n    ", ",\n    ", "\n]\n", "[]\n")
+
+
+class _Question(NamedTuple):
+    """A path to apply to each object, as if the object were alone in a list. `body` is None unless the part is a range."""
+
+    part: int
+    path: Path
+    body: Template | None
+
+
+def print_listed(
+    template: Template, items: Iterable[JsonObject], arrange: Arrange, *, as_json: bool
+) -> Iterator[str] | None:
+    """The text that `template` prints for the List of `items`; None if the template needs all items at once.
+
+    Raises `FormatError` if the template cannot be applied.
+    """
+    questions: list[_Question] = []
+    for number, part in enumerate(template.parts):
+        path, body = (part.path, Template(part.body)) if isinstance(part, Range) else (part, None)
+        if not _is_fixed(path):
+            paths = _of_each(path)
+            if not paths:
+                return None
+            questions += (_Question(number, candidate, body) for candidate in paths)
+    return _printed(template.parts, questions, items, arrange, as_json=as_json)
+
+
+def _printed(
+    parts: tuple[Part, ...], questions: list[_Question], items: Iterable[JsonObject], arrange: Arrange, *, as_json: bool
+) -> Iterator[str]:
+    writing = _JSON if as_json else _TEXT
+
+    def answers() -> Iterator[tuple[int, list[str]]]:
+        for item in items:
+            for number, (part, path, body) in enumerate(questions):
+                found = walk(path, [[item]])
+                if found:
+                    write = writing.one if body is None else body.print_json if as_json else body.print
+                    yield number, [str(part), *map(write, found)]
+
+    by_part = itertools.groupby(arrange(answers()), lambda answer: int(answer[0]))
+    asked = {question.part for question in questions}
+    found = next(by_part, None)  # now every object has been read
+    for number, part in enumerate(parts):
+        if found is not None and found[0] == number:
+            texts = (text for answer in found[1] for text in answer[1:])
+            yield from texts if isinstance(part, Range) else _joined(texts, writing)
+            found = next(by_part, None)
+        elif number not in asked:
+            alone, whole = Template((part,)), as_list(())
+            yield alone.print_json(whole) if as_json else alone.print(whole)
+        elif not isinstance(part, Range):
+            yield writing.nothing
+
+
+def _joined(texts: Iterator[str], writing: _Writing) -> Iterator[str]:
+    yield writing.begin + next(texts)
+    for text in texts:
+        yield writing.between + text
+    yield writing.end
+
+
+def _is_fixed(path: Path) -> bool:
+    """Whether the result of a path does not depend on the objects."""
+    first = path.nodes[0] if path.nodes else None
+    return isinstance(first, Constant) or (isinstance(first, Field) and first != _ITEMS)
+
+
+def _of_each(path: Path) -> list[Path]:
+    """Paths that can be applied to one object after the other, with the same result as `path`. Empty if that is impossible."""
+    first = path.nodes[0] if path.nodes else None
+    second = path.nodes[1] if len(path.nodes) > 1 else None
+    if first == _ITEMS and (second == _EVERY or isinstance(second, Wildcard | Filter)):
+        return _without_unions(path.nodes[1:])
+    if isinstance(first, Recursive) and isinstance(second, Field) and second != _ITEMS:
+        try:
+            return [] if walk(path, [as_list(())]) else _without_unions(path.nodes)
+        except FormatError:
+            return []
+    return []
+
+
+def _without_unions(nodes: tuple[Any, ...]) -> list[Path]:
+    if any(isinstance(node, Constant) for node in nodes):
+        return []  # text is printed once, however many values were found before it
+    indexes = [position for position, node in enumerate(nodes) if isinstance(node, Union)]
+    if not indexes:
+        return [Path(nodes)]
+    if len(indexes) > 1:
+        return []
+    index = indexes[0]
+    found = [_without_unions((*nodes[:index], *path.nodes, *nodes[index + 1 :])) for path in nodes[index].paths]
+    return list(itertools.chain.from_iterable(found)) if all(found) else []

@@ -1,0 +1,136 @@
+"""The tables of `kubectl get`: one below the other for mixed kinds, with namespaces, labels and kinds on request.
+
+NAMESPACE    NAME       READY   STATUS    RESTARTS   AGE
+production   pod/web    1/1     Running   0          5d
+"""
+
+from __future__ import annotations
+
+import itertools
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from typing import NamedTuple, TypeAlias
+
+from backstay.kube.printers.columns import Cell, Column, Context, labels_text, part, text
+from backstay.kube.printers.json_text import shortest_text
+from backstay.kube.printers.tabwriter import aligned, one_line
+from backstay.kube.values import JsonObject
+
+UNREADABLE = "$unreadable"
+"""The field with a one-word reason why an object could not be decoded. The object's row shows only its name and this reason."""
+
+
+class Section(NamedTuple):
+    """The objects of one resource, and how they are shown."""
+
+    columns: tuple[Column, ...]
+    items: Iterable[JsonObject]
+    prefix: str
+    """The prefix of names if kinds are mixed: `pod`, `deployment.apps`."""
+    namespaced: bool = True
+
+
+class Options(NamedTuple):
+    """What the user asked for."""
+
+    wide: bool = False
+    show_labels: bool = False
+    label_columns: tuple[str, ...] = ()
+    with_namespace: bool = False
+    with_kind: bool = False
+    headers: bool = True
+
+
+Row: TypeAlias = list[str]
+Arrange = Callable[[Sequence[Row], Iterable[tuple[JsonObject, Row]]], Iterable[str]]
+"""Turns the heading and the rows, each with its object, into lines. `in_memory` is such a function."""
+
+
+def in_memory(heading: Sequence[Row], rows: Iterable[tuple[JsonObject, Row]]) -> Iterable[str]:
+    """Lines in the order of the rows."""
+    return (aligned([*heading, *(row for _, row in rows)]),)
+
+
+def draw(sections: Sequence[Section], options: Options, context: Context) -> str:
+    """The tables of all `sections` that have objects, separated by blank lines."""
+    return "".join(drawn(sections, options, context, in_memory))
+
+
+def drawn(sections: Iterable[Section], options: Options, context: Context, arrange: Arrange) -> Iterator[str]:
+    """The text of `draw` in parts; the items of each section are read once, one after the other."""
+    with_namespace = is_later = False
+    for section in sections:
+        # Like `kubectl`, keep the namespace column in every section after the first namespaced kind, even if it is empty there.
+        with_namespace = with_namespace or (options.with_namespace and section.namespaced)
+        items = iter(section.items)
+        first = next(items, None)
+        if first is None:
+            continue
+        if is_later and options.headers:
+            yield "\n"
+        is_later = True
+        columns = [column for column in section.columns if options.wide or not column.wide]
+        rows = _rows(itertools.chain((first,), items), columns, section, options, context, with_namespace)
+        yield from arrange(_heading(columns, options, with_namespace), rows)
+
+
+def cells_of(section: Section, context: Context) -> tuple[list[str], list[tuple[JsonObject, Row]]]:
+    """The titles of all columns of a section, and its objects with their cells, for callers that draw tables of their own."""
+    columns = list(section.columns)
+    return [column.title for column in columns], list(_rows(section.items, columns, section, Options(), context, False))
+
+
+def _heading(columns: Sequence[Column], options: Options, with_namespace: bool) -> Sequence[Row]:
+    if not options.headers:
+        return ()
+    titles = [
+        *(["NAMESPACE"] if with_namespace else []),
+        *(column.title.upper() for column in columns),
+        *(label.rpartition("/")[2].upper() for label in options.label_columns),
+        *(["LABELS"] if options.show_labels else []),
+    ]
+    return ([one_line(title) for title in titles],)
+
+
+def _rows(
+    items: Iterable[JsonObject],
+    columns: Sequence[Column],
+    section: Section,
+    options: Options,
+    context: Context,
+    with_namespace: bool,
+) -> Iterator[tuple[JsonObject, Row]]:
+    for item in items:
+        labels = part(item, "metadata", "labels")
+        cells = [
+            *([text(item, "metadata", "namespace")] if with_namespace else []),
+            *_cells(columns, item, section, options, context),
+            *(text(labels, label) for label in options.label_columns),
+            *([labels_text(labels)] if options.show_labels else []),
+        ]
+        yield item, [one_line(cell) for cell in cells]
+
+
+def _cells(
+    columns: Sequence[Column], item: JsonObject, section: Section, options: Options, context: Context
+) -> list[str]:
+    why = text(item, UNREADABLE)
+    if not why:
+        return [_shown(column, item, section, options, context) for column in columns]
+    cells = [_shown(column, item, section, options, context) if column.is_name else "" for column in columns]
+    if "" in cells:
+        cells[cells.index("")] = f"<{why}>"
+    return cells
+
+
+def _shown(column: Column, item: JsonObject, section: Section, options: Options, context: Context) -> str:
+    shown = cell_text(column.cell(item, context))
+    return f"{section.prefix}/{shown}" if column.is_name and options.with_kind else shown
+
+
+def cell_text(cell: Cell) -> str:
+    """A cell as text: empty for None, booleans in lower case."""
+    if cell is None:
+        return ""
+    if isinstance(cell, bool):
+        return "true" if cell else "false"
+    return shortest_text(cell) if isinstance(cell, float) else str(cell)

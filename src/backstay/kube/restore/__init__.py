@@ -1,0 +1,10 @@
+"""Puts deleted objects back into a running cluster, through its API server: the work of `backstay kube restore`.
+
+    planner   which objects of the source are missing, unchanged or different now    -> Plan
+        selection, conflicts, volumes, service_addresses: the modules that `planner` uses
+    executor  creates the missing objects in order, in rounds, eight at a time; `object_writer` writes one object
+    restore   runs both, then reads every written object again and compares it with the source
+
+No journal is kept. The server records the field manager of an object: `backstay-unfinished` until the object has its status and its
+former field managers back. So a second run continues where the first one ended, however that happened.
+"""

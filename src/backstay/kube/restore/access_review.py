@@ -1,0 +1,68 @@
+"""Asks the API server whether the user may do everything that the plan needs, before anything is written."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from typing import NamedTuple
+
+from backstay import errors
+from backstay.kube.api_server import ApiServer
+from backstay.kube.restore.steps import Action, Plan
+
+_REVIEWS = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews"
+_VERBS = {Action.CREATE: ("create", "patch"), Action.FINISH: ("patch",), Action.OVERWRITE: ("update", "patch")}
+_THREADS = 8
+_MOST_NAMED = 5
+
+
+class Right(NamedTuple):
+    """A verb on a resource, in one namespace or in the whole cluster."""
+
+    verb: str
+    group: str
+    resource: str
+    namespace: str
+
+    def __str__(self) -> str:
+        name = f"{self.resource}.{self.group}" if self.group else self.resource
+        return f"{self.verb} {name}" + (f" in {self.namespace}" if self.namespace else "")
+
+
+def require_rights(api: ApiServer, plan: Plan) -> None:
+    """Raise `API_FORBIDDEN` if the user lacks rights. If the server cannot answer, the user counts as having the right."""
+    needed: dict[Right, list[Right]] = {}
+    for right in sorted(set(_needed(plan))):
+        needed.setdefault(right._replace(namespace=""), []).append(right)
+    with ThreadPoolExecutor(_THREADS) as pool:
+        missing = [
+            request for found in pool.map(lambda request: _missing(api, *request), needed.items()) for request in found
+        ]
+    if missing:
+        named = ", ".join(map(str, missing[:_MOST_NAMED]))
+        more = f" and {len(missing) - _MOST_NAMED} more" if len(missing) > _MOST_NAMED else ""
+        raise errors.API_FORBIDDEN.error(
+            "you lack rights that this restore needs, so nothing was written",
+            where=f"context {api.access.context}",
+            why=f"you may not {named}{more}",
+        )
+
+
+def _missing(api: ApiServer, everywhere: Right, rights: list[Right]) -> list[Right]:
+    """Those of `rights` that the user lacks. A user with the right `everywhere`, for the whole cluster, lacks none of them."""
+    if _is_allowed(api, everywhere):
+        return []
+    return [right for right in rights if right == everywhere or not _is_allowed(api, right)]
+
+
+def _needed(plan: Plan) -> Iterator[Right]:
+    for step in plan.writing:
+        identity = step.identity
+        for verb in _VERBS[step.action]:
+            yield Right(verb, identity.group, identity.resource, identity.namespace)
+
+
+def _is_allowed(api: ApiServer, right: Right) -> bool:
+    attributes = {name: value for name, value in right._asdict().items() if value}
+    answer = api.call("POST", _REVIEWS, {"spec": {"resourceAttributes": attributes}})
+    return not answer.is_success or bool((answer.body.get("status") or {}).get("allowed"))

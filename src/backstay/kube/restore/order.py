@@ -1,0 +1,25 @@
+"""The order in which a running cluster gets its objects, which differs from the order of an export in three places.
+
+services          before configuration: a webhook may have to accept each ConfigMap, and works only with its Service
+custom objects    before workloads: their operator is a workload, and would write a new status before the old status is restored
+ReplicaSets       after Deployments, because they need the new uid of their owner
+"""
+
+from __future__ import annotations
+
+from backstay.kube.export import sort_key
+from backstay.kube.values import Identity
+
+_NETWORK, _CUSTOM, _HISTORY = 55, 75, 86
+_OTHERS = 90
+"""The stage that custom objects have in an export."""
+
+
+def rank(identity: Identity) -> tuple[int, int]:
+    """Objects with a lower rank are written first; objects with the same rank are written at the same time."""
+    stage, position, *_ = sort_key(identity)
+    if identity.group_resource == "replicasets.apps":
+        return _HISTORY, 0
+    if identity.group_resource in ("services", "endpoints", "endpointslices.discovery.k8s.io"):
+        return _NETWORK, position
+    return (_CUSTOM if stage == _OTHERS else stage), position

@@ -1,0 +1,99 @@
+"""Makes the objects to send to the API server: the fields that a person would write, and three parts that only a restore can keep.
+
+annotations    the copy that `kubectl apply` compares with, and the revisions of a Deployment, for `kubectl rollout undo`
+owners         the same owners under their new uids, so that deleting an owner still deletes its children
+managers       who manages which field, so that the next `apply` of a delivery tool has no conflict
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable, Mapping
+
+from backstay.kube.compare import FieldChange
+from backstay.kube.export import ExportContext, applicable
+from backstay.kube.export.strip_by_kind import LAST_APPLIED
+from backstay.kube.restore.conflicts import UNFINISHED
+from backstay.kube.safe_access import mapping, mappings, text
+from backstay.kube.values import Identity, JsonObject
+
+MANAGER = "backstay"
+_ROLLOUT = "deployment.kubernetes.io/"
+_FIXED: Mapping[str, tuple[str, ...]] = {
+    "services": ("clusterIP", "clusterIPs"),
+    "persistentvolumeclaims": (
+        "volumeName", "storageClassName", "accessModes", "volumeMode", "selector", "dataSource", "dataSourceRef",
+    ),
+    "jobs.batch": ("selector", "template", "completionMode"),
+    "pods": ("nodeName",),
+}  # fmt: skip
+"""Fields of a specification that no update can change."""
+
+
+def body(identity: Identity, stored: JsonObject, context: ExportContext) -> JsonObject:
+    """The object to create, without owners."""
+    made = applicable(identity, stored, context)
+    annotations = mapping(stored, "metadata", "annotations")
+    kept = {name: value for name, value in annotations.items() if name == LAST_APPLIED or name.startswith(_ROLLOUT)}
+    if kept:
+        metadata = made["metadata"]
+        made["metadata"] = {**metadata, "annotations": {**mapping(metadata, "annotations"), **kept}}
+    return made
+
+
+def replacement(identity: Identity, made: JsonObject, living: JsonObject) -> JsonObject:
+    """`made` as an update of `living`. The update fails if somebody has changed the object meanwhile."""
+    there = mapping(living, "metadata")
+    kept = {name: there[name] for name in ("uid", "resourceVersion", "ownerReferences", "finalizers") if name in there}
+    changed = {**made, "metadata": {**made["metadata"], **kept}}
+    spec = mapping(living, "spec")
+    if fixed := {name: spec[name] for name in _FIXED.get(identity.group_resource, ()) if name in spec}:
+        changed["spec"] = {**mapping(made, "spec"), **fixed}
+    return changed
+
+
+def fixed_fields(identity: Identity, fields: Iterable[FieldChange]) -> list[str]:
+    """Those of `fields` that no update can change."""
+    fixed = {f"spec.{name}" for name in _FIXED.get(identity.group_resource, ())}
+    return [field.path for field in fields if field.path.partition("[")[0] in fixed]
+
+
+def missing_parts(wanted: JsonObject, found: JsonObject) -> JsonObject:
+    """The parts of `wanted` that `found` does not have, as a merge patch."""
+    patch = {}
+    for name, value in wanted.items():
+        there = found.get(name)
+        if there is None:
+            patch[name] = value
+        elif isinstance(value, dict) and isinstance(there, dict) and (inner := missing_parts(value, there)):
+            patch[name] = inner
+    return patch
+
+
+def managers(stored: JsonObject, living: JsonObject, uids: Mapping[str, str]) -> list[JsonObject]:
+    """The `managedFields` of `stored`, with the new uids of its owners, and the entries that other managers added to `living`."""
+    own = [entry for entry in mappings(stored, "metadata", "managedFields") if not text(entry, "subresource")]
+    fields = json.dumps(own)
+    for old, new in uids.items():
+        fields = fields.replace(_owner_key(old), _owner_key(new))
+    former: list[JsonObject] = json.loads(fields) or [
+        # Objects of old servers have no managers. One entry is still needed, to replace the entry of `backstay-unfinished`.
+        {
+            "manager": MANAGER, "operation": "Update", "apiVersion": living["apiVersion"], "fieldsType": "FieldsV1",
+            "fieldsV1": {"f:metadata": {}},
+        }
+    ]  # fmt: skip
+    known = {_writer(entry) for entry in former}
+    there = mappings(living, "metadata", "managedFields")
+    return former + [
+        entry for entry in there if text(entry, "manager") not in (MANAGER, UNFINISHED) and _writer(entry) not in known
+    ]
+
+
+def _owner_key(uid: str) -> str:
+    """The key of an owner in `fieldsV1`, as JSON."""
+    return json.dumps(f'k:{{"uid":"{uid}"}}')
+
+
+def _writer(entry: JsonObject) -> tuple[str, ...]:
+    return tuple(text(entry, name) for name in ("manager", "operation", "apiVersion", "subresource"))

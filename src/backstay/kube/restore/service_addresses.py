@@ -1,0 +1,72 @@
+"""Addresses and node ports of Services that other Services have taken since the backup.
+
+The API server assigns an address unless somebody requests one. An assigned address can be replaced by another. A requested address
+may be in firewalls and load balancers, so the restore does not replace it: the user has to decide.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from typing import NamedTuple
+
+from backstay.kube.export.strip_by_kind import requested_addresses
+from backstay.kube.safe_access import mapping, mappings, text
+from backstay.kube.values import JsonObject
+
+
+class Taken(NamedTuple):
+    """An address of a deleted Service that another Service, `holder`, has now. `field` is the field of the specification."""
+
+    field: str
+    value: str
+    holder: str
+    is_requested: bool
+
+    def __str__(self) -> str:
+        return f"{self.field} {self.value} belongs to {self.holder}"
+
+
+class Addresses:
+    """The addresses and node ports in the cluster, and the Service that has each of them."""
+
+    def __init__(self, services: Iterable[JsonObject]) -> None:
+        self._holders = {
+            address: f"services/{text(service, 'metadata', 'name')} in {text(service, 'metadata', 'namespace')}"
+            for service in services
+            for address in _addresses(service)
+        }
+
+    def taken(self, service: JsonObject) -> list[Taken]:
+        """The addresses of a deleted Service that other Services have now."""
+        requested = requested_addresses(service)
+        return [
+            Taken(field, value, holder, field in requested)
+            for field, value in _addresses(service)
+            if (holder := self._holders.get((field, value)))
+        ]
+
+
+def without(service: JsonObject, fields: Iterable[str]) -> JsonObject:
+    """The Service without some of its addresses, so that the server assigns new ones."""
+    gone = set(fields)
+    if "clusterIP" in gone:
+        gone.add("clusterIPs")
+    spec = {name: value for name, value in mapping(service, "spec").items() if name not in gone}
+    if "nodePort" in gone:
+        spec["ports"] = [
+            {name: value for name, value in port.items() if name != "nodePort"} for port in mappings(spec, "ports")
+        ]
+    return {**service, "spec": spec}
+
+
+def _addresses(service: JsonObject) -> Iterator[tuple[str, str]]:
+    spec = mapping(service, "spec")
+    many = spec.get("clusterIPs")
+    for address in dict.fromkeys([spec.get("clusterIP"), *(many if isinstance(many, list) else ())]):
+        if address and address != "None":
+            yield "clusterIP", str(address)
+    for port in mappings(spec, "ports"):
+        if port.get("nodePort"):
+            yield "nodePort", str(port["nodePort"])
+    if spec.get("healthCheckNodePort"):
+        yield "healthCheckNodePort", str(spec["healthCheckNodePort"])

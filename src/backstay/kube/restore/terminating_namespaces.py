@@ -1,0 +1,120 @@
+"""Waits until namespaces that are being deleted are gone, and finds out what delays their deletion.
+
+Until a namespace is gone, the server refuses every new object in it. A finalizer that nobody removes, or a webhook whose server is
+gone, can keep a namespace forever.
+"""
+
+from __future__ import annotations
+
+import re
+import time
+from collections.abc import Callable, Collection
+
+from backstay import errors
+from backstay.errors.suggest import suggest
+from backstay.kube.api_server import ApiServer, Served
+from backstay.kube.safe_access import mapping, mappings, text
+from backstay.kube.values import JsonObject
+
+_REMAINING = re.compile(r"([a-z0-9-]+)\.([a-z0-9.-]*) has \d+ resource")
+_WEBHOOK = re.compile(r'failed calling webhook "([^"]+)"')
+_WITHOUT_FINALIZERS = '{"metadata":{"finalizers":null}}'
+_PAUSE_SECONDS = 0.5
+_MOST_NAMED = 5
+
+
+def ending_namespaces(api: ApiServer, names: Collection[str] | None) -> list[str]:
+    """Those of `names` that are being deleted; None stands for all namespaces."""
+    found = (
+        api.collection("/api/v1/namespaces")
+        if names is None
+        else [api.get(f"/api/v1/namespaces/{name}") for name in names]
+    )
+    return [text(obj, "metadata", "name") for obj in found if text(obj, "metadata", "deletionTimestamp")]
+
+
+def wait_until_gone(
+    api: ApiServer,
+    served: Served,
+    name: str,
+    wait_seconds: float,
+    *,
+    pause: Callable[[float], None] = time.sleep,
+    now: Callable[[], float] = time.monotonic,
+) -> None:
+    """Return when the namespace is gone. Raises `NAMESPACE_ENDING` if its conditions stay the same for `wait_seconds`."""
+    moved, before = now(), None
+    while (namespace := api.get(f"/api/v1/namespaces/{name}")) is not None:
+        conditions = [
+            text(condition, "message")
+            for condition in mappings(namespace, "status", "conditions")
+            if text(condition, "status") == "True"
+        ]
+        if conditions != before:
+            moved, before = now(), conditions
+        elif now() - moved >= wait_seconds:
+            raise _still_there(api, served, name, "; ".join(conditions))
+        pause(_PAUSE_SECONDS)
+
+
+def _still_there(api: ApiServer, served: Served, name: str, said: str) -> errors.BackstayError:
+    if found := _WEBHOOK.search(said):
+        return errors.NAMESPACE_ENDING.error(
+            f"the namespace {name} is still being deleted, because the webhook {found[1]} does not answer",
+            why=said,
+            next_step=webhook_remedy(api, said),
+        )
+    held: dict[str, str] = {}
+    for plural, group in _REMAINING.findall(said):
+        held |= _held(api, served, plural, group, name)
+    if not held:
+        return errors.NAMESPACE_ENDING.error(
+            f"the namespace {name} is still being deleted",
+            why=said,
+            next_step="find out what the deletion waits for with "
+            f"`{suggest('kubectl get namespace {} -o yaml', name)}`; when the namespace is gone, run the same command again",
+        )
+    objects = [f"{object_name} ({finalizers})" for object_name, finalizers in held.items()]
+    more = f" and {len(held) - _MOST_NAMED} more" if len(held) > _MOST_NAMED else ""
+    removing = suggest("kubectl patch {} -n {} --type=merge -p {}", next(iter(held)), name, _WITHOUT_FINALIZERS)
+    return errors.NAMESPACE_ENDING.error(
+        f"the namespace {name} is still being deleted",
+        why=f"finalizers keep these objects: {', '.join(objects[:_MOST_NAMED])}{more}",
+        next_step="start the controller that removes the finalizers; or remove the finalizers yourself, which skips "
+        "the controller's cleanup: "
+        f"`{removing}`; then run the same command again",
+    )
+
+
+def webhook_remedy(api: ApiServer, said: str) -> str:
+    """What to do if the server's message `said` names a webhook that does not answer; empty if it names none."""
+    found = _WEBHOOK.search(said)
+    owner = _configuration(api, found[1]) if found is not None else ""
+    if not owner:
+        return ""
+    return (
+        f"start the server of the webhook; or delete its configuration with `{suggest('kubectl delete {}', owner)}`, run the same "
+        f"command again, and bring the configuration back with `{suggest('backstay kube restore SOURCE {}', owner)}`"
+    )
+
+
+def _held(api: ApiServer, served: Served, plural: str, group: str, namespace: str) -> dict[str, str]:
+    """The objects of one resource that finalizers keep, with their finalizers."""
+    endpoint = served.of_resource(group, plural)
+    found = api.collection(endpoint.path(namespace)) if endpoint is not None else []
+    resource = f"{plural}.{group}" if group else plural
+    return {
+        f"{resource}/{text(obj, 'metadata', 'name')}": ", ".join(map(str, finalizers))
+        for obj in found
+        if (finalizers := mapping(obj, "metadata").get("finalizers"))
+    }
+
+
+def _configuration(api: ApiServer, webhook: str) -> str:
+    """The configuration that contains the webhook, as `TYPE/NAME` for kubectl; empty if there is none."""
+    for resource in ("validatingwebhookconfigurations", "mutatingwebhookconfigurations"):
+        configuration: JsonObject
+        for configuration in api.collection(f"/apis/admissionregistration.k8s.io/v1/{resource}"):
+            if any(text(one, "name") == webhook for one in mappings(configuration, "webhooks")):
+                return f"{resource}/{text(configuration, 'metadata', 'name')}"
+    return ""

@@ -1,0 +1,134 @@
+"""Starts the supervisor of a lab, joins its namespaces, and stops it together with any processes that are left over."""
+
+from __future__ import annotations
+
+import os
+import signal
+import subprocess
+import sys
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+
+from backstay import errors
+from backstay.lab.cluster.settings import read_settings
+from backstay.lab.cluster.supervisor import FILE, read_supervisor
+from backstay.lab.isolation import linux_namespaces, process_marks
+from backstay.lab.state.directories import LabDirectory
+from backstay.runtime.child_processes import open_process, send_signal
+
+START_SECONDS = 20.0
+STOP_SECONDS = 40.0
+_POLL_SECONDS = 0.02
+_MODULE = "backstay.lab.cluster.supervisor"
+
+
+@dataclass(frozen=True, slots=True)
+class Supervisor:
+    """A running supervisor. `room` identifies the lab's own network namespace.
+
+    If the kernel refused to create one, `room` is "" and `refused` is the reason.
+    """
+
+    pid: int
+    room: str
+    refused: str
+    has_disk: bool
+
+
+def find_supervisor(lab_dir: LabDirectory) -> Supervisor | None:
+    """The supervisor of a lab; None if it does not run."""
+    supervisor = read_supervisor(lab_dir)
+    if supervisor is None or not _is_it(int(supervisor["pid"]), lab_dir):
+        return None
+    return Supervisor(
+        int(supervisor["pid"]), str(supervisor["room"]), str(supervisor["refused"]), bool(supervisor["disk"])
+    )
+
+
+def start_supervisor(lab_dir: LabDirectory, *, is_owned: bool) -> Supervisor:
+    """Start the supervisor and join its namespaces. If `is_owned`, the supervisor ends with this process. Raises `LAB_FAILED`."""
+    before = read_supervisor(lab_dir)
+    is_inside = before is not None and bool(before["room"]) and before["room"] == linux_namespaces.room_of()
+    (lab_dir.behind / FILE).unlink(missing_ok=True)
+    settings = read_settings(lab_dir)
+    assert settings is not None
+    words = [*(["owned"] if is_owned else []), *(["inside"] if is_inside else [])]
+    kept = {name: text for name, text in os.environ.items() if not name.startswith("BACKSTAY_")}
+    with (lab_dir.behind / "supervisor.log").open("ab") as log:
+        process = subprocess.Popen(
+            [sys.executable, "-P", "-m", _MODULE, str(lab_dir.directory), *words],
+            stdin=subprocess.PIPE if is_owned else subprocess.DEVNULL,
+            stdout=log,
+            stderr=log,
+            env=kept | dict(settings.python),
+            start_new_session=True,
+        )
+    _OWNED.append(process)
+    wait_for(lambda: find_supervisor(lab_dir) is not None or process.poll() is not None, START_SECONDS)
+    found = find_supervisor(lab_dir)
+    if found is None:
+        raise errors.LAB_FAILED.error(
+            "the process that runs the lab's servers does not start",
+            where=str(lab_dir.behind / "supervisor.log"),
+            why=_tail(lab_dir.behind / "supervisor.log"),
+        )
+    if found.room and not linux_namespaces.enter(found.pid, found.room):
+        stop_supervisor(lab_dir)
+        raise errors.LAB_FAILED.error(
+            "this command cannot enter the network namespace of the lab", where=str(lab_dir.directory)
+        )
+    return found
+
+
+_OWNED: list[subprocess.Popen[bytes]] = []
+"""The supervisors whose standard input this process holds open. Each supervisor ends when its standard input is closed."""
+
+
+def stop_supervisor(lab_dir: LabDirectory) -> bool:
+    """Stop the supervisor of a lab, and all processes of the lab that are left over. Returns whether anything ran."""
+    found = find_supervisor(lab_dir)
+    if found is not None:
+        descriptor = open_process(found.pid)
+        try:
+            if _is_it(found.pid, lab_dir):
+                send_signal(descriptor, signal.SIGTERM)
+                if not wait_for(lambda: not _is_it(found.pid, lab_dir), STOP_SECONDS):
+                    send_signal(descriptor, signal.SIGKILL)
+        except ProcessLookupError:
+            pass
+        finally:
+            os.close(descriptor)
+    settings = read_settings(lab_dir)
+    left = process_marks.end_marked(settings.mark) if settings is not None else 0
+    return found is not None or left > 0
+
+
+def wait_for(condition: Callable[[], bool], seconds: float) -> bool:
+    """Wait for `condition`; returns whether it became true in time."""
+    until = time.monotonic() + seconds
+    while not condition():
+        if time.monotonic() > until:
+            return False
+        time.sleep(_POLL_SECONDS)
+    return True
+
+
+def _is_it(pid: int, lab_dir: LabDirectory) -> bool:
+    """Whether the process `pid` is the supervisor of the lab at `lab_dir`, and not a later process with the same id."""
+    for process in _OWNED:
+        if process.pid == pid:
+            process.poll()  # reaps a child that has ended, which would stay visible otherwise
+    try:
+        words = Path(f"/proc/{pid}/cmdline").read_bytes().split(b"\0")
+    except OSError:
+        return False
+    return _MODULE.encode() in words and str(lab_dir.directory).encode() in words
+
+
+def _tail(path: Path) -> str:
+    try:
+        return "\n".join(path.read_text(errors="replace").splitlines()[-10:])
+    except OSError:
+        return ""

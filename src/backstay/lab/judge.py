@@ -1,0 +1,94 @@
+"""The judge: decides which facts hold, and explains the first one that does not.
+
+The judge checks the state of the lab, never the typed commands, so learners may use any tool.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import Enum
+
+from backstay.errors import BackstayError
+from backstay.lab.cluster.scene import Scene
+from backstay.lab.definition import Lab, Unsolvable
+
+PATIENCE_SECONDS = 20.0
+
+
+class FactState(Enum):
+    """The state of a fact. Facts after the first one that does not hold have to wait for it."""
+
+    YES = "yes"
+    NO = "no"
+    WAITS = "waits"
+
+
+@dataclass(frozen=True, slots=True)
+class Row:
+    """The judge's result for one fact. `why` is set only for the first fact that does not hold, and for the opening question."""
+
+    text: str
+    standing: FactState
+    why: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Judgement:
+    """The result of one check. `unsolvable` names what the learner has lost permanently; `still_safe` lists what is not lost."""
+
+    rows: tuple[Row, ...]
+    unsolvable: str = ""
+    still_safe: str = ""
+
+    @property
+    def held(self) -> int:
+        """How many facts hold."""
+        return sum(row.standing is FactState.YES for row in self.rows)
+
+    @property
+    def is_solved(self) -> bool:
+        """Whether all facts hold."""
+        return not self.unsolvable and self.held == len(self.rows)
+
+
+def judge(lab: Lab, scene: Scene, *, answered: bool, patience_seconds: float = PATIENCE_SECONDS) -> Judgement:
+    """Judge the lab, after it has settled."""
+    restless = "" if scene.wait_settled(patience_seconds) else _why_not_settled(scene, patience_seconds)
+    rows = [Row("the opening question", FactState.YES if answered else FactState.NO, _unanswered(lab, answered))]
+    has_stopped, unsolvable, safe = False, "", []
+    for fact in lab.facts:
+        if fact.is_kept and has_stopped:
+            if fact.still_safe and not _why_not(fact.why_not, scene):
+                safe.append(fact.still_safe)
+            rows.append(Row(fact.text, FactState.WAITS))
+            continue
+        try:
+            why = _why_not(fact.why_not, scene)
+        except Unsolvable as lost:
+            unsolvable, why = str(lost), str(lost)
+        if why and not has_stopped:
+            rows.append(Row(fact.text, FactState.NO, restless or why))
+        else:
+            rows.append(Row(fact.text, FactState.WAITS if why else FactState.YES))
+        has_stopped = has_stopped or bool(why)
+    return Judgement(tuple(rows), unsolvable, "" if unsolvable else "; ".join(safe))
+
+
+def _unanswered(lab: Lab, answered: bool) -> str:
+    return "" if answered else f"{lab.words.question}  {lab.words.answer}"
+
+
+def _why_not(question: object, scene: Scene) -> str:
+    assert callable(question)
+    try:
+        return str(question(scene))
+    except (BackstayError, OSError, TimeoutError) as problem:
+        return f"it cannot be checked yet: {problem}"
+
+
+def _why_not_settled(scene: Scene, seconds: float) -> str:
+    """Why the lab does not settle: a pod that keeps restarting."""
+    for pod in ("etcd", "kube-apiserver"):
+        if scene.running(pod) is None and any(container.pod == pod for container in scene.containers):
+            return f"{pod} has been restarting for {seconds:.0f} s; its last line: {scene.last_words(pod)}"
+    return ""

@@ -1,0 +1,350 @@
+"""Manages a learner's labs: start, pause, resume, reset and judge them. The progress is kept when labs are removed.
+
+The commands of `backstay lab` and the module `reference_solutions` use this module. Only one lab runs at a time.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import shutil
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from backstay import errors
+from backstay.cluster.etcd_binary import EtcdProgram
+from backstay.durable import translated
+from backstay.errors import BackstayError
+from backstay.errors.suggest import suggest
+from backstay.lab.cluster.launcher import Supervisor, find_supervisor, start_supervisor, stop_supervisor
+from backstay.lab.cluster.scene import Scene
+from backstay.lab.cluster.settings import free_ports, make_settings, write_settings
+from backstay.lab.cluster.supervisor import read_supervisor
+from backstay.lab.current import Current
+from backstay.lab.definition import NAMES, Lab, load
+from backstay.lab.isolation import linux_namespaces
+from backstay.lab.judge import PATIENCE_SECONDS, Judgement, judge
+from backstay.lab.shell import write_shell
+from backstay.lab.state.attempt import Attempt, now, read_attempt, read_beat
+from backstay.lab.state.directories import LabDirectory, LabsDirectory, remove
+from backstay.lab.state.progress import Achievement, Progress, read_progress, write_progress
+from backstay.telemetry import Progress as Watching
+
+STUCK_SECONDS, STUCK_CHECKS = 300.0, 3
+KILLED = "it was killed"
+
+
+@dataclass(frozen=True, slots=True)
+class Start:
+    """How a lab is started. `until` is when it ends by itself; `look_seconds` is how often its kubelet reads the manifests."""
+
+    engine: EtcdProgram | None = None
+    until: float = 0.0
+    is_blind: bool = False
+    is_owned: bool = False
+    look_seconds: float = 3.0
+
+
+class Practice:
+    """The labs of one user."""
+
+    def __init__(self, labs_dir: LabsDirectory, environment: Mapping[str, str]) -> None:
+        self.place = labs_dir
+        self.environment = environment
+
+    @property
+    def progress(self) -> Progress:
+        """The results so far."""
+        return read_progress(self.place)
+
+    def current(self) -> Current | None:
+        """The lab that was started last and is not finished. If its supervisor was killed, cleans up and stops the clock."""
+        name = self.progress.current
+        if name not in NAMES:
+            return None
+        lab_dir = self.place.of(name)
+        attempt = read_attempt(lab_dir)
+        if attempt is None:
+            return None
+        current = Current(load(name), lab_dir, attempt)
+        beat = read_beat(lab_dir)
+        if attempt.is_running and beat is not None and attempt.skip_sleep(beat.slept):
+            current.keep()
+        if attempt.is_running and find_supervisor(lab_dir) is None:
+            stop_supervisor(lab_dir)
+            current.interrupted = (beat.ended if beat else "") or KILLED
+            attempt.stop(max(beat.at, attempt.began) if beat else attempt.began)
+            attempt.note(f"interrupted: {current.interrupted}", now())
+            current.keep()
+        return current
+
+    def left(self) -> dict[str, Attempt]:
+        """The attempts at labs that are paused and not solved yet, by the name of the lab."""
+        found = {}
+        for name in NAMES:
+            with contextlib.suppress(BackstayError):
+                attempt = read_attempt(self.place.of(name))
+                if attempt is not None and not attempt.is_running and attempt.solved_after is None:
+                    found[name] = attempt
+        return found
+
+    def inside(self) -> Current:
+        """Move this process into the namespaces of the running lab; returns the lab. Raises `LAB_ABSENT`."""
+        current = self.current()
+        supervisor = find_supervisor(current.place) if current is not None else None
+        if current is None or supervisor is None:
+            name = f"the lab `{current.lab.name}` is paused" if current is not None else "no lab is running"
+            step = (
+                "`backstay lab resume` continues the lab"
+                if current is not None
+                else "`backstay lab start` starts the next lab"
+            )
+            raise errors.LAB_ABSENT.error(name, next_step=step)
+        if supervisor.room and not linux_namespaces.enter(supervisor.pid, supervisor.room):
+            raise errors.LAB_ABSENT.error(
+                f"this shell belongs to an earlier run of the lab `{current.lab.name}`",
+                next_step="type `exit`, then `backstay lab resume`",
+            )
+        return current
+
+    def begin(self, lab: Lab, start: Start, watching: Watching) -> tuple[Current, Supervisor]:
+        """Create the broken state and start the clock. A running lab is paused first."""
+        refuse_machine()
+        refuse_full_disk(self.place)
+        if lab.needs_etcd and start.engine is None:
+            raise errors.ETCD_PROGRAM_MISSING.error(
+                f"the lab `{lab.name}` needs a real etcd, because backstay's own store has only one member",
+                next_step="install etcd (Debian: apt install etcd-server; else github.com/etcd-io/etcd/releases), or give the "
+                "path of an etcd program with --etcd",
+            )
+        with self.place.held():
+            self._pause()
+            lab_dir = self.place.of(lab.name)
+            stop_supervisor(lab_dir)
+            lab_dir.clear()
+            lab_dir.make()
+            settings = make_settings(
+                lab_dir,
+                start.engine,
+                port_names=lab.ports,
+                scheme=lab.scheme,
+                hosts=lab.hosts,
+                look_seconds=start.look_seconds,
+                disk_mebibytes=lab.disk_mebibytes,
+                beside=lab.beside,
+                watched_key=lab.watched_key,
+                until=start.until,
+            )
+            write_shell(lab, lab_dir, settings)
+            watching.begin("starting the lab's servers", None)
+            supervisor = start_supervisor(lab_dir, is_owned=start.is_owned)
+            try:
+                scene = Scene(lab_dir, settings, host=settings.hosts[0])
+                lab.build(scene)
+                lab.harm(scene)
+            except (BackstayError, OSError, TimeoutError) as problem:
+                stop_supervisor(lab_dir)
+                raise errors.LAB_FAILED.error(
+                    f"the lab `{lab.name}` could not be set up", where=str(lab_dir.behind), why=str(problem)
+                ) from problem
+            current = Current(lab, lab_dir, Attempt(lab.name, began=now(), is_blind=start.is_blind, held_since=now()))
+            current.attempt.note("begun", now())
+            current.keep()
+            self._make_current(lab.name)
+            return current, supervisor
+
+    def resume(self, start: Start, name: str = "") -> tuple[Current, Supervisor]:
+        """Continue the lab that was paused last, or the lab `name`; a running lab is paused. Raises `LAB_ABSENT`."""
+        refuse_machine()
+        if name and name != self.progress.current:
+            if name not in self.left():
+                raise errors.LAB_ABSENT.error(
+                    f"{name} has no unfinished attempt",
+                    next_step=f"start the lab with `{suggest('backstay lab start {}', name)}`",
+                )
+            self.pause()
+            self._make_current(name)
+        current = self.current()
+        if current is None:
+            raise errors.LAB_ABSENT.error("there is no lab to continue")
+        with self.place.held():
+            found = find_supervisor(current.place)
+            if found is not None:
+                return self.inside(), found
+            refuse_full_disk(self.place, LEFT_BYTES)
+            settings = replace(current.settings, until=start.until)
+            before = read_supervisor(current.place)
+            has_room = before is not None and bool(before["room"])
+            taken = [] if has_room else [port for port in settings.ports.values() if not _is_free(port)]
+            if taken:
+                raise errors.LAB_FAILED.error(
+                    f"another program now uses port {taken[0]}, which {current.lab.name} needs",
+                    next_step="end that program, or start the lab from the beginning with `backstay lab reset`",
+                )
+            with translated(current.place.behind):
+                write_settings(current.place, settings)
+                write_shell(current.lab, current.place, settings)
+            supervisor = start_supervisor(current.place, is_owned=start.is_owned)
+            current.attempt.go_on(now())
+            current.attempt.note("resumed", now())
+            current.keep()
+            return current, supervisor
+
+    def pause(self) -> Current | None:
+        """Stop all processes and the clock of the running lab; returns this lab, or None if no lab was running."""
+        with self.place.held():
+            return self._pause()
+
+    def _pause(self) -> Current | None:
+        current = self.current()
+        if current is None or not current.attempt.is_running:
+            return None
+        current.attempt.note("paused", now())
+        current.attempt.stop(now())
+        current.keep()  # save this first: otherwise another command could report that the supervisor was killed
+        stop_supervisor(current.place)
+        return current
+
+    def check(self, current: Current, *, patience_seconds: float = PATIENCE_SECONDS) -> Judgement:
+        """Judge the lab, and record the progress."""
+        attempt = current.attempt
+        judgement = judge(current.lab, current.scene(), answered=attempt.answered, patience_seconds=patience_seconds)
+        attempt.checks += 1
+        attempt.checks_since += 1
+        if judgement.held > attempt.held:
+            for row in judgement.rows[1:]:
+                if row.standing.value == "yes" and not any(event.what == row.text for event in attempt.events):
+                    attempt.note(row.text, now())
+            attempt.held, attempt.held_since, attempt.checks_since = judgement.held, now(), 0
+        if judgement.is_solved and attempt.solved_after is None:
+            attempt.solved_after = attempt.seconds(now())
+            attempt.note("solved", now())
+            try:
+                self._achieve(attempt)
+            except BackstayError as problem:
+                attempt.solved_after = None  # so that the next check tries again to record the result
+                current.not_saved = str(problem)
+        current.keep()
+        return judgement
+
+    def needs_help(self, attempt: Attempt) -> bool:
+        """Whether to offer the hints: once, after five minutes and three checks without progress."""
+        is_stuck = now() - attempt.held_since > STUCK_SECONDS and attempt.checks_since >= STUCK_CHECKS
+        if not is_stuck or attempt.was_offered_help:
+            return False
+        attempt.was_offered_help = True
+        return True
+
+    def answer(self, current: Current, word: str) -> str:
+        """Judge an answer to the opening question; returns "" if it is right."""
+        why = current.lab.answer(current.scene(), word.strip())
+        if not why and not current.attempt.answered:
+            current.attempt.answered = True
+            current.attempt.held += 1
+            current.attempt.held_since = now()
+            current.attempt.note("answered the opening question", now())
+        current.keep()
+        return why
+
+    def hint(self, current: Current) -> str:
+        """The next hint; the last hint again if there are no more hints."""
+        hints = current.lab.words.hints
+        if current.attempt.hints < len(hints):
+            current.attempt.hints += 1
+            current.attempt.note(f"hint {current.attempt.hints}", now())
+            current.keep()
+        return hints[current.attempt.hints - 1]
+
+    def see_solution(self, current: Current) -> None:
+        """Record that the solution was shown."""
+        if not current.attempt.saw_solution:
+            current.attempt.saw_solution = True
+            current.attempt.note("saw the solution", now())
+            current.keep()
+        if current.attempt.solved_after is None:
+            progress = self.progress
+            progress.of(current.lab.name).seen = True
+            write_progress(self.place, progress)
+
+    def clean(self) -> list[str]:
+        """Remove the directories of all labs, but keep progress and notes; returns the names of the removed labs."""
+        with self.place.held():
+            self._pause()
+            removed = []
+            for lab_dir in self._lab_directories():
+                stop_supervisor(lab_dir)
+                lab_dir.clear()
+                notes = lab_dir.host / "notes"
+                if not (notes.is_dir() and any(notes.iterdir())):
+                    remove(lab_dir.directory)
+                removed.append(lab_dir.directory.name)
+            progress = self.progress
+            progress.current = ""
+            if removed:
+                write_progress(self.place, progress)
+            return removed
+
+    def _lab_directories(self) -> list[LabDirectory]:
+        if not self.place.directory.is_dir():
+            return []
+        return [self.place.of(path.name) for path in sorted(self.place.directory.iterdir()) if path.is_dir()]
+
+    def _achieve(self, attempt: Attempt) -> None:
+        progress = self.progress
+        achieved = progress.of(attempt.lab)
+        assert attempt.solved_after is not None
+        if not attempt.saw_solution:
+            is_better = achieved.solved_after is None or attempt.solved_after < achieved.solved_after
+            if is_better:
+                progress.labs[attempt.lab] = Achievement(attempt.solved_after, attempt.hints, now())
+        write_progress(self.place, progress)
+
+    def _make_current(self, name: str) -> None:
+        progress = self.progress
+        progress.current = name
+        write_progress(self.place, progress)
+
+
+def _is_free(port: int) -> bool:
+    return free_ports(1, (port,)) == (port,)
+
+
+# --- preflight checks ---
+#
+# Refuses to start labs on a control plane, as root, or without enough disk space.
+
+
+NEEDED_BYTES, LEFT_BYTES = 1 << 30, 1 << 27
+"""The free space needed to start a lab, and to continue one: etcd reserves 64 MiB for its log."""
+CLUSTER_MARKS = (Path("/etc/kubernetes/manifests"), Path("/var/lib/etcd"))
+
+
+def refuse_machine(marks: tuple[Path, ...] = CLUSTER_MARKS) -> None:
+    """Raise `LAB_REFUSED` for root, and on machines that belong to a cluster."""
+    found = [str(marker) for marker in marks if os.path.lexists(marker)]
+    if found:
+        raise errors.LAB_REFUSED.error(
+            "labs do not run here, because this machine is or was part of a cluster",
+            where=", ".join(found),
+            why=errors.LAB_REFUSED.meaning,
+        )
+    if os.geteuid() == 0:
+        raise errors.LAB_REFUSED.error(
+            "labs do not run as root",
+            why=errors.LAB_REFUSED.meaning,
+            next_step="run the command as an ordinary user, without sudo; in a container: `useradd -m learner; su - learner`",
+        )
+
+
+def refuse_full_disk(labs_dir: LabsDirectory, needed: int = NEEDED_BYTES) -> None:
+    """Raise `TARGET_FULL` if the disk has less free space than a lab needs."""
+    existing = next(ancestor for ancestor in (labs_dir.directory, *labs_dir.directory.parents) if ancestor.exists())
+    free = shutil.disk_usage(existing).free
+    if free < needed:
+        raise errors.TARGET_FULL.error(
+            f"a lab needs {needed >> 20} MB of free disk space",
+            where=str(existing),
+            why=f"{free >> 20} MB are free",
+            next_step="free some space; `backstay lab clean` removes the directories of labs, but keeps progress and notes",
+        )

@@ -1,0 +1,150 @@
+"""Solves a lab with its reference solution, for the project's tests. A temporary directory keeps the user's progress unchanged.
+
+`prove` creates the lab and judges it. Then it runs the commands of `labs/NAME/etcd.sh` or `backstay.sh` in the lab's shell, and
+judges the lab again.
+"""
+
+from __future__ import annotations
+
+import os
+import signal
+import subprocess
+import tempfile
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+
+from backstay import errors
+from backstay.cluster.etcd_binary import EtcdProgram
+from backstay.lab.cluster.launcher import stop_supervisor, wait_for
+from backstay.lab.cluster.scene import Scene
+from backstay.lab.current import Current
+from backstay.lab.definition import Lab
+from backstay.lab.judge import Judgement
+from backstay.lab.lifecycle import Practice, Start
+from backstay.lab.shell import shell_environment
+from backstay.lab.state.directories import LabsDirectory
+from backstay.telemetry import Progress
+
+COMMANDS_SECONDS = 180.0
+SOLVED_SECONDS = 40.0
+LOOK_SECONDS = 0.3
+_POLL_SECONDS = 0.03
+_SLEEP = """\
+. "$BACKSTAY_LAB/bashrc"
+sleep() { command sleep 0.5; : > "$BACKSTAY_LAB/waiting"; while [ -e "$BACKSTAY_LAB/waiting" ]; do command sleep 0.05; done; }
+"""
+"""Learners and solutions sleep until the control plane has reacted. Here, `sleep` waits exactly until the lab has settled."""
+
+
+@dataclass(frozen=True, slots=True)
+class Proof:
+    """The result of `prove`. `seconds` is the time for creating, solving and judging the lab."""
+
+    lab: str
+    engine: str
+    tools: str
+    held_untouched: int
+    facts: int
+    seconds: float
+
+
+class Bench:
+    """A lab that was started for a test. `run` executes commands in its shell."""
+
+    def __init__(self, practice: Practice, current: Current) -> None:
+        self.practice = practice
+        self.current = current
+
+    def run(self, commands: str, *, seconds: float = COMMANDS_SECONDS) -> subprocess.CompletedProcess[str]:
+        """Run commands like the learner would; returns their output. `sleep` waits until the lab has settled."""
+        lab, lab_dir = self.current.lab, self.current.place
+        environment = shell_environment(lab, lab_dir, self.current.settings, os.environ)
+        waiting, until = lab_dir.behind / "waiting", time.monotonic() + seconds
+        waiting.unlink(missing_ok=True)
+        with tempfile.TemporaryFile("w+", errors="replace") as printed:
+            process = subprocess.Popen(
+                ["bash", "--noprofile", "--norc", "-c", f"{_SLEEP}{commands}"],
+                cwd=lab_dir.host,
+                env=environment,
+                stdin=subprocess.DEVNULL,
+                stdout=printed,
+                stderr=subprocess.STDOUT,
+                start_new_session=True,
+            )
+            while process.poll() is None:
+                if waiting.exists():
+                    self._wait_settled()
+                    waiting.unlink()
+                elif time.monotonic() > until:
+                    os.killpg(process.pid, signal.SIGKILL)
+                time.sleep(_POLL_SECONDS)
+            printed.seek(0)
+            return subprocess.CompletedProcess(commands, process.returncode, printed.read())
+
+    def _wait_settled(self) -> None:
+        settings = self.current.settings
+        for host in settings.hosts:
+            Scene(self.current.place, settings, host=host).wait_settled(SOLVED_SECONDS)
+
+    def check(self, *, patience_seconds: float = 20.0) -> Judgement:
+        """The judge's present result."""
+        return self.practice.check(self.current, patience_seconds=patience_seconds)
+
+    def answer(self) -> None:
+        """Mark the opening question as answered."""
+        self.current.attempt.answered = True
+
+
+@contextmanager
+def bench(
+    lab: Lab,
+    engine: EtcdProgram | None,
+    watching: Progress,
+    *,
+    look_seconds: float = LOOK_SECONDS,
+    within: Path | None = None,
+) -> Iterator[Bench]:
+    """A lab in a temporary directory, removed at the end of the block. Its kubelet reads the manifests more often than usual."""
+    with tempfile.TemporaryDirectory(prefix="lab-", dir=within, ignore_cleanup_errors=True) as directory:
+        practice = Practice(LabsDirectory(Path(directory)), os.environ)
+        current, _ = practice.begin(lab, Start(engine, is_owned=True, look_seconds=look_seconds), watching)
+        try:
+            yield Bench(practice, current)
+        finally:
+            stop_supervisor(current.place)
+
+
+def prove(lab: Lab, engine: EtcdProgram | None, tools: str, watching: Progress, now: Callable[[], float]) -> Proof:
+    """Solve a lab with a reference solution. Raises `LAB_FAILED` if the judge does not accept it, or accepts the untouched lab."""
+    begun = now()
+    with bench(lab, engine, watching) as desk:
+        watching.begin("judging the untouched state", None)
+        untouched = desk.check()
+        if untouched.held:
+            raise _failed(
+                lab, f"the lab was not broken: {untouched.held} of its facts were true before the solution ran"
+            )
+        watching.begin("solving it", None)
+        done = desk.run(f"set -e\n{lab.solution(tools)}")
+        if done.returncode:
+            raise _failed(lab, f"the solution ended with status {done.returncode}: {done.stdout[-1500:]}")
+        desk.answer()
+        watching.begin("judging the solution", None)
+        last: list[Judgement] = []
+
+        def is_solved() -> bool:
+            last[:] = [desk.check()]
+            return last[0].is_solved
+
+        if not wait_for(is_solved, SOLVED_SECONDS):
+            missing = [f"{row.text}: {row.why}" for row in last[0].rows if row.why]
+            raise _failed(lab, f"{'; '.join(missing)}\n{done.stdout[-1500:]}")
+        engine_name = desk.current.settings.engine
+        return Proof(lab.name, engine_name, tools, untouched.held, len(untouched.rows), now() - begun)
+
+
+def _failed(lab: Lab, why: str) -> errors.BackstayError:
+    return errors.LAB_FAILED.error(f"the reference solution did not solve {lab.name}", why=why)

@@ -1,0 +1,47 @@
+"""Reads snapshots and data directories for the judge, whichever tool wrote them. Reading changes no file."""
+
+from __future__ import annotations
+
+import hashlib
+from pathlib import Path
+
+from backstay.errors import BackstayError
+from backstay.errors.findings import Severity
+from backstay.snapshot.opened import open_store
+from backstay.snapshot.verify import Level, verify
+from backstay.sources import Selection, open_direct
+
+
+def values_of(path: Path) -> dict[str, str]:
+    """The SHA-256 of every value below /registry/, by key, as in `scene.digests`. Raises the errors of reading the file."""
+    with open_direct(str(path)) as source:
+        return {
+            item.key.decode("utf-8", "surrogateescape"): hashlib.sha256(item.value).hexdigest()
+            for item in source.items(Selection(b"/registry/"))
+        }
+
+
+def value_in(path: Path, key: str) -> bytes | None:
+    """One value in a file; None if the key does not exist or the file cannot be read."""
+    try:
+        with open_direct(str(path)) as source:
+            item = source.get(key.encode())
+            return item.value if item is not None else None
+    except (BackstayError, OSError):
+        return None
+
+
+def problem_of(path: Path) -> str:
+    """Why a file is not a trustworthy snapshot; "" if it is."""
+    try:
+        with open_store(path) as store:
+            report = verify(store)
+    except (BackstayError, OSError) as problem:
+        return str(problem)
+    wrong = [finding for finding in report.findings if finding.severity is not Severity.NOTE]
+    return "" if report.reached is Level.COHERENT else str(wrong[0]) if wrong else "it does not verify"
+
+
+def is_untouched(directory: Path) -> bool:
+    """Whether a data directory still has its database and its log."""
+    return (directory / "member/snap/db").is_file() and any((directory / "member/wal").glob("*.wal"))

@@ -1,0 +1,201 @@
+"""Requires that people and the other hosts agree to a recovery. People see the plan before anything changes.
+
+By typing the name of the cluster, people give up newer writes and members that still run. That does not replace the votes of other
+hosts: `first_member` decides which votes are needed, so that no second host founds the same cluster.
+"""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime
+
+from backstay import errors
+from backstay.errors import BackstayError
+from backstay.errors.suggest import options, suggest
+from backstay.recover.bootstrap.facts import RecoverFacts, refuse_healthy
+from backstay.recover.bootstrap.old_cluster import FRESH_SHARE, client_url_of, name_of
+from backstay.recover.bootstrap.survivors import Survivor, best
+from backstay.recover.first_member import VALID_SECONDS, Vote, missing_votes
+from backstay.recover.votes import refuse_bound
+
+
+def wants_name(facts: RecoverFacts) -> bool:
+    """Whether the user has to type the name of the cluster."""
+    return facts.is_healthy or bool(facts.running) or _better(facts) is not None or bool(facts.disagreeing)
+
+
+def refuse_unasked(facts: RecoverFacts, cluster_name: str, gone: tuple[str, ...]) -> None:
+    """Raise `CLUSTER_HEALTHY`, `MEMBERS_RUNNING`, `DIRECTORY_OUTDONE`, `HOST_BOUND` or `MEMBERS_UNACCOUNTED`, unless all agree."""
+    _refuse_unknown(facts, gone)
+    if cluster_name != facts.cluster_name:
+        refuse_living_majority(facts)
+        refuse_healthy(facts, cluster_name)
+        _refuse_running(facts)
+        if (problem := _better(facts) or _disagreement(facts)) is not None:
+            raise problem
+    given_up = {name_of(member.member) for member in facts.running}  # the user typed the name, or no member is running
+    _refuse_second_founder(facts, given_up.union(gone))
+
+
+def refuse_living_majority(facts: RecoverFacts) -> None:
+    """Raise `CLUSTER_HEALTHY` while other members serve: then no data is lost, and this host can join them.
+
+    If their disks were emptied, they serve a new cluster without history. Then the error names the command that stops them.
+    """
+    serving = [member for member in facts.running if member.serves]
+    if not serving:
+        return
+    names, url = ", ".join(name_of(member.member) for member in serving), client_url_of(serving[0].member, facts.etcd)
+    newest = max(member.revision for member in serving)
+    if newest < FRESH_SHARE * facts.source.revision:
+        raise errors.CLUSTER_HEALTHY.error(
+            f"etcd runs again on {names}, but with less data than you want to recover",
+            where=url,
+            why=f"etcd there is at revision {newest} instead of {facts.source.revision}: the disks were emptied, and etcd "
+            "created a new cluster",
+            next_step=f"run `{_vote_here(facts)}` on each of these hosts, then start the recovery on this host again, with the "
+            "--seen option that each of them printed; or, to discard their data, add "
+            f"{suggest('--cluster-name {}', facts.cluster_name)}",
+        )
+    raise errors.CLUSTER_HEALTHY.error(
+        f"no data is lost: the cluster still works on {names}",
+        where=url,
+        why="etcd there answers requests that need a majority of the members",
+        next_step=f"to keep all data, let this host join the cluster: `{suggest('sudo backstay recover --join {}', url)}`. "
+        f"To return all hosts to older data instead, run `{_vote_here(facts)}` on each of the other hosts, then repeat this "
+        "command with the --seen option that each of them printed. If you cannot run it there, repeat this command with "
+        f"`{suggest('--cluster-name {}', facts.cluster_name)}`; the newest writes of the other hosts are then lost",
+    )
+
+
+def _refuse_running(facts: RecoverFacts) -> None:
+    if facts.running:
+        names = ", ".join(name_of(member.member) for member in facts.running)
+        raise errors.MEMBERS_RUNNING.error(
+            f"members of the old cluster still run: {names}",
+            where=client_url_of(facts.running[0].member, facts.etcd),
+            next_step=f"run `{_vote_here(facts)}` on each of these hosts, then start the recovery on this host again, with the "
+            "--seen option that each of them printed; or, to discard their newest writes, add "
+            f"{suggest('--cluster-name {}', facts.cluster_name)}",
+        )
+
+
+def _refuse_unknown(facts: RecoverFacts, gone: tuple[str, ...]) -> None:
+    names = [name_of(member) for member in facts.old.others]
+    if unknown := [name for name in gone if name not in names]:
+        raise errors.USAGE.error(
+            f"the cluster has no other member with the name `{unknown[0]}`",
+            where="--gone",
+            why=f"the names of the other members are: {', '.join(names) or 'none'}",
+        )
+
+
+def _refuse_second_founder(facts: RecoverFacts, gone: set[str]) -> None:
+    refuse_bound(facts.voter, facts.votes, gone, facts.now)
+    members = [facts.voter.name, *(name_of(member) for member in facts.old.others)]
+    missing = missing_votes(facts.voter, members, facts.votes, gone, facts.now)
+    if not missing:
+        return
+    votes = {vote.host: vote for vote in sorted(facts.votes, key=lambda vote: vote.at)}
+    reasons = [_why_not_counted(facts, votes[name]) for name in missing if name in votes]
+    if facts.voter.is_open and any(vote.founder == facts.voter.name for vote in facts.votes):
+        reasons.append(
+            "`backstay recover --stand-by` was run on this host without --for, so this host needs a --seen option from "
+            "every other host"
+        )
+    raise errors.MEMBERS_UNACCOUNTED.error(
+        f"cannot create a new cluster, because etcd on {', '.join(missing)} could continue the old cluster",
+        where=facts.cluster_name,
+        why="; ".join(reasons) or "then there would be two clusters with different data",
+        next_step=_vote_commands(facts, missing, gone),
+    )
+
+
+def _why_not_counted(facts: RecoverFacts, vote: Vote) -> str:
+    """The reason why the vote of a host does not count."""
+    if vote.has_founded:
+        return f"{vote.host} already belongs to a newer cluster than the data of this host"
+    if vote.founder not in ("", facts.voter.name):
+        return f"{vote.host} waits until {vote.founder} creates the new cluster"
+    if vote.at <= facts.voter.voted_at:
+        return f"the line that {vote.host} printed is no longer valid, because `--stand-by` was run on this host after that"
+    if vote.at and abs(facts.now - vote.at) > VALID_SECONDS:
+        printed = datetime.fromtimestamp(vote.at, UTC)
+        return f"{vote.host} printed its line at {printed:%H:%M} UTC, and a line is only valid for {VALID_SECONDS // 60} minutes"
+    return f"`--stand-by` was run on {vote.host} without --for, so etcd may start there again"
+
+
+def _vote_commands(facts: RecoverFacts, missing: tuple[str, ...], gone: set[str]) -> str:
+    """The commands for the missing votes. If several members have equal data, every host proposes the same one as the founder."""
+    equal = [survivor for survivor in facts.seen if survivor.log.last == facts.last_entry and survivor.name not in gone]
+    first = best(equal) if facts.adopts_log else None
+    if first is not None and first.founder != facts.voter.name and first.log.owner.node_id < facts.old.own.id:
+        return (
+            f"create the new cluster on {first.name}, which has the same data and a lower member id: {_vote_for(first)}"
+        )
+    vote, enough = _vote_here(facts), ""
+    if len(missing) > 1 and not facts.voter.is_open:
+        enough = " (together with this host, more than half of the members are enough)"
+    return (
+        f"run `{vote}` on {', '.join(missing)}{enough}, then start the recovery on this host again, with the --seen option that "
+        f"was printed there; for a host that is lost for good, add {options('--gone', missing).strip()}"
+    )
+
+
+def _vote_here(facts: RecoverFacts) -> str:
+    """The command by which another host votes for this host."""
+    return suggest("sudo backstay recover --stand-by --for {}", facts.voter.name)
+
+
+def _vote_for(other: Survivor) -> str:
+    """The commands by which another host founds the cluster."""
+    vote = suggest("sudo backstay recover --stand-by --for {}", other.name)
+    return (
+        f"run `{vote}` here, then `sudo backstay recover --from DATA-DIRECTORY --seen 'LINE'` on {other.name}, with the "
+        "--seen option that the first command printed"
+    )
+
+
+def _better(facts: RecoverFacts) -> BackstayError | None:
+    """The error if the directory of another host is a better source, else None."""
+    other = best(survivor for survivor in facts.seen if not _is_outdated(facts, survivor))
+    if other is None:
+        return None
+    if facts.adopts_log:
+        is_better = other.log.last > facts.last_entry
+        why = (
+            f"the last raft entry on {other.name} has (term, index) {other.log.last}, and the last one in the data to recover has "
+            f"{facts.last_entry}"
+        )
+    else:
+        is_better = other.revision > facts.source.revision
+        why = f"{other.name} has revision {other.revision}, and the snapshot only revision {facts.source.revision}"
+    if not is_better:
+        return None
+    return errors.DIRECTORY_OUTDONE.error(
+        f"the data on {other.name} is newer than the data that you want to recover",
+        where=other.name,
+        why=why,
+        next_step=f"create the new cluster on {other.name}: {_vote_for(other)}; to recover the older data anyway, add "
+        f"{suggest('--cluster-name {}', facts.cluster_name)}",
+    )
+
+
+def _is_outdated(facts: RecoverFacts, other: Survivor) -> bool:
+    """Whether `other` still has the data from before the recovery that created the source's cluster.
+
+    The log of a recovered cluster begins again, so it is shorter than the old logs. But its revision is far higher.
+    """
+    members = {member.id for member in facts.source.members}
+    return other.log.owner.node_id not in members and other.revision < facts.source.revision
+
+
+def _disagreement(facts: RecoverFacts) -> BackstayError | None:
+    if not facts.disagreeing:
+        return None
+    return errors.DIRECTORY_OUTDONE.error(
+        f"the data to recover differs from the data of {', '.join(facts.disagreeing)} at the same revision",
+        where=facts.source.description,
+        why="one of these copies was already wrong before the cluster was lost, and backstay cannot find out which copy",
+        next_step="compare the data (`backstay kube diff A B`, `backstay keys FILE`), then recover from the right data, and add "
+        f"{suggest('--cluster-name {}', facts.cluster_name)}",
+    )

@@ -1,0 +1,257 @@
+"""Gathers the facts for founding a cluster on this host, and refuses to replace a healthy cluster.
+
+This module verifies the whole snapshot, and asks the other members of the old cluster. It changes nothing.
+"""
+
+from __future__ import annotations
+
+import secrets
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from backstay import errors
+from backstay.cluster.etcd_binary import EtcdProgram
+from backstay.cluster.hash_check import REFUSED_AND_ALIVE
+from backstay.cluster.start_timeouts import ELECTION_SECONDS, lasts, seconds_to_start
+from backstay.errors import BackstayError
+from backstay.errors.suggest import suggest
+from backstay.etcd.health import check_health
+from backstay.host import Host
+from backstay.host.control_plane import is_locked
+from backstay.host.discovery import Installation
+from backstay.recover.bootstrap.old_cluster import (
+    OldCluster,
+    RunningMember,
+    accepts,
+    find_old_cluster,
+    known_ids,
+    stored,
+    who_runs,
+    with_short_deadline,
+)
+from backstay.recover.bootstrap.survivors import Survivor, disagrees, end_of_log
+from backstay.recover.first_member import Vote, Voter
+from backstay.recover.host.facts import HostFacts, gather_host
+from backstay.recover.host.plan import HostPlan
+from backstay.recover.votes import voter_of, votes_of
+from backstay.runtime.clock import Clock
+from backstay.snapshot import restore as restoring
+from backstay.snapshot.opened import Unpacking
+from backstay.snapshot.restore import NewCluster, SourceFacts
+from backstay.telemetry import Progress
+
+TOKEN_BYTES = 8
+
+STARTING_SECONDS = 10.0
+"""How long an etcd with little data may take to start."""
+
+_REFUSALS = (
+    *REFUSED_AND_ALIVE, errors.EndpointTls, errors.CredentialsInvalid, errors.CredentialsUnreadable
+)  # fmt: skip
+"""A healthy etcd causes these errors too, if our credentials do not fit."""
+
+
+@dataclass(frozen=True, slots=True)
+class RecoverOptions:
+    """The options of the user. `program` is the etcd that proves the restored directory; None if there is none.
+
+    `gone` has the names of members that are lost for good. `seen` describes members on other hosts: the user has pasted the lines
+    that `recover --look` or `--stand-by` printed there.
+    """
+
+    snapshot: Path
+    data_dir: Path | None = None
+    program: EtcdProgram | None = None
+    skip_hash_check: bool = False
+    unpacking: Unpacking | None = None
+    gone: tuple[str, ...] = ()
+    seen: tuple[Survivor, ...] = ()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RecoverFacts(HostFacts):
+    """One recoverable host and one sound source. `running` are the other members that still run.
+
+    If the source is a data directory, `adopts_log` is true: the new cluster also keeps log entries that are not marked as
+    committed, as a newly elected leader does. `last_entry` is (term, index) of the last entry in this log. `source_log` is the
+    directory of the log if it is not inside the data directory.
+
+    The hosts elect the host that founds the new cluster (see `first_member`): `voter` is this host, `votes` are the votes of the
+    other hosts, and `now` is the time in seconds, by which votes expire.
+    """
+
+    source: SourceFacts
+    cluster: NewCluster
+    old: OldCluster
+    running: tuple[RunningMember, ...]
+    seen: tuple[Survivor, ...]
+    why_healthy: str
+    other_directories: tuple[Path, ...]
+    is_source_in_use: bool = False
+    source_log: Path | None = None
+    adopts_log: bool = False
+    last_entry: tuple[int, int] = (0, 0)
+    voter: Voter
+    votes: tuple[Vote, ...]
+    now: int
+    disagreeing: tuple[str, ...] = ()
+    """Hosts whose committed data differs from the source at the same revision."""
+
+    @property
+    def is_healthy(self) -> bool:
+        """Whether the cluster serves, or may serve."""
+        return bool(self.why_healthy)
+
+
+def gather_facts(
+    options: RecoverOptions, host: Host, clock: Clock, progress: Progress, stopped: HostPlan | None = None
+) -> RecoverFacts:
+    """Look at the host, at the whole snapshot and at the other members.
+
+    `stopped` is the plan that has stopped the control plane of this host; None if the control plane runs. Raises as `gather_host`
+    does, and the errors of examining a snapshot.
+    """
+    found = gather_host(options.data_dir, host, clock, stopped)
+    if not found.etcd.version and options.program is not None:  # a systemd unit does not name the release
+        found = replace(found, etcd=replace(found.etcd, version=options.program.version))
+    snapshot = options.snapshot.resolve()
+    named_log = options.unpacking.log_of(options.snapshot) if options.unpacking is not None else None
+    source_log = named_log or (found.log_directory if snapshot == found.data_directory else None)
+    if snapshot.is_relative_to(found.data_directory):
+        _refuse_running(found, clock)
+    adopts_log = (snapshot / "member").is_dir()
+    with restoring.open_source(
+        options.snapshot,
+        skip_hash_check=options.skip_hash_check,
+        wal_directory=source_log,
+        unpacking=unpacking_for(options.unpacking, adopts_log=adopts_log),
+    ) as store:
+        source = restoring.examine(store, skip_hash_check=options.skip_hash_check, progress=progress)
+        disagreeing = tuple(survivor.name for survivor in options.seen if adopts_log and disagrees(survivor, store))
+    progress.begin("asking the members", None)
+    with ThreadPoolExecutor(1, thread_name_prefix="backstay-own-member") as pool:
+        # An etcd that is starting delays this answer, so the other members are asked meanwhile.
+        asked = pool.submit(_why_healthy, found.etcd, found.data_directory, clock)
+        old = find_old_cluster(found, source.members, options.seen, clock, source.revision)
+        why_healthy = asked.result()
+    if why_healthy and old.was_emptied:
+        why_healthy += (
+            "; but this cluster has less history than the snapshot: etcd created it after the disk had been emptied"
+        )
+    initial_cluster = f"{old.own.name}=" + f",{old.own.name}=".join(old.own.peer_urls)
+    cluster = restoring.new_cluster(initial_cluster, secrets.token_hex(TOKEN_BYTES))
+    return RecoverFacts(
+        **{name: getattr(found, name) for name in HostFacts.__dataclass_fields__},
+        source=source,
+        cluster=replace(cluster, fence=old.fence),
+        old=old,
+        running=_running(old, found.etcd, clock),
+        seen=options.seen,
+        why_healthy=why_healthy,
+        other_directories=_other_directories(found.data_directory),
+        is_source_in_use=snapshot.is_relative_to(found.data_directory),
+        source_log=source_log,
+        adopts_log=adopts_log,
+        voter=voter_of(host, found.cluster_name),
+        votes=votes_of(options.seen, known_ids(found.data_directory)),
+        now=int(clock.now().timestamp()),
+        last_entry=end_of_log(source_log or snapshot / "member" / "wal").last if adopts_log else (0, 0),
+        disagreeing=disagreeing,
+    )
+
+
+def _refuse_running(found: HostFacts, clock: Clock) -> None:
+    """Raise `DIRECTORY_IN_USE` while etcd runs on the directory to recover from, because etcd may still write to its log."""
+    if not is_locked(found.data_directory / "member" / "snap" / "db"):
+        return
+    healthy = _why_healthy(found.etcd, found.data_directory, clock)
+    if not healthy and not is_locked(found.data_directory / "member" / "snap" / "db"):
+        return  # etcd has crashed again
+    stand_by = suggest("sudo backstay recover --stand-by --for {}", found.cluster_name)
+    raise errors.DIRECTORY_IN_USE.error(
+        f"cannot recover from `{found.data_directory}` while etcd uses this directory",
+        where=str(found.data_directory),
+        why=healthy,
+        next_step="no data is lost, so no recovery is needed; to return to older data, specify a backup with --from FILE"
+        if healthy
+        else f"stop the control plane of this host with `{stand_by}`, then start the recovery again",
+    )
+
+
+def unpacking_for(given: Unpacking | None, *, adopts_log: bool) -> Unpacking | None:
+    """The options for opening the source. From a data directory, every log entry is used, because no majority can confirm them."""
+    return replace(given or Unpacking(), adopt_log=True) if adopts_log else given
+
+
+def _why_healthy(etcd: Installation, data_directory: Path, clock: Clock) -> str:
+    """The reason why the cluster counts as healthy; "" if it does not.
+
+    An etcd that runs but refuses our certificate counts as healthy, because it may be.
+    An etcd that does not answer may still be starting, which takes minutes with much data. This function waits
+    only for the single member of a cluster: in a larger cluster, etcd may be silent because the other members are down.
+    """
+    database = data_directory / "member" / "snap" / "db"
+    is_alone = len(stored(data_directory).members) == 1
+    deadline = clock.monotonic() + (seconds_to_start(data_directory, STARTING_SECONDS) if is_alone else 0.0)
+
+    def is_there() -> bool:
+        return accepts(etcd.endpoint) or is_locked(database)
+
+    while is_there():
+        try:
+            (health,) = check_health(with_short_deadline([etcd.endpoint], etcd.credentials), clock=clock)
+            problem = health.problem
+        except BackstayError as own:
+            problem = own
+        if problem is None:
+            return "etcd answers reads and has no alarm" if health.is_healthy else ""
+        if isinstance(problem, _REFUSALS) and lasts(lambda: is_locked(database), clock):
+            return f"etcd runs, but its health cannot be checked: {problem}"
+        if clock.monotonic() >= deadline or not lasts(is_there, clock):
+            break
+    return ""
+
+
+def _running(old: OldCluster, etcd: Installation, clock: Clock) -> tuple[RunningMember, ...]:
+    """The other members that run. If they are a majority, this waits until they elect a leader: then no data is lost."""
+    deadline = clock.monotonic() + ELECTION_SECONDS
+    while True:
+        running = who_runs(old.others, etcd, clock)
+        is_majority = 2 * len(running) > len(old.others) + 1
+        if not is_majority or any(member.serves for member in running) or clock.monotonic() > deadline:
+            return running
+
+
+def look_again(facts: RecoverFacts, clock: Clock) -> RecoverFacts:
+    """Update the facts about running members: an etcd may have started while somebody read the plan."""
+    return replace(
+        facts,
+        why_healthy=_why_healthy(facts.etcd, facts.data_directory, clock),
+        running=_running(facts.old, facts.etcd, clock),
+        now=int(clock.now().timestamp()),
+    )
+
+
+def _other_directories(data_directory: Path) -> tuple[Path, ...]:
+    """Directories beside the data directory that look like data directories: left by somebody's earlier attempt."""
+    try:
+        beside = sorted(data_directory.parent.iterdir())
+    except OSError:
+        return ()
+    return tuple(
+        directory for directory in beside if directory != data_directory and (directory / "member" / "snap").is_dir()
+    )
+
+
+def refuse_healthy(facts: RecoverFacts, cluster_name: str) -> None:
+    """Raise `CLUSTER_HEALTHY` if the cluster is healthy and the user has not typed its name."""
+    if not facts.is_healthy or cluster_name == facts.cluster_name:
+        return
+    typed = f"`{cluster_name}` is not the --name of the etcd on this host; " if cluster_name else ""
+    raise errors.CLUSTER_HEALTHY.error(
+        f"the cluster of `{facts.cluster_name}` is healthy",
+        where=facts.etcd.endpoint,
+        why=f"{typed}{facts.why_healthy}",
+        next_step=f"to replace its data anyway, add {suggest('--cluster-name {}', facts.cluster_name)}",
+    )

@@ -1,0 +1,295 @@
+"""The cluster of this host before the recovery: its other members with their ids, and those that still run.
+
+A recovery founds a cluster of this host alone, and gives up the data of the others. So each of them must stop for good, or join.
+This reads the manifest, the database and the log of this host, the source, and the answers of running members.
+"""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Iterable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, replace
+from pathlib import Path
+from urllib.parse import urlsplit
+
+from backstay.cluster.start_timeouts import lasts
+from backstay.errors import BackstayError
+from backstay.etcd.client import Client
+from backstay.etcd.connection_options import ConnectionOptions, Credentials, Endpoint
+from backstay.etcd.health import check_health
+from backstay.formats import membership, schema
+from backstay.formats.membership import Member
+from backstay.host.control_plane import is_locked
+from backstay.host.discovery import Installation
+from backstay.recover.bootstrap.survivors import Survivor, end_of_log, wal_directory_of
+from backstay.recover.host.facts import HostFacts
+from backstay.runtime.clock import Clock
+from backstay.snapshot.contents import Contents
+from backstay.snapshot.opened import open_file
+from backstay.snapshot.restore import Fence
+from backstay.snapshot.restore.members import DEFAULT_NAME, DEFAULT_PEER_URLS, DEFAULT_TOKEN
+from backstay.text.values import ClusterId, MemberId, hex_id
+
+ASK_SECONDS = 3.0
+
+FIRST_REVISION = 1
+"""The revision of a store without any write."""
+
+FRESH_SHARE = 0.1
+"""If the revision of a store is below this share of another store's revision, the store is new, and not an older copy."""
+
+FENCED_SINCE = (3, 5, 14)
+"""The first release that ignores messages for another member. In older ones, a removed member can raise the new cluster's term."""
+
+
+@dataclass(frozen=True, slots=True)
+class OldCluster:
+    """`own` is this host's member, `others` are the rest; members that only a manifest names have the id 0.
+
+    `was_emptied` is true if this host has lost the data of the old cluster, and has founded a new cluster of its own.
+    """
+
+    own: Member
+    others: tuple[Member, ...]
+    fence: Fence | None
+    was_emptied: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class PresentStore:
+    """The members and the revision of this host's etcd; empty if they cannot be read."""
+
+    members: tuple[Member, ...] = ()
+    revision: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class RunningMember:
+    """An old member on another host that still runs. `serves` is true if it answers reads, which need a majority.
+
+    If it answers, `lists` has the ids of all members that it knows, `names` has their names as --gone takes them, and `cluster_id`
+    and `revision` describe its store.
+    """
+
+    member: Member
+    serves: bool
+    lists: frozenset[MemberId] = frozenset()
+    cluster_id: int = 0
+    revision: int = 0
+    names: tuple[str, ...] = ()
+
+
+def find_old_cluster(
+    facts: HostFacts, source_members: Sequence[Member], seen: Sequence[Survivor], clock: Clock, source_revision: int = 0
+) -> OldCluster:
+    """Find the old cluster, as completely as the sources allow. Changes nothing and raises nothing."""
+    etcd = facts.etcd
+    store = present_store(etcd, facts.data_directory, clock)
+    present, was_emptied = store.members, _was_emptied(store, source_members, source_revision)
+    known = known_members(etcd, () if was_emptied else present, source_members)
+    log = end_of_log(wal_directory_of(facts)).owner
+    own = _own_member(etcd, known)
+    own = replace(own, id=log.node_id or own.id)  # etcd takes its id from the log
+    elsewhere = [
+        member for member in known if member.name != own.name and not set(member.peer_urls) & set(own.peer_urls)
+    ]
+    others = tuple(sorted(elsewhere, key=name_of))
+    ids = {member.id for member in (*present, *source_members)} | {
+        log.node_id,
+        *(survivor.log.owner.node_id for survivor in seen),
+    }
+    clusters = [log.cluster_id, *(survivor.log.owner.cluster_id for survivor in seen), _usual_cluster_id(known)]
+    if was_emptied:  # the log is that of the new cluster
+        clusters = [*clusters[1:], clusters[0]]
+    cluster_id = next((candidate for candidate in clusters if candidate), None)
+    is_fenced = bool(others) and cluster_id is not None and ignores_strangers(etcd.version)
+    fence = Fence(ClusterId(cluster_id or 0), tuple(sorted(ids - {0}))) if is_fenced else None
+    return OldCluster(own, others, fence, was_emptied)
+
+
+def name_of(member: Member) -> str:
+    """The name of a member, or its id if it has not started yet."""
+    return member.name or hex_id(member.id)
+
+
+def ignores_strangers(version: str) -> bool:
+    """Whether etcd of this `version` ignores messages for other members (`FENCED_SINCE`). An unknown version counts as too old."""
+    numbers = tuple(int(part) for part in version.split(".")[:3] if part.isdigit())
+    return numbers >= FENCED_SINCE
+
+
+def client_url_of(member: Member, etcd: Installation) -> str:
+    """The client address of a member: the advertised one, or a guess from its peer address and this host's port. "" if unknown."""
+    if member.client_urls:
+        return member.client_urls[0]
+    own = Endpoint.parse(etcd.endpoint)
+    host = urlsplit(member.peer_urls[0]).hostname if member.peer_urls else None
+    guessed = str(replace(own, host=host)) if host else ""
+    return guessed if guessed not in etcd.client_urls else ""
+
+
+def with_short_deadline(urls: Iterable[str], credentials: Credentials) -> ConnectionOptions:
+    """Connection options with a deadline of a few seconds, because the member may be dead."""
+    options = ConnectionOptions.of(urls, credentials)
+    return replace(options, dial_timeout_seconds=ASK_SECONDS, command_timeout_seconds=ASK_SECONDS)
+
+
+def who_runs(members: Sequence[Member], etcd: Installation, clock: Clock) -> tuple[RunningMember, ...]:
+    """The `members` that accept connections at their client or peer port. Without a quorum, etcd opens only the peer port.
+
+    A member that accepts connections but does not answer is watched for a while: an etcd that starts and fails again and again also
+    listens for a moment.
+    """
+    clients = {url for member in members if (url := client_url_of(member, etcd))}
+    urls = sorted(clients.union(*(member.peer_urls for member in members)))
+    if not urls:
+        return ()
+    with ThreadPoolExecutor(len(urls), thread_name_prefix="backstay-members") as pool:
+        listening = frozenset(url for url, listens in zip(urls, pool.map(accepts, urls), strict=True) if listens)
+        found = pool.map(lambda member: _how_it_runs(member, etcd, clock, listening), members)
+        return tuple(member for member in found if member is not None)
+
+
+def first_answering(urls: Sequence[str], clock: Clock) -> str:
+    """One of `urls` at which something keeps listening; "" for none. An etcd that starts and fails again does not count."""
+    if not urls:
+        return ""
+    with ThreadPoolExecutor(len(urls), thread_name_prefix="backstay-addresses") as pool:
+        listening = [url for url, listens in zip(urls, pool.map(accepts, urls), strict=True) if listens]
+        lasting = pool.map(lambda url: lasts(lambda: accepts(url), clock), listening)
+        return next((url for url, is_lasting in zip(listening, lasting, strict=True) if is_lasting), "")
+
+
+def accepts(url: str) -> bool:
+    """Whether something listens at `url`. This is faster than a client, which tries until its deadline."""
+    endpoint = Endpoint.parse(url)
+    if endpoint.is_unix:
+        return Path(endpoint.host).exists()
+    try:
+        socket.create_connection((endpoint.host, endpoint.port), timeout=ASK_SECONDS).close()
+    except OSError:
+        return False
+    return True
+
+
+def _how_it_runs(member: Member, etcd: Installation, clock: Clock, listening: frozenset[str]) -> RunningMember | None:
+    url = client_url_of(member, etcd)
+    if url in listening:
+        options = with_short_deadline([url], etcd.credentials)
+        try:
+            (health,) = check_health(options, clock=clock)
+            with Client(options, clock=clock) as client:
+                listed = client.cluster.members(linearizable=False).members
+            header = health.status.header if health.status is not None else None
+            return RunningMember(
+                member,
+                health.problem is None,
+                frozenset(survivor.member_id for survivor in listed),
+                header.cluster_id if header is not None else 0,
+                header.revision if header is not None else 0,
+                tuple(survivor.name or hex_id(survivor.member_id) for survivor in listed),
+            )
+        except BackstayError:
+            pass
+    urls = listening & {url, *member.peer_urls}
+    keeps_listening = bool(urls) and lasts(lambda: any(map(accepts, urls)), clock)
+    return RunningMember(member, serves=False) if keeps_listening else None
+
+
+def present_store(etcd: Installation, data_directory: Path, clock: Clock) -> PresentStore:
+    """The members and the revision that this host's etcd reports, or those in its database if etcd does not answer.
+
+    The result is empty if etcd has just created that database.
+    """
+    if not is_locked(data_directory / "member" / "snap" / "db"):
+        return stored(data_directory)
+    try:
+        with Client(with_short_deadline([etcd.endpoint], etcd.credentials), clock=clock) as client:
+            listed = client.cluster.members(linearizable=False).members
+            revision = client.maintenance.status().header.revision
+    except BackstayError:
+        store = stored(data_directory)
+        return store if store.revision > FIRST_REVISION else PresentStore()
+    members = [
+        Member(member.member_id, member.peer_urls, member.name, member.client_urls, member.is_learner)
+        for member in listed
+    ]
+    return PresentStore(tuple(members), revision)
+
+
+def stored(data_directory: Path) -> PresentStore:
+    """The members and the revision in the database, also while etcd runs on it."""
+    contents = Contents()
+    try:
+        with open_file(data_directory / "member" / "snap" / "db") as store:
+            for key, value in store.bucket_items(schema.MEMBERS):
+                contents.take(schema.MEMBERS, key, value)
+            return PresentStore(tuple(contents.members), store.revision)
+    except BackstayError:
+        return PresentStore()
+
+
+def known_ids(data_directory: Path) -> dict[str, MemberId]:
+    """The ids of members by name, from the data of this host; empty if it has no data."""
+    return {member.name: member.id for member in stored(data_directory).members if member.name}
+
+
+def _was_emptied(store: PresentStore, source_members: Sequence[Member], source_revision: int) -> bool:
+    """Whether this host founded a cluster of its own after the source was saved.
+
+    kubeadm's first host does that if its disk is empty. Its store then has less history than the source, but the source has a
+    member with its address.
+    """
+    if len(store.members) != 1 or store.revision >= source_revision:
+        return False
+    own = set(store.members[0].peer_urls)
+    return any(own & set(member.peer_urls) for member in source_members)
+
+
+def _named_members(etcd: Installation) -> Iterator[Member]:
+    """The members that --initial-cluster names."""
+    urls: dict[str, list[str]] = {}
+    for part in etcd.flags.get("initial-cluster", "").split(","):
+        name, equals, url = part.strip().partition("=")
+        if equals:
+            urls.setdefault(name, []).append(url)
+    return (Member(MemberId(0), tuple(sorted(peer_urls)), name) for name, peer_urls in urls.items())
+
+
+def known_members(
+    etcd: Installation, present: Sequence[Member], source_members: Sequence[Member] = ()
+) -> tuple[Member, ...]:
+    """All members, including this host's: the `present` ones if there are any, else those in the source and in the manifest."""
+    return _several(present) if present else _once_each([*_several(source_members), *_named_members(etcd)])
+
+
+def _several(members: Sequence[Member]) -> tuple[Member, ...]:
+    """`members` if there are several. A single member is this host's own, whatever its name was, and is left out."""
+    return tuple(members) if len(members) > 1 else ()
+
+
+def _once_each(members: Iterable[Member]) -> tuple[Member, ...]:
+    """The members without duplicates, by name and by address. The first one counts."""
+    kept: list[Member] = []
+    for member in members:
+        if not any(name_of(other) == name_of(member) or set(other.peer_urls) & set(member.peer_urls) for other in kept):
+            kept.append(member)
+    return tuple(kept)
+
+
+def _own_member(etcd: Installation, known: Sequence[Member]) -> Member:
+    """This host's member. Its name and peer addresses come from the flags; without such flags, `known` has the addresses."""
+    name = etcd.name or DEFAULT_NAME
+    was = next((member for member in known if member.name == name), None)
+    advertised = etcd.flags.get("initial-advertise-peer-urls", "")
+    urls = tuple(url.strip() for url in advertised.split(",") if url.strip())
+    if was is not None:
+        return replace(was, peer_urls=urls) if urls else was
+    return Member(MemberId(0), urls or (DEFAULT_PEER_URLS,), name)
+
+
+def _usual_cluster_id(members: Sequence[Member]) -> ClusterId | None:
+    """The id of a cluster that was founded with the default token, as kubeadm does. A wrong guess does no harm."""
+    founders = [member.id for member in members if member.id == membership.member_id(member.peer_urls, DEFAULT_TOKEN)]
+    return membership.cluster_id(founders) if founders else None

@@ -1,0 +1,328 @@
+"""The plan for founding a cluster, as a value: --plan prints it, people confirm it, and the journal keeps it.
+
+Pure. The plan has everything that is needed to resume the recovery in another process. Seconds are estimates from
+measured rates.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, replace
+from datetime import datetime
+from pathlib import Path
+from typing import Any
+
+from backstay import errors
+from backstay.cluster.etcd_binary import EtcdProgram
+from backstay.errors.suggest import suggest
+from backstay.host.control_plane import API_SERVER, CONTROLLERS, ETCD, Supervisor
+from backstay.recover.bootstrap.facts import RecoverFacts, RecoverOptions
+from backstay.recover.bootstrap.old_cluster import client_url_of, ignores_strangers, name_of
+from backstay.recover.host.data_dir_swap import DirectoryExchange
+from backstay.recover.host.facts import HostFacts, of_host
+from backstay.recover.host.plan import (
+    ID_FORMAT,
+    HostPlan,
+    Owner,
+    PlannedStep,
+    host_from_json,
+    optional_path,
+    plan_to_json,
+)
+from backstay.snapshot import restore as restoring
+from backstay.snapshot.restore import DEFAULT_BUMP, Changes, Fence, RestorePlan, Target
+from backstay.text.values import ClusterId, MemberId, hex_id, size_text
+
+__all__ = ["CHANGES", "LOG_BYTES", "Owner", "PlannedStep", "RecoverPlan", "make_plan", "plan_from_json", "plan_to_json"]
+
+CHANGES = Changes(bump=DEFAULT_BUMP, clear_alarms=True)
+"""Alarms concern the old disk and the old file. If they were kept, the API server could not write."""
+
+LOG_BYTES = 64 << 20
+"""The space that etcd reserves for the next file of its log when it starts."""
+
+_RESTORE_BYTES_PER_SECOND = 8e6
+_COPY_BYTES_PER_SECOND = 100e6
+_STOP_POD_SECONDS = 30.0
+_STOP_UNIT_SECONDS = 5.0
+
+
+@dataclass(frozen=True, slots=True)
+class OtherHost:
+    """A host of the old cluster that has to join the new one, and an address of its etcd."""
+
+    name: str
+    url: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RecoverPlan(HostPlan):
+    """The plan of a whole recovery. Revisions are main revisions. Sizes are in bytes.
+
+    `program` is None if no real etcd will prove the restored directory.
+    If `snapshot` is a data directory with a separate log, `snapshot_log` is the place of that log.
+
+    Ids are hex. `founder` is the id of the new member, and `old_member` the id that this host's member had before. `fenced` are the
+    ids of old members that can never serve again, and `fence_cluster` is the id of their cluster. `join_url` is the address at
+    which `others` reach the founder.
+
+    `addresses` are all addresses at which an etcd of another host could answer. If one answers before the data is exchanged, the
+    recovery stops. Only the members in `given_up` may answer: they ran when the user typed the cluster's name.
+    """
+
+    snapshot: Path
+    snapshot_size: int
+    skip_hash_check: bool
+    initial_cluster: str
+    cluster_token: str
+    program: EtcdProgram | None
+    revision_before: int
+    revision_after: int
+    is_healthy: bool
+    changes: tuple[str, ...]
+    snapshot_log: Path | None = None
+    adopts_log: bool = False
+    founder: str = ""
+    old_member: str = ""
+    fence_cluster: str = ""
+    fenced: tuple[str, ...] = ()
+    others: tuple[OtherHost, ...] = ()
+    join_url: str = ""
+    addresses: tuple[OtherHost, ...] = ()
+    given_up: tuple[str, ...] = ()
+
+    @property
+    def targets(self) -> tuple[Target, ...]:
+        """The directories that the restore writes."""
+        return (Target(self.cluster_name, self.data_target, self.log_target),)
+
+    @property
+    def join_command(self) -> str:
+        """The command with which each other host joins the new cluster."""
+        return suggest("sudo backstay recover --join {} --founder {}", self.join_url, self.founder)
+
+
+def make_plan(facts: RecoverFacts, options: RecoverOptions, began: datetime, host_root: Path) -> RecoverPlan:
+    """The plan; `began` is a time before the facts were gathered.
+
+    Raises `TARGET_FULL` when the disk has no room for a second store.
+    """
+    identifier = began.strftime(ID_FORMAT)
+    data_target, log_target, exchanges = target_directories(facts, identifier)
+    restore = restoring.make_plan(
+        facts.source, CHANGES, facts.cluster, (Target(facts.cluster.members[0].name, data_target, log_target),)
+    )
+    why_offline = _why_offline(facts, options)
+    program = None if why_offline else options.program
+    (member,) = facts.cluster.members
+    fence, host = facts.cluster.fence, of_host(facts, began, host_root)
+    return RecoverPlan(
+        **host,
+        snapshot=options.snapshot.absolute(),
+        snapshot_size=facts.source.file_size,
+        skip_hash_check=options.skip_hash_check,
+        cluster_name=member.name,
+        initial_cluster=",".join(f"{member.name}={url}" for url in member.peer_urls),
+        cluster_token=facts.cluster.token,
+        data_target=data_target,
+        log_target=log_target,
+        exchanges=exchanges,
+        program=program,
+        revision_before=restore.revision_before,
+        revision_after=restore.revision_after,
+        is_healthy=facts.is_healthy,
+        steps=tuple(_steps(facts, restore, program, exchanges, host["aside"])),
+        changes=restore.changes,
+        notices=tuple(_notices(facts, restore, why_offline)),
+        snapshot_log=facts.source_log,
+        adopts_log=facts.adopts_log,
+        founder=hex_id(member.id),
+        old_member=hex_id(facts.old.own.id) if facts.old.own.id else "",
+        fence_cluster=hex_id(fence.cluster_id) if fence is not None else "",
+        fenced=tuple(map(hex_id, fence.removed)) if fence is not None else (),
+        others=tuple(OtherHost(name_of(other), client_url_of(other, facts.etcd)) for other in facts.old.others),
+        join_url=facts.join_url,
+        addresses=tuple(_addresses(facts)),
+        given_up=tuple(name_of(running_member.member) for running_member in facts.running),
+    )
+
+
+def _addresses(facts: RecoverFacts) -> Iterator[OtherHost]:
+    for member in facts.old.others:
+        for url in dict.fromkeys((*member.client_urls, client_url_of(member, facts.etcd), *member.peer_urls)):
+            if url:
+                yield OtherHost(name_of(member), url)
+
+
+def target_directories(facts: HostFacts, identifier: str) -> tuple[Path, Path | None, tuple[DirectoryExchange, ...]]:
+    """The places of the new directory and its log, and the exchanges that put them into use."""
+    data, log = facts.data_directory, facts.log_directory
+    if facts.is_mount_point:
+        # A mount point cannot be renamed, but the directory `member` in it can.
+        target = data / f"recover-{identifier}"
+        exchanges = [DirectoryExchange.of(data / "member", identifier, target / "member")]
+    else:
+        exchange = DirectoryExchange.of(data, identifier)
+        target, exchanges = exchange.restored, [exchange]
+    if log is None:
+        return target, None, tuple(exchanges)
+    inside = next(
+        (directory_exchange for directory_exchange in exchanges if log.is_relative_to(directory_exchange.live)), None
+    )
+    if inside is not None:
+        return target, inside.restored / log.relative_to(inside.live), tuple(exchanges)
+    exchanges.append(DirectoryExchange.of(log, identifier))
+    return target, exchanges[-1].restored, tuple(exchanges)
+
+
+def guard_step(facts: HostFacts) -> PlannedStep:
+    """The step that prevents etcd on this host from founding a new cluster if its disk is empty."""
+    where = f"in {facts.etcd.manifest}" if facts.etcd.manifest is not None else f"in a drop-in of {facts.etcd.unit}"
+    return PlannedStep("seal", f"set {where} that etcd must never create a new cluster on an empty disk", 1.0)
+
+
+def _why_offline(facts: RecoverFacts, options: RecoverOptions) -> str:
+    """The reason why no real etcd can prove the directory before its use; "" if there is no such reason. Raises `TARGET_FULL`."""
+    needed = facts.source.file_size + LOG_BYTES
+    if facts.disk is not None and facts.disk.is_read_only:
+        raise errors.TARGET_UNWRITABLE.error(
+            f"`{facts.disk.mount_point}` is mounted read-only, so backstay cannot restore data there",
+            where=str(facts.data_directory),
+            next_step="look for disk errors with `dmesg`, mount the file system with write access, then run the same command again",
+        )
+    if facts.disk is not None and facts.disk.available < needed:
+        raise errors.TARGET_FULL.error(
+            f"the disk of `{facts.data_directory}` has too little free space for the restored data",
+            where=facts.disk.mount_point,
+            why=f"{size_text(needed)} are needed, but only {size_text(facts.disk.available)} are free",
+            next_step="delete or move files on this disk that etcd does not need, such as old logs, container images and "
+            "backups; then run the same command again",
+        )
+    if options.program is None:
+        return "no etcd program was found on this host (specify one with --etcd)"
+    if facts.disk is not None and facts.disk.available < 2 * needed:
+        return "the disk has too little free space for that copy"
+    return ""
+
+
+def _steps(
+    facts: RecoverFacts,
+    restore: RestorePlan,
+    program: EtcdProgram | None,
+    exchanges: tuple[DirectoryExchange, ...],
+    aside: Path,
+) -> list[PlannedStep]:
+    size = restore.source_size
+    names = [component.name for component in facts.components]
+    with_pods = any(component.supervisor is Supervisor.STATIC_POD for component in facts.components)
+    running = any(component.was_running for component in facts.components)
+    how = f"move their manifests to {aside}" if with_pods else "stop their units"
+    stopping = (_STOP_POD_SECONDS if with_pods else _STOP_UNIT_SECONDS) if running else 1.0
+    check = PlannedStep("check", f"check that {restore.source} is unchanged and that there is room for it", 1.0)
+    stop = PlannedStep("stop", f"stop {', '.join(names)}: {how}, and wait until they are gone", stopping)
+    steps = [
+        PlannedStep(
+            "restore",
+            f"restore into {exchanges[0].restored} (revision {restore.revision_before} raised to {restore.revision_after})",
+            1.0 + size / _RESTORE_BYTES_PER_SECOND,
+        ),
+    ]
+    if program is None:
+        steps.append(PlannedStep("prove", "prove the restored directory offline: structure, records, HashKV", 1.0))
+    else:
+        what = f"start {program.title} on a copy, on private ports, and compare revision, HashKV and keys"
+        steps.append(PlannedStep("prove", what, 4.0 + size / _COPY_BYTES_PER_SECOND + size / _RESTORE_BYTES_PER_SECOND))
+    # Restore while everything still runs, so that a failure stops nothing. If etcd writes to the source, stop it first.
+    steps = [check, stop, *steps] if facts.is_source_in_use else [check, *steps, stop]
+    swapped = "; ".join(
+        f"{exchange.live} to {exchange.kept}, the restored one into its place" for exchange in exchanges
+    )
+    steps.append(PlannedStep("exchange", f"move {swapped}", 1.0))
+    if facts.old.others and ETCD in names:
+        steps.append(guard_step(facts))
+    steps.append(PlannedStep(ETCD, f"start etcd and wait until {facts.etcd.endpoint} serves this data", 10.0))
+    if API_SERVER in names:
+        where = f"https://{facts.api_server_address}:{facts.api_server_port}/readyz"
+        steps.append(PlannedStep(API_SERVER, f"start {API_SERVER} and wait until {where} returns 200", 15.0))
+    if rest := [name for name in CONTROLLERS if name in names]:
+        steps.append(PlannedStep("controllers", f"start {' and '.join(rest)}", 1.0))
+    return steps
+
+
+def _notices(facts: RecoverFacts, restore: RestorePlan, why_offline: str) -> list[str]:
+    notices = []
+    if facts.is_healthy:
+        notices.append(
+            f"the cluster of `{facts.cluster_name}` is healthy ({facts.why_healthy}), and will lose every write since the "
+            "snapshot; to confirm that, you have to type the name of the cluster"
+        )
+    if why_offline:
+        notices.append(f"backstay checks the restored data without starting an etcd program on a copy: {why_offline}")
+    if not any(component.name == API_SERVER for component in facts.components):
+        notices.append(
+            "this host runs no API server: stop all API servers elsewhere first, and restart them afterwards"
+        )
+    if facts.old.others:
+        notices += _of_others(facts)
+    if facts.rivals:
+        listed = ", ".join(map(str, facts.rivals))
+        notices.append(
+            f"the kubelet also runs these copies of manifests, so backstay moves them out of its directory for good: {listed}"
+        )
+    if facts.other_directories:
+        listed = ", ".join(map(str, facts.other_directories))
+        notices.append(
+            f"there are other data directories beside the one of etcd, which this recovery does not use: {listed}"
+        )
+    # A recovery always clears the alarms and raises the revision, so the restore's notice about API servers does not apply.
+    notices += [notice for notice in restore.notices if "API servers before the start" not in notice]
+    return notices
+
+
+def _of_others(facts: RecoverFacts) -> Iterator[str]:
+    names = ", ".join(name_of(member) for member in facts.old.others)
+    yield (
+        f"the new cluster begins with this host alone: until {names} have joined, everything depends on this disk; the command "
+        "with which they join is at the end of the report"
+    )
+    if facts.adopts_log:
+        looked = 1 + len([survivor for survivor in facts.seen if survivor.log.last != (0, 0)])
+        total = len(facts.old.others) + 1
+        if looked <= total // 2:
+            yield (
+                f"only the data of {looked} of {total} members was compared: writes that only the others have will "
+                "be lost; to prevent that, run `backstay recover --look` on each host whose disk is intact, and add each line that "
+                "was printed to this command, with --seen"
+            )
+    if facts.running:
+        running = ", ".join(name_of(member.member) for member in facts.running)
+        yield f"these members still run, and will be removed from the cluster with all their writes since the snapshot: {running}"
+    if facts.cluster.fence is None:
+        why = "no log has the id of the old cluster"
+        if not ignores_strangers(facts.etcd.version):
+            why = f"etcd {facts.etcd.version or 'of an unknown release'} does not ignore messages for other members"
+        yield f"never start etcd with the old data on {names}: it would not notice that it was removed from the cluster ({why})"
+
+
+def plan_from_json(fields: Mapping[str, Any]) -> RecoverPlan:
+    """The plan from the JSON fields in a journal. Raises `KeyError`, `TypeError` and `ValueError` for anything else."""
+    values = host_from_json(fields)
+    values["snapshot"] = Path(values["snapshot"])
+    values["snapshot_log"] = optional_path(values.get("snapshot_log"))  # the first release did not write it
+    if (program := values["program"]) is not None:
+        values["program"] = EtcdProgram(**{**program, "path": Path(program["path"])})
+    for name in ("changes", "fenced"):
+        values[name] = tuple(values.get(name, ()))
+    for name in ("others", "addresses"):
+        values[name] = tuple(OtherHost(**host) for host in values.get(name, ()))
+    values["given_up"] = tuple(values.get("given_up", ()))
+    return RecoverPlan(**values)
+
+
+def cluster_of(plan: RecoverPlan) -> restoring.NewCluster:
+    """The cluster that the plan founds."""
+    cluster = restoring.new_cluster(plan.initial_cluster, plan.cluster_token)
+    if not plan.fenced:
+        return cluster
+    removed = tuple(MemberId(int(fenced_id, 16)) for fenced_id in plan.fenced)
+    return replace(cluster, fence=Fence(ClusterId(int(plan.fence_cluster, 16)), removed))

@@ -1,0 +1,150 @@
+"""The reports of a founded cluster and of a rollback. The JSON output has the same fields.
+
+All durations are measured, not estimated.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from pathlib import Path
+
+from backstay.host.control_plane import API_SERVER, ETCD
+from backstay.recover.bootstrap import steps
+from backstay.recover.bootstrap.facts import unpacking_for
+from backstay.recover.bootstrap.lost_changes import Loss, find_loss, nothing, unknown
+from backstay.recover.bootstrap.plan import RecoverPlan
+from backstay.recover.step_context import Work
+from backstay.restore.server_check import ServerAnswer
+from backstay.snapshot.opened import Unpacking
+
+
+@dataclass(frozen=True, slots=True)
+class RecoverReport:
+    """A recovered control plane. `seconds_to_ready` counts from the start of the recovery to /readyz.
+
+    `proof` is `quarantine` if an etcd verified a copy of the restored data before the data was used. `proven_by` is the name and
+    release of that etcd. Otherwise, `proof` is `offline`.
+    `next_hosts` have to join the founded cluster, each with `next_command`.
+    """
+
+    id: str
+    snapshot: str
+    cluster_name: str
+    seconds_to_ready: float
+    seconds: Mapping[str, float]
+    revision_before: int
+    revision_after: int
+    keys: int
+    resources: Mapping[str, int]
+    proof: str
+    comparisons: tuple[ServerAnswer, ...]
+    notes: tuple[str, ...]
+    loss: Loss
+    kept: tuple[str, ...]
+    reminders: tuple[str, ...]
+    journal: str
+    next_hosts: tuple[str, ...] = ()
+    next_command: str = ""
+    proven_by: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class RollbackReport:
+    """The old state is back: `restored` are the directories with the old data, `kept` those with the data of the recovery.
+
+    `notes` say what remains to be done.
+    """
+
+    id: str
+    restored: tuple[str, ...]
+    kept: tuple[str, ...]
+    started: tuple[str, ...]
+    journal: str
+    notes: tuple[str, ...] = ()
+
+
+REMINDERS = (
+    "restart the kubelet on every node: systemctl restart kubelet",
+    "restart clients that watch the API and do not relist by themselves: kube-proxy, the CNI, operators",
+    "check which objects came back or are gone: kubectl get nodes,pv,pvc -A; two Services may have the same address",
+    "take a new snapshot now: backstay snapshot save FILE",
+)
+
+
+def report(work: Work[RecoverPlan]) -> RecoverReport:
+    """Make the report from the journal, so that it is the same after a resume."""
+    plan, journal = work.plan, work.journal
+    work.progress.begin("looking at what was lost", None)
+    prediction = steps.prediction(journal)
+    last = API_SERVER if plan.component(API_SERVER) is not None else ETCD
+    ready = journal.ended(last)
+    assert ready is not None
+    proved, asked = journal.result("prove") or {}, journal.result(ETCD) or {}
+    served = journal.result(API_SERVER) or {}
+    comparisons = [*proved.get("comparisons", ()), *asked.get("comparisons", ())]
+    unique = {comparison["what"]: ServerAnswer(**comparison) for comparison in comparisons}
+    guarded = journal.result("seal") or {}
+    notes = [note for result in (proved, asked, served, guarded) for note in result.get("notes", ())]
+    exchanged = journal.result("exchange") or {}
+    kept = tuple(exchanged.get("kept", ()))
+    aside = plan.aside
+    copies = (
+        [f"copies of manifests were moved away, because the kubelet would run them too: {aside}"]
+        if aside.is_dir() and any(aside.iterdir())
+        else []
+    )
+    reminders = (*REMINDERS, *(f"when all is well, remove the old data: {path}" for path in kept), *copies)
+    return RecoverReport(
+        id=plan.id,
+        snapshot=str(plan.snapshot),
+        cluster_name=plan.cluster_name,
+        seconds_to_ready=round((ready - journal.began).total_seconds(), 3),
+        seconds=journal.seconds(),
+        revision_before=plan.revision_before,
+        revision_after=plan.revision_after,
+        keys=sum(prediction.resources.values()),
+        resources=prediction.resources,
+        proof=proved.get("proof", "offline"),
+        proven_by=proved.get("proven_by", ""),
+        comparisons=tuple(unique.values()),
+        notes=tuple(dict.fromkeys(notes)),
+        loss=_loss(plan, unpacking_for(work.unpacking, adopts_log=plan.adopts_log)),
+        kept=kept,
+        reminders=reminders,
+        journal=str(journal.path),
+        next_hosts=tuple(host.name for host in plan.others),
+        next_command=plan.join_command if plan.others else "",
+    )
+
+
+def _loss(plan: RecoverPlan, unpacking: Unpacking | None) -> Loss:
+    first, *others = plan.exchanges
+    if not first.kept.exists():
+        return unknown("there was no old data", None)
+    if not any(first.kept.rglob("*.wal")) and plan.log_directory is None:
+        return unknown("the old data has no log", first.kept)  # an etcd that found no data leaves an empty database
+    if plan.snapshot.resolve() == plan.data_directory:
+        return nothing(first.kept)
+    log = plan.log_directory
+    if others:
+        log = others[0].kept
+    elif log is not None:
+        log = first.kept / log.relative_to(first.live)
+    snapshot, snapshot_log = _path_after_exchange(plan.snapshot, plan), plan.snapshot_log
+    return find_loss(
+        snapshot,
+        _path_after_exchange(snapshot_log, plan) if snapshot_log is not None else None,
+        first.kept,
+        log,
+        skip_hash_check=plan.skip_hash_check,
+        unpacking=unpacking,
+    )
+
+
+def _path_after_exchange(path: Path, plan: RecoverPlan) -> Path:
+    """Where `path` is after the exchange. If it was inside the old data directory, it has moved with that directory."""
+    for exchange in plan.exchanges:
+        if path.resolve().is_relative_to(exchange.live):
+            return exchange.kept / path.resolve().relative_to(exchange.live)
+    return path

@@ -1,0 +1,190 @@
+"""The steps that found a cluster on this host.
+
+Each step may run again after any interruption, and `undo` undoes all of them from any state. A step changes the host only through
+`control_plane`. Its result is journalled for later steps. Called by `recovery`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import asdict
+
+from backstay import errors
+from backstay.durable import remove_leftovers
+from backstay.errors.suggest import suggest
+from backstay.host.control_plane import API_SERVER, ETCD, Supervisor
+from backstay.recover.bootstrap import verify
+from backstay.recover.bootstrap.facts import unpacking_for
+from backstay.recover.bootstrap.old_cluster import first_answering
+from backstay.recover.bootstrap.plan import CHANGES, LOG_BYTES, RecoverPlan, cluster_of
+from backstay.recover.bootstrap.verify import Prediction
+from backstay.recover.host import control_plane
+from backstay.recover.host.bootstrap_guard import install_guard, remove_guard, update_guard
+from backstay.recover.host.data_dir_swap import remove_tree
+from backstay.recover.journal import RecoveryJournal
+from backstay.recover.step_context import Act, Result, Work
+from backstay.snapshot import restore as restoring
+from backstay.snapshot.restore import RestoreResult
+
+
+def check(work: Work[RecoverPlan]) -> Result:
+    """Raise an error if the snapshot has changed since it was examined, or if there is no room."""
+    plan = work.plan
+    if not plan.snapshot.exists():
+        raise errors.SOURCE_NOT_FOUND.error(
+            f"somebody has deleted or moved `{plan.snapshot}`, the data to recover from",
+            where=str(plan.snapshot),
+            next_step="copy the data back to this path",
+        )
+    size = plan.snapshot.stat().st_size
+    if plan.snapshot.is_file() and size != plan.snapshot_size:
+        raise _changed(plan, f"{size} bytes instead of {plan.snapshot_size}")
+    disk = work.host.disk(plan.data_target)
+    if disk is not None and disk.available < plan.snapshot_size + LOG_BYTES:
+        raise errors.TARGET_FULL.error(
+            f"the disk has too little free space for the restored data in `{plan.data_target}`",
+            where=disk.mount_point,
+            next_step="delete or move files on this disk that etcd does not need",
+        )
+    return {}
+
+
+def _changed(plan: RecoverPlan, why: str) -> errors.BackstayError:
+    what = "the snapshot has changed since it was examined"
+    return errors.SOURCE_CHANGED.error(what, where=str(plan.snapshot), why=why)
+
+
+def restore(work: Work[RecoverPlan]) -> Result:
+    """Write the new directory beside the old one, with the same owner and mode, and predict the answers of a server on it."""
+    plan = work.plan
+    # A killed run may have left a whole directory, but writing it again costs less than checking it.
+    for leftover in (plan.data_target, plan.log_target):
+        if leftover is not None:
+            remove_tree(leftover, work.disk)
+    cluster, targets = cluster_of(plan), plan.targets
+    with restoring.open_source(
+        plan.snapshot,
+        skip_hash_check=plan.skip_hash_check,
+        wal_directory=plan.snapshot_log,
+        unpacking=unpacking_for(work.unpacking, adopts_log=plan.adopts_log),
+    ) as store:
+        source = work.source
+        if source is None or source.state != store.state:
+            source = restoring.examine(store, skip_hash_check=plan.skip_hash_check, progress=work.progress)
+            if plan.snapshot.is_file() and source.revision != plan.revision_before:
+                raise _changed(plan, f"revision {source.revision} instead of {plan.revision_before}")
+        restore_plan = restoring.make_plan(source, CHANGES, cluster, targets)
+        result = restoring.restore(store, restore_plan, cluster, targets, disk=work.disk, progress=work.progress)
+    control_plane.give_to_owner(plan, plan.data_target, plan.log_target)
+    resources = verify.count_restored(plan.data_target / "member" / "snap" / "db")
+    return {"restored": asdict(result), "resources": dict(resources)}
+
+
+def prove(work: Work[RecoverPlan]) -> Result:
+    """Start a real etcd on a copy, and compare its answers. Without an etcd program, the offline proof of the restore counts."""
+    if work.plan.program is None:
+        return {
+            "proof": "offline",
+            "comparisons": [],
+            "notes": [
+                "backstay checked the restored data (structure, records and HashKV) without starting an etcd program on a copy"
+            ],
+        }
+    work.progress.begin(f"asking {work.plan.program.title} in quarantine", None)
+    log_path = work.journal.path.with_name("quarantine.log")
+    proof = verify.prove_in_quarantine(work.plan, prediction(work.journal), log_path, work.disk, work.clock)
+    return {"proof": "quarantine", "proven_by": work.plan.program.title, **asdict(proof)}
+
+
+def exchange(work: Work[RecoverPlan]) -> Result:
+    """Exchange the data, unless another host of the old cluster answers: it came back, or has founded the cluster meanwhile.
+
+    Raises `MEMBERS_RUNNING`.
+    """
+    plan = work.plan
+    work.progress.begin("asking the other hosts", None)
+    others = {host.url: host.name for host in plan.addresses if host.name not in plan.given_up}
+    if url := first_answering(tuple(others), work.clock):
+        name = others[url]
+        vote = suggest("sudo backstay recover --stand-by --for {}", plan.cluster_name)
+        raise errors.MEMBERS_RUNNING.error(
+            f"etcd on {name} has started in the meantime, so the data of this host was not replaced",
+            where=url,
+            why="otherwise there would be two clusters with different data",
+            next_step=f"if {name} belongs to a recovered cluster, run `backstay recover --rollback` here, then join that "
+            f"cluster; if not, run `{vote}` on {name}, then `backstay recover --resume` here",
+        )
+    return control_plane.exchange(work)
+
+
+def guard_manifest(work: Work[RecoverPlan]) -> Result:
+    """Change etcd's manifest, so that it names only this host as a member."""
+    (member,) = cluster_of(work.plan).members
+    return install_guard(work, member.peer_urls)
+
+
+def start_etcd(work: Work[RecoverPlan]) -> Result:
+    """Start the real etcd on the restored directory, and compare its answers too."""
+    component = work.plan.component(ETCD)
+    if component is not None:
+        control_plane.start(work, component)
+    work.progress.begin("waiting for etcd", None)
+    verify.wait_until_serving(work.plan, work.clock, work.deadlines.etcd)
+    return asdict(verify.compare(verify.client_options(work.plan), prediction(work.journal), work.clock))
+
+
+ACTS: Mapping[str, Act] = {
+    "check": check,
+    "stop": control_plane.stop,
+    "restore": restore,
+    "prove": prove,
+    "exchange": exchange,
+    "seal": guard_manifest,
+    ETCD: start_etcd,
+    API_SERVER: control_plane.start_api_server,
+    "controllers": control_plane.start_controllers,
+}
+
+
+def prediction(journal: RecoveryJournal) -> Prediction:
+    """The prediction of the restore, from its line in the journal."""
+    result = journal.result("restore")
+    assert result is not None, "the restore comes before whatever asks for its result"
+    return Prediction(RestoreResult(**result["restored"]), result["resources"])
+
+
+def undo(work: Work[RecoverPlan]) -> tuple[str, ...]:
+    """Stop everything, and put the old directory and the manifests back. Returns the components that run again.
+
+    This does not wait until the old state works, because it may never have worked.
+    """
+    control_plane.put_old_data_back(work, made="restore")
+    _remove_leftovers(work)
+    if not work.journal.has_begun("stop"):
+        return ()
+    if work.plan.others:
+        update_guard(work, cluster_of(work.plan).members[0].peer_urls)
+    else:
+        remove_guard(work)
+    return control_plane.start_all_again(work)
+
+
+def _remove_leftovers(work: Work[RecoverPlan]) -> None:
+    """Remove directories that only an etcd in quarantine has used. The directories of the real etcd stay."""
+    plan = work.plan
+    targets = [directory for directory in (plan.data_target, plan.log_target) if directory is not None]
+    # Early releases wrote to NAME.part first. The name contains the id of this plan, so no other program uses it.
+    leftovers = [
+        verify.quarantine_directory(plan),
+        *(directory.with_name(f"{directory.name}.part") for directory in targets),
+    ]
+    etcd = plan.component(ETCD)
+    # If the host boots between the exchange and its line in the journal, systemd starts etcd on the restored data.
+    may_be_used = etcd is not None and etcd.supervisor is Supervisor.UNIT and work.journal.has_begun("exchange")
+    if work.journal.result("exchange") is None and not may_be_used:
+        leftovers += [directory_exchange.rejected for directory_exchange in plan.exchanges]
+    for leftover in leftovers:
+        remove_tree(leftover, work.disk)
+    for target in targets:
+        remove_leftovers(target.parent)
+    control_plane.remove_empty(plan.data_target)

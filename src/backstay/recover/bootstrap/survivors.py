@@ -1,0 +1,183 @@
+"""Describes the data of a member in one line, which the user pastes on another host. Also finds the member with the best data.
+
+    cp2 member=1f3a cluster=9c01 last=3,13 revision=12 hash=2718 compacted=-1 data=whole state=bound for=cp1 at=20261124T184827Z
+
+`for` and `at` are the vote of a host that stands by (see `founder`). Earlier releases print neither.
+
+The best data is the data whose log ends with the highest term and, if terms are equal, with the highest index. A leader that was
+cut off may have more entries, but they have an older term and were never acknowledged. The revision of the database is not
+compared, because it shows only how much was flushed.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Protocol
+
+from backstay import errors
+from backstay.errors import BackstayError
+from backstay.formats.wal import parse_segment_name
+from backstay.formats.wal.layout import Metadata
+from backstay.host.control_plane import is_locked
+from backstay.snapshot import restore as restoring
+from backstay.snapshot.hash import hash_kv_of
+from backstay.snapshot.opened import OpenedStore
+from backstay.store.durable.wal_replay import copied, read_segments
+from backstay.telemetry import Progress
+from backstay.text.values import NO_COMPACTION, ClusterId, MemberId, Revision, hex_id
+
+WHOLE, DAMAGED, NONE, IN_USE = "whole", "damaged", "none", "in-use"
+RUNNING, STOPPED, STANDING_BY = "running", "stopped", "standing-by"
+RECOVERING = "recovering"
+"""The state of a host that stands by although it has begun to found a cluster. It may still finish that recovery."""
+BOUND = "bound"
+"""The state of a host that stands by for a named host. Earlier releases do not accept this state when they found a cluster."""
+
+_BEHIND_ALL = 1 << 62
+"""Greater than any index. A log that is read from this index on returns its last entry, even if earlier entries are missing."""
+_WORD = re.compile(r"([a-z]+)=(\S+)")
+
+
+class HasData(Protocol):
+    """The facts or the plan of a host: the name of its member, and the places of its data."""
+
+    @property
+    def cluster_name(self) -> str: ...
+    @property
+    def data_directory(self) -> Path: ...
+    @property
+    def log_directory(self) -> Path | None: ...
+
+
+@dataclass(frozen=True, slots=True)
+class LogEnd:
+    """The member that a log belongs to, and the last entry. Without a log, ids are 0 and the entry is (0, 0)."""
+
+    owner: Metadata
+    last: tuple[int, int]
+
+
+NO_LOG = LogEnd(Metadata(MemberId(0), ClusterId(0)), (0, 0))
+
+
+@dataclass(frozen=True, slots=True)
+class Survivor:
+    """One host's member. `revision`, `hash` and `compact_revision` cover its committed entries, if `data` is whole."""
+
+    name: str
+    log: LogEnd
+    revision: Revision
+    hash: int
+    compact_revision: Revision
+    data: str
+    state: str
+    founder: str = ""
+    at: str = ""
+    """The time of the vote, in the format of a plan's id."""
+
+    def __str__(self) -> str:
+        vote = (f" for={self.founder}" if self.founder else "") + (f" at={self.at}" if self.at else "")
+        return (
+            f"{self.name} member={hex_id(self.log.owner.node_id)} cluster={hex_id(self.log.owner.cluster_id)} "
+            f"last={self.log.last[0]},{self.log.last[1]} revision={self.revision} hash={self.hash} "
+            f"compacted={self.compact_revision} data={self.data} state={self.state}{vote}"
+        )
+
+    @property
+    def stands_by(self) -> bool:
+        """Whether the control plane of this member's host is stopped until another host founds the cluster."""
+        return self.state in (BOUND, STANDING_BY) and self.founder != self.name
+
+    @property
+    def is_whole(self) -> bool:
+        """Whether a cluster could be founded from the data of this member."""
+        return self.data == WHOLE
+
+
+def parse(line: str) -> Survivor:
+    """Parse a line. Raises `USAGE`."""
+    name, _, rest = line.strip().partition(" ")
+    fields = dict(_WORD.findall(rest))
+    try:
+        term, _, index = fields["last"].partition(",")
+        return Survivor(
+            name=name,
+            log=LogEnd(
+                Metadata(MemberId(int(fields["member"], 16)), ClusterId(int(fields["cluster"], 16))),
+                (int(term), int(index)),
+            ),
+            revision=Revision(int(fields["revision"])),
+            hash=int(fields["hash"]),
+            compact_revision=Revision(int(fields["compacted"])),
+            data=fields["data"],
+            state=fields["state"],
+            founder=fields.get("for", ""),
+            at=fields.get("at", ""),
+        )
+    except (KeyError, ValueError) as problem:
+        raise errors.USAGE.error(
+            f"`{line}` is not a complete line from `backstay recover` on another host",
+            where="--seen",
+            why=f"the field {problem} is missing" if isinstance(problem, KeyError) else str(problem),
+            next_step="paste the whole line that `backstay recover --look` or `--stand-by` printed, in quotes",
+        ) from problem
+
+
+def look(host: HasData, *, stands_by: bool, progress: Progress) -> Survivor:
+    """Examine this host's member. Changes nothing. Damaged files are part of the result, not an error."""
+    log = end_of_log(wal_directory_of(host))
+    is_running = is_locked(host.data_directory / "member" / "snap" / "db")
+    state = RUNNING if is_running else STANDING_BY if stands_by else STOPPED
+    data, revision, hashed, compacted = IN_USE if is_running else NONE, Revision(0), 0, NO_COMPACTION
+    if not is_running and (host.data_directory / "member").is_dir():
+        try:
+            with restoring.open_source(
+                host.data_directory, skip_hash_check=False, wal_directory=host.log_directory
+            ) as store:
+                restoring.examine(store, skip_hash_check=False, progress=progress)
+                answer = hash_kv_of(store, Revision(0))
+                data, revision, hashed, compacted = WHOLE, answer.revision, answer.hash, answer.compact_revision
+        except (BackstayError, OSError):
+            data = DAMAGED
+    return Survivor(host.cluster_name, log, revision, hashed, compacted, data, state)
+
+
+def wal_directory_of(host: HasData) -> Path:
+    """The directory with the log of this host's member."""
+    return host.log_directory or host.data_directory / "member" / "wal"
+
+
+def end_of_log(directory: Path) -> LogEnd:
+    """The last entry of the log in `directory`, as far as it can be read."""
+    try:
+        names = sorted(path.name for path in directory.iterdir() if parse_segment_name(path.name) is not None)
+        log = read_segments(directory, _BEHIND_ALL, newest=copied)
+        if not log.last_term and len(names) > 1:  # the newest segment has no entry yet
+            newest = parse_segment_name(names[-1])
+            assert newest is not None
+            log = read_segments(directory, max(0, newest.first_index - 1), newest=copied)
+    except (BackstayError, OSError):
+        return NO_LOG
+    # If a member has joined later, its log begins with a snapshot from the leader instead of the older entries.
+    ends = [(log.last_term, log.last_index)] if log.last_term else []
+    ends += [(snapshot.term, snapshot.index) for snapshot in log.usable_snapshots]
+    return LogEnd(log.metadata or NO_LOG.owner, max(ends, default=(0, 0)))
+
+
+def best(survivors: Iterable[Survivor]) -> Survivor | None:
+    """The member with whole data and the greatest last entry. Among equal members, this is the member with the lowest id."""
+    whole = [survivor for survivor in survivors if survivor.is_whole]
+    return max(whole, key=lambda survivor: (survivor.log.last, -survivor.log.owner.node_id), default=None)
+
+
+def disagrees(survivor: Survivor, store: OpenedStore) -> bool:
+    """Whether `store` and `survivor` have different data at the revision of `survivor`. False if they cannot be compared."""
+    is_comparable = (
+        survivor.is_whole
+        and survivor.compact_revision == store.compact_revision
+        and max(survivor.compact_revision, 1) < survivor.revision <= store.revision
+    )
+    return is_comparable and hash_kv_of(store, survivor.revision).hash != survivor.hash

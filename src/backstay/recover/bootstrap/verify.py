@@ -1,0 +1,132 @@
+"""Asks etcd whether it has the data of the snapshot: first an etcd in quarantine, which runs on a copy, then the real etcd.
+
+The etcd in quarantine gets a copy, because etcd writes its release, its ports and its log into the directory, and the real etcd
+may have an older release. If etcd's access control forbids a comparison, the proof has a note instead.
+"""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from backstay import errors
+from backstay.cluster.quarantine import quarantined
+from backstay.cluster.start_timeouts import seconds_to_start
+from backstay.durable import Disk, translated
+from backstay.errors import BackstayError
+from backstay.etcd.client import Client
+from backstay.etcd.connection_options import ConnectionOptions
+from backstay.recover.bootstrap.plan import RecoverPlan
+from backstay.recover.host.data_dir_swap import remove_tree
+from backstay.recover.host.plan import HostPlan
+from backstay.restore.server_check import ServerAnswer, ask, count_by_resource
+from backstay.runtime.clock import Clock
+from backstay.snapshot.opened import open_file
+from backstay.snapshot.restore import RestoreResult
+from backstay.sources import Selection
+from backstay.sources.stored import StoredSource
+
+POLL_SECONDS = 0.1
+ANSWER_SECONDS = 2.0
+_WANTS_USER = (errors.PermissionDenied, errors.AuthenticationFailed)
+
+
+@dataclass(frozen=True, slots=True)
+class RecoveryProof:
+    """The comparisons, all of which agree. `notes` name the comparisons that were not possible."""
+
+    comparisons: tuple[ServerAnswer, ...]
+    notes: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Prediction:
+    """The answers that a server on the restored directory must give."""
+
+    result: RestoreResult
+    resources: Mapping[str, int]
+
+
+def count_restored(database: Path) -> Mapping[str, int]:
+    """The keys of a restored database by resource."""
+    with StoredSource(open_file(database)) as source:
+        return count_by_resource(source.keys(Selection(), sizes=False))
+
+
+def prove_in_quarantine(
+    plan: RecoverPlan, prediction: Prediction, log_path: Path, disk: Disk, clock: Clock
+) -> RecoveryProof:
+    """Start the plan's etcd on a copy of the restored directory and compare.
+
+    Raises `ETCD_DOES_NOT_START`, `RECOVERY_UNPROVEN`, and the errors of copying. The copy is always removed; if this process is
+    killed, the next recovery removes it.
+    """
+    assert plan.program is not None
+    copy = quarantine_directory(plan)
+    remove_tree(copy, disk)
+    try:
+        with translated(copy):
+            shutil.copytree(plan.data_target, copy)
+            if plan.log_target is not None and not plan.log_target.is_relative_to(plan.data_target):
+                shutil.copytree(plan.log_target, copy / "member" / "wal")
+            elif plan.log_target is not None:
+                inside = copy / plan.log_target.relative_to(plan.data_target)
+                (copy / "member" / "wal").symlink_to(inside)
+        with quarantined(plan.program, copy, log_path, clock, name=plan.cluster_name) as etcd:
+            return compare(etcd.options, prediction, clock)
+    finally:
+        remove_tree(copy, disk)
+
+
+def quarantine_directory(plan: RecoverPlan) -> Path:
+    """The place of the copy for the quarantine."""
+    return plan.data_target.with_name(f"{plan.data_target.name}.quarantine")
+
+
+def compare(options: ConnectionOptions, prediction: Prediction, clock: Clock) -> RecoveryProof:
+    """Compare the answers of the server at `options` with `prediction`. Raises `RECOVERY_UNPROVEN` if they differ."""
+    try:
+        with Client(options, clock=clock) as client:
+            compared = ask(client, prediction.result, prediction.resources)
+    except _WANTS_USER as problem:
+        return RecoveryProof((), (f"the server needs a user, so its content was not compared: {problem}",))
+    differing = [answer for answer in compared if not answer.agrees]
+    if differing:
+        raise errors.RECOVERY_UNPROVEN.error(
+            "etcd returns other data than the snapshot contains",
+            where=str(options.endpoints[0]),
+            why="; ".join(
+                f"{answer.what}: {answer.answered} instead of {answer.predicted}" for answer in differing[:5]
+            ),
+        )
+    return RecoveryProof(compared, ())
+
+
+def wait_until_serving(plan: HostPlan, clock: Clock, seconds: float) -> None:
+    """Wait until the real etcd answers a linearizable read. Raises `COMPONENT_STUCK`."""
+    seconds = seconds_to_start(plan.data_directory, seconds)
+    deadline = clock.monotonic() + seconds
+    options = replace(client_options(plan), command_timeout_seconds=ANSWER_SECONDS, dial_timeout_seconds=ANSWER_SECONDS)
+    last_problem = ""
+    with Client(options, clock=clock) as client:
+        while clock.monotonic() < deadline:
+            try:
+                client.kv.range(b"health", keys_only=True)
+                return
+            except BackstayError as problem:
+                if isinstance(problem, _WANTS_USER):
+                    return
+                last_problem = str(problem)
+                clock.sleep(POLL_SECONDS)
+    raise errors.COMPONENT_STUCK.error(
+        f"etcd did not answer within {seconds:.0f} s after its start", where=plan.client_url, why=last_problem,
+        next_step="find the reason in etcd's log (`crictl logs` or `journalctl`) and correct it, then continue with "
+        "`backstay recover --resume`, or undo the recovery with `backstay recover --rollback`",
+    )  # fmt: skip
+
+
+def client_options(plan: HostPlan) -> ConnectionOptions:
+    """The connection to the real etcd."""
+    return ConnectionOptions.of([plan.client_url], plan.credentials)

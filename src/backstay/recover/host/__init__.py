@@ -1,0 +1,10 @@
+"""The parts that all plans share: the facts about the host, and the common steps.
+
+eligibility      chooses the etcd of this host, and refuses hosts that must not be recovered
+preflight        reasons why the control plane would not start again
+facts            the facts of the host; `plan` is the part of every plan that describes the host
+control_plane    stops and starts the control plane
+data_dir_swap    replaces the old data directory by the new one, or undoes that
+ownership        gives the new data directory to the user that etcd runs as
+bootstrap_guard  changes the manifest, so that etcd founds no cluster on an empty disk
+"""

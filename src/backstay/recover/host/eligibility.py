@@ -1,0 +1,164 @@
+"""Chooses the etcd to recover on this host, and refuses hosts that `backstay recover` cannot recover.
+
+Called by `facts` before it reads the snapshot. Changes nothing.
+"""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+from backstay import errors
+from backstay.errors import BackstayError
+from backstay.errors.suggest import suggest
+from backstay.host.discovery import EtcdHost, Installation, InstallationKind
+
+OPENSHIFT_MANIFEST = "etcd-pod.yaml"
+KUBEADM_MANIFEST = "etcd.yaml"
+_RECOVERABLE = (InstallationKind.STATIC_POD, InstallationKind.SYSTEMD)
+_OWN_WAYS = {
+    InstallationKind.K3S: "k3s runs etcd inside its own process, and has its own command to reset it",
+    InstallationKind.RKE2: "RKE2 manages its etcd itself, and has its own command to reset it",
+    InstallationKind.OPENSHIFT: "the cluster-etcd-operator of OpenShift manages etcd, and would undo the changes",
+}
+_PREPARE = "run `sudo backstay recover --from FILE`, which prepares the recovery and shows the commands to type"
+
+
+def choose_etcd(found: EtcdHost, named: Path | None) -> Installation:
+    """Choose the etcd to recover. `named` is its data directory, if the user gave one.
+
+    Raises `HOST_REFUSED` if this user lacks permissions, `NO_ETCD_FOUND`, `INSTALLATION_UNCLEAR` and `LAYOUT_UNSUPPORTED`.
+    """
+    _refuse_foreign(found)
+    if found.manifests.is_dir():
+        refuse_unwritable(found.manifests)
+    _refuse_unreadable_manifests(found)
+    own = [
+        installation
+        for installation in found.found
+        if installation.kind in _RECOVERABLE and installation.data_dir is not None
+    ]
+    if named is not None:
+        return _with_directory(own, named)
+    if not own:
+        raise _nothing_recoverable(found)
+    with_data = [
+        installation
+        for installation in own
+        if installation.data_dir is not None and (installation.data_dir / "member").is_dir()
+    ]
+    if len(with_data) > 1:
+        raise errors.INSTALLATION_UNCLEAR.error(
+            "this host has two etcd data directories",
+            where=", ".join(str(installation.data_dir) for installation in with_data),
+            why="; ".join(f"{installation} keeps its data in {installation.data_dir}" for installation in with_data),
+            next_step="specify the directory to recover: "
+            + " or ".join(suggest("--data-dir {}", str(installation.data_dir)) for installation in with_data),
+        )
+    return (with_data or own)[0]
+
+
+def refuse_unwritable(directory: Path) -> None:
+    """Raise `HOST_REFUSED` if this user may not write in `directory`, or in the nearest parent that exists."""
+    existing = directory
+    while not existing.exists() and existing != existing.parent:
+        existing = existing.parent
+    if not os.access(existing, os.W_OK | os.X_OK):
+        raise errors.HOST_REFUSED.error(
+            "this user may not stop the control plane and move its files",
+            where=str(existing),
+            why="the user has no permission to write there",
+            next_step="run the same command with sudo",
+        )
+
+
+def refuse_unmounted(etcd: Installation) -> None:
+    """Raise `INSTALLATION_UNCLEAR` if etcd keeps its data inside its container, where restored data would not reach it."""
+    lost = [name for name in ("data-dir", "wal-dir") if name in etcd.unmounted]
+    if lost:
+        raise errors.INSTALLATION_UNCLEAR.error(
+            f"etcd would not find the restored data, because the manifest mounts no volume for --{lost[0]}",
+            where=str(etcd.manifest),
+            why=f"the directory {etcd.flags[lost[0]]} exists only inside the container, and is deleted with the container",
+            next_step=f"correct --{lost[0]} or its volumeMounts in this file, then run the same command again",
+        )
+
+
+def _with_directory(own: list[Installation], named: Path) -> Installation:
+    for candidate in own:
+        if candidate.data_dir is not None and candidate.data_dir.resolve() == named.resolve():
+            return candidate
+    known = ", ".join(str(installation.data_dir) for installation in own) or "none"
+    raise errors.INSTALLATION_UNCLEAR.error(
+        f"`{named}` is not a data directory of an etcd on this host",
+        where="--data-dir",
+        why=f"the data directories of etcd here are: {known}",
+        next_step="specify a data directory of etcd on this host, or leave --data-dir out",
+    )
+
+
+def _refuse_unreadable_manifests(found: EtcdHost) -> None:
+    unreadable = [finding for finding in found.findings if finding.subject.startswith(f"{found.manifests}/")]
+    if unreadable:
+        raise errors.INSTALLATION_UNCLEAR.error(
+            "a manifest of the control plane cannot be read",
+            where=unreadable[0].subject,
+            why=unreadable[0].evidence,
+            next_step="repair this file (`kubeadm init phase etcd local` and `kubeadm init phase control-plane all` write "
+            "new ones), then run the same command again",
+        )
+
+
+def _refuse_foreign(found: EtcdHost) -> None:
+    """Raise `LAYOUT_UNSUPPORTED` for the distributions that manage etcd themselves."""
+    for installation in found.found:
+        if installation.kind in _OWN_WAYS:
+            raise errors.LAYOUT_UNSUPPORTED.error(
+                f"this command cannot be used on a host with {installation.kind.value}",
+                where=str(installation.found_in),
+                why=_OWN_WAYS[installation.kind],
+                next_step=_PREPARE,
+            )
+    openshift = found.manifests / OPENSHIFT_MANIFEST
+    if openshift.exists():
+        raise errors.LAYOUT_UNSUPPORTED.error(
+            "this command cannot be used on a host with OpenShift",
+            where=str(openshift),
+            why=_OWN_WAYS[InstallationKind.OPENSHIFT],
+            next_step=_PREPARE,
+        )
+
+
+def _nothing_recoverable(found: EtcdHost) -> BackstayError:
+    kinds = {installation.kind for installation in found.found}
+    if InstallationKind.EXTERNAL in kinds and InstallationKind.KUBEADM_FILES not in kinds:
+        external = next(installation for installation in found.found if installation.kind is InstallationKind.EXTERNAL)
+        return errors.NO_ETCD_FOUND.error(
+            "etcd does not run on this host",
+            where=str(external.found_in),
+            why=f"the API server of this host uses the etcd at {', '.join(external.client_urls)}",
+            next_step=f"stop the API server of this host (move its manifest out of {found.manifests}), then run the command on "
+            "the host where etcd runs",
+        )
+    if found.server is not None and not found.server.has_etcd:
+        return errors.NO_ETCD_FOUND.error(
+            "etcd does not run on this host",
+            where=str(found.server.directory),
+            why=f"{found.server.program} stores the Kubernetes objects in another database: {found.server.datastore}",
+            next_step="restore that database from its own backup, with its own tools",
+        )
+    if kinds:
+        manifest = found.manifests / KUBEADM_MANIFEST
+        return errors.INSTALLATION_UNCLEAR.error(
+            "cannot find out how etcd runs on this host",
+            where=str(manifest),
+            why=f"this host has {'; '.join(map(str, found.found))}, but neither the manifest nor the systemd unit of etcd",
+            next_step=f"move etcd's manifest back to {manifest} (somebody may have moved it to a directory nearby), then run "
+            "the same command again",
+        )
+    return errors.NO_ETCD_FOUND.error(
+        "no etcd was found on this host",
+        details=f"looked for it in {', '.join(found.looked_at)}",
+        next_step="run the command on a control-plane host; to restore a snapshot on another host, use "
+        "`backstay snapshot restore FILE --data-dir DIR`",
+    )

@@ -1,0 +1,199 @@
+"""Gathers the facts of a host before anything is stopped, and refuses hosts that must not be touched.
+
+Reads only. All facts come from the interface `Host` and from discovery. If a host stands by, its manifests are read at the place
+to which they were moved.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from datetime import datetime
+from pathlib import Path
+from typing import Any
+
+from backstay import errors
+from backstay.etcd.connection_options import Endpoint
+from backstay.host import DiskSpace, Host
+from backstay.host.accounts import ids_of
+from backstay.host.api_server_readiness import DEFAULT_PORT, LOOPBACK, address_of
+from backstay.host.control_plane import API_SERVER, Component, Supervisor, components_of
+from backstay.host.discovery import EtcdHost, FilesOfStoppedHost, HostFiles, Installation, discover
+from backstay.host.discovery.static_pod import read_flags
+from backstay.recover.host.eligibility import choose_etcd, refuse_unmounted, refuse_unwritable
+from backstay.recover.host.ownership import label_of
+from backstay.recover.host.plan import ID_FORMAT, HostPlan, Owner
+from backstay.recover.host.preflight import refuse_obstacles
+from backstay.runtime.clock import Clock
+
+DATA_MODE = 0o700
+_LOOPBACK = ("127.0.0.1", "localhost", "::1")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class HostFacts:
+    """One host that can be stopped and started again. Paths are as this process opens them, with links resolved.
+
+    `rivals` are copies of manifests that the kubelet runs too. `aside` is the directory to which the manifests were moved; None if
+    the control plane runs.
+    """
+
+    etcd: Installation
+    components: tuple[Component, ...]
+    data_directory: Path
+    is_mount_point: bool
+    log_directory: Path | None
+    owner: Owner
+    disk: DiskSpace | None
+    api_server_port: int | None
+    manifests: Path
+    api_server_address: str = LOOPBACK
+    rivals: tuple[Path, ...] = ()
+    aside: Path | None = None
+
+    @property
+    def cluster_name(self) -> str:
+        """The --name of etcd on this host. People have to type this name to replace a cluster that still serves."""
+        return self.etcd.name
+
+    @property
+    def join_url(self) -> str:
+        """An address at which other hosts reach this etcd; a loopback address if etcd has no other address."""
+        urls = _urls(self.etcd, "advertise-client-urls")
+        own = Endpoint.parse(self.etcd.endpoint)
+        peers = [Endpoint.parse(url).host for url in _urls(self.etcd, "initial-advertise-peer-urls")]
+        guessed = [str(replace(own, host=host)) for host in peers if not own.is_unix]
+        outside = [url for url in (*urls, *guessed) if Endpoint.parse(url).host not in _LOOPBACK]
+        return (*outside, *urls, self.etcd.endpoint)[0]
+
+
+def gather_host(
+    data_dir: Path | None, host: Host, clock: Clock, stopped: HostPlan | None = None, *, shall_start: bool = True
+) -> HostFacts:
+    """Gather the facts.
+
+    `data_dir` selects one of several etcds. `stopped` is the plan that has stopped the control plane; None if the control plane
+    runs. With `shall_start`, a host is refused if its control plane could not start again.
+
+    Raises `HOST_REFUSED` if this user lacks permissions, `NO_ETCD_FOUND`, `INSTALLATION_UNCLEAR`, `LAYOUT_UNSUPPORTED`,
+    `START_PREVENTED`.
+    """
+    files = files_of(host, stopped)
+    found = discover(host.root, files=files)
+    etcd = choose_etcd(found, data_dir)
+    refuse_unmounted(etcd)
+    assert etcd.data_dir is not None
+    data_directory = etcd.data_dir.resolve()
+    refuse_unwritable(data_directory.parent)
+    log_directory = _log_directory(etcd, data_directory)
+    mount = host.disk(data_directory)
+    components = stopped.components if stopped is not None else components_of(host, found, etcd)
+    if shall_start:
+        refuse_obstacles(host, found, etcd, components, log_directory, clock)
+    api_server_port, api_server_address = _api_server(files, components)
+    return HostFacts(
+        etcd=etcd,
+        components=components,
+        data_directory=data_directory,
+        is_mount_point=data_directory.exists() and mount is not None and mount.mount_point == str(data_directory),
+        log_directory=log_directory,
+        owner=_owner(host, etcd, data_directory),
+        disk=mount,
+        api_server_port=api_server_port,
+        api_server_address=api_server_address,
+        manifests=found.manifests,
+        rivals=tuple(_rivals(found, components)),
+        aside=stopped.aside if stopped is not None else None,
+    )
+
+
+def of_host(facts: HostFacts, began: datetime, host_root: Path, aside: Path | None = None) -> dict[str, Any]:
+    """The fields of `HostPlan`. Manifests are moved to `aside`, or stay where an earlier plan has moved them."""
+    identifier, credentials = began.strftime(ID_FORMAT), facts.etcd.credentials
+    return {
+        "id": identifier,
+        "began": began.isoformat(),
+        "host_root": host_root,
+        "client_url": facts.etcd.endpoint,
+        "authority": credentials.cacert,
+        "certificate": credentials.cert,
+        "key": credentials.key,
+        "components": facts.components,
+        "api_server_port": facts.api_server_port,
+        "api_server_address": facts.api_server_address,
+        "aside": aside or facts.aside or facts.manifests.parent / f"backstay-recover-{identifier}",
+        "data_directory": facts.data_directory,
+        "log_directory": facts.log_directory,
+        "owner": facts.owner,
+    }
+
+
+def _urls(etcd: Installation, flag: str) -> list[str]:
+    return [url.strip() for url in etcd.flags.get(flag, "").split(",") if url.strip()]
+
+
+def files_of(host: Host, stopped: HostPlan | None) -> HostFiles:
+    """The files of the host. If the plan `stopped` has moved manifests away, they appear at their usual places."""
+    pods = (
+        [component for component in stopped.components if component.supervisor is Supervisor.STATIC_POD]
+        if stopped
+        else []
+    )
+    if stopped is None or not pods:
+        return HostFiles(host.root)
+    return FilesOfStoppedHost(host.root, Path(pods[0].place).parent, stopped.aside)
+
+
+def _log_directory(etcd: Installation, data_directory: Path) -> Path | None:
+    """The directory of the log if --wal-dir moves the log out of `DATA/member/wal`, else None."""
+    named = etcd.paths.get("wal-dir")
+    if named is None or named.resolve() == data_directory / "member" / "wal":
+        return None
+    return named.resolve()
+
+
+def _owner(host: Host, etcd: Installation, data_directory: Path) -> Owner:
+    """The owner of the new data: the user of etcd, if one is set and is not root, else the owner of the old data.
+
+    The old data may be gone. If somebody has made an empty directory in its place, the owner of that directory is root.
+    """
+    etcd_user = ids_of(host.root, etcd.user, etcd.group) if etcd.user else None
+    try:
+        status = data_directory.stat()
+    except OSError:
+        uid, gid = etcd_user or (os.geteuid(), os.getegid())
+        return Owner(uid, gid, DATA_MODE)
+    uid, gid = (
+        etcd_user
+        if etcd_user is not None and etcd_user[0] not in (0, status.st_uid)
+        else (status.st_uid, status.st_gid)
+    )
+    return Owner(uid, gid, status.st_mode & 0o7777, label_of(data_directory))
+
+
+def _api_server(files: HostFiles, components: tuple[Component, ...]) -> tuple[int | None, str]:
+    """The port and address of this host's API server; the port is None if this host has no API server."""
+    component = next((candidate for candidate in components if candidate.name == API_SERVER), None)
+    if component is None:
+        return None, LOOPBACK
+    flags = {}
+    if component.supervisor is Supervisor.STATIC_POD:
+        try:
+            flags = dict(read_flags(files, files.host_path(Path(component.place)), API_SERVER))
+        except (OSError, ValueError) as problem:
+            raise errors.INSTALLATION_UNCLEAR.error(
+                "the API server's manifest cannot be read",
+                where=component.place,
+                why=str(problem),
+                next_step="repair this file (`kubeadm init phase control-plane apiserver` writes a new one), then run the same "
+                "command again",
+            ) from problem
+    port = flags.get("secure-port", "")
+    return int(port) if port.isdigit() else DEFAULT_PORT, address_of(flags)
+
+
+def _rivals(found: EtcdHost, components: tuple[Component, ...]) -> Iterator[Path]:
+    for component in components:
+        if component.supervisor is Supervisor.STATIC_POD:
+            yield from (rival.path for rival in found.rivals_of(Path(component.place), component.name))

@@ -1,0 +1,282 @@
+"""Gathers the facts for a join from the cluster, and refuses a join that is wrong or would put the cluster at risk.
+
+Reads only. Until a join ends, a cluster of three members does not tolerate another failure.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from backstay import errors
+from backstay.cluster.etcd_binary import version_numbers
+from backstay.cluster.hash_check import agreed
+from backstay.cluster.start_timeouts import WITHOUT_LEADER, after_election
+from backstay.errors import BackstayError
+from backstay.errors.suggest import Command, suggest
+from backstay.etcd.client import Client
+from backstay.etcd.connection_options import ConnectionOptions, Credentials
+from backstay.etcd.health import check_health
+from backstay.etcd.messages.results import Member
+from backstay.etcd.services.cluster import MemberList
+from backstay.host import Host
+from backstay.recover.bootstrap.old_cluster import OldCluster, accepts, find_old_cluster, known_ids, with_short_deadline
+from backstay.recover.host.facts import HostFacts, gather_host
+from backstay.recover.host.plan import HostPlan
+from backstay.recover.standby import StandByPlan
+from backstay.recover.votes import voter_of
+from backstay.runtime.clock import Clock
+from backstay.telemetry import Progress
+from backstay.text.values import ClusterId, MemberId, hex_id
+
+
+@dataclass(frozen=True, slots=True)
+class JoinOptions:
+    """The options of the user.
+
+    `founder` is the id of a member that the right cluster must have. `replaces` is the name of the old member whose place this host
+    takes, if the old member had another name.
+    """
+
+    url: str
+    founder: str = ""
+    data_dir: Path | None = None
+    replaces: str = ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class JoinFacts(HostFacts):
+    """A host, and the cluster that it can join. `members` are all members in the cluster's list; `replaced` will be removed."""
+
+    url: str
+    founder: str
+    cluster_id: ClusterId
+    members: tuple[Member, ...]
+    replaced: Member | None
+    old: OldCluster
+    why_healthy: str
+
+
+def gather_join(
+    options: JoinOptions, host: Host, clock: Clock, progress: Progress, stopped: HostPlan | None = None
+) -> JoinFacts:
+    """Look at the host and at the cluster; `stopped` is the plan by which this host stands by.
+
+    Raises the errors of `gather_host`, `FOUNDER_UNKNOWN`, `JOIN_REFUSED`, `MEMBERS_DISAGREE`, and the errors of a connection.
+    """
+    found = gather_host(options.data_dir, host, clock, stopped)
+    progress.begin("asking the members", None)
+    credentials = found.etcd.credentials
+    answer, release = _asked(options, credentials, clock)
+    waits = isinstance(stopped, StandByPlan) and not stopped.leaving
+    _refuse_stranger(options, answer.members, waits=waits)
+    _refuse_old_cluster(options, answer.members, host, found)
+    old = find_old_cluster(found, (), (), clock)
+    replaced = _replaced(options, old, answer.members)
+    others = tuple(
+        member
+        for member in answer.members
+        if member is not replaced and set(member.peer_urls).isdisjoint(old.own.peer_urls)
+    )
+    if not others:
+        raise errors.JOIN_REFUSED.error(
+            "the cluster has no member except this host",
+            where=options.url,
+            why="a member that joins copies everything from the others",
+            next_step="specify the URL of a member on another host with --join",
+        )
+    _refuse_halving(replaced, others)
+    releases = _refuse_at_risk(others, credentials, clock)
+    _refuse_release(found, min([release, *releases], key=version_numbers))
+    return JoinFacts(
+        **{name: getattr(found, name) for name in HostFacts.__dataclass_fields__},
+        url=options.url,
+        founder=options.founder,
+        cluster_id=answer.header.cluster_id,
+        members=answer.members,
+        replaced=replaced,
+        old=old,
+        why_healthy=_why_healthy(found, replaced, old, answer.header.cluster_id, clock),
+    )
+
+
+def refuse_healthy_member(facts: JoinFacts, cluster_name: str) -> None:
+    """Raise `CLUSTER_HEALTHY` if the member of this host is healthy, unless the user has typed its name."""
+    if facts.why_healthy and cluster_name != facts.cluster_name:
+        raise errors.CLUSTER_HEALTHY.error(
+            f"the member `{facts.cluster_name}` is healthy",
+            where=facts.etcd.endpoint,
+            why=facts.why_healthy,
+            next_step=f"to replace its data anyway, add {suggest('--cluster-name {}', facts.cluster_name)}",
+        )
+
+
+def _asked(options: JoinOptions, credentials: Credentials, clock: Clock) -> tuple[MemberList, str]:
+    """Ask the cluster for its members (with a linearizable read) and for its release of etcd."""
+    try:
+        with Client(with_short_deadline([options.url], credentials), clock=clock) as client:
+            return after_election(lambda: (client.cluster.members(), client.maintenance.status().version), clock)
+    except BackstayError as problem:
+        raise _unanswered(options, problem) from problem
+
+
+def _unanswered(options: JoinOptions, problem: BackstayError) -> BackstayError:
+    """The error if the cluster lists no members: it has no majority, or nobody answers."""
+    if isinstance(problem, WITHOUT_LEADER):
+        return errors.JOIN_REFUSED.error(
+            "the cluster has no majority, so it cannot accept a new member",
+            where=options.url,
+            why=problem.why or problem.what,
+            next_step="start the stopped members; if most members are lost for good, create a new cluster: run "
+            "`sudo backstay recover --look` on each host, then `sudo backstay recover --from DATA-DIRECTORY` on the host that "
+            "printed the highest `last=`",
+        )
+    return problem
+
+
+def _refuse_stranger(options: JoinOptions, members: Sequence[Member], *, waits: bool) -> None:
+    known = ", ".join(f"{member.name or 'not started'} {hex_id(member.member_id)}" for member in members)
+    if options.founder and options.founder not in {hex_id(member.member_id) for member in members}:
+        raise errors.FOUNDER_UNKNOWN.error(
+            f"the cluster at this URL is not the recovered cluster: no member has the id {options.founder}",
+            where=options.url,
+            why=f"the names and ids of its members are: {known}",
+        )
+    if waits and not options.founder:
+        raise errors.FOUNDER_UNKNOWN.error(
+            "the id of a member of the recovered cluster is missing",
+            where="--founder",
+            why=f"{options.url} may still belong to the old cluster, which this host must not join; the members there are {known}",
+        )
+
+
+def _refuse_old_cluster(options: JoinOptions, members: Sequence[Member], host: Host, found: HostFacts) -> None:
+    """Raise `HOST_BOUND` if this host has voted for a founder, but would join the old cluster again: the vote still counts."""
+    founder, old = voter_of(host, found.cluster_name).founder, set(known_ids(found.data_directory).values())
+    if founder and (left := [member for member in members if member.member_id in old]):
+        raise errors.HOST_BOUND.error(
+            f"this host must not join the old cluster, because {founder} may create a new one",
+            where=options.url,
+            why=f"the cluster at this URL is the old one: {left[0].name} was already a member before the recovery",
+            next_step=f"when {founder} has created the new cluster, join it with the command at the end of the report there",
+        )
+
+
+def _replaced(options: JoinOptions, old: OldCluster, members: Sequence[Member]) -> Member | None:
+    """The old member that this host replaces. None if there is no old member, or only a learner that was added for this host."""
+    own_urls = set(old.own.peer_urls)
+    own = next((member for member in members if own_urls & set(member.peer_urls)), None)
+    if own is not None:
+        return None if own.is_learner and not own.name else own
+    name = options.replaces or old.own.name
+    named = next((member for member in members if member.name == name), None)
+    if named is not None and named.member_id == old.own.id:  # this very host has moved to another address
+        return named
+    if named is not None and not options.replaces:
+        raise errors.JOIN_REFUSED.error(
+            f"the cluster already has a member `{name}` with another address",
+            where=", ".join(named.peer_urls),
+            why=f"the etcd of this host is also called `{name}`, but has the address {', '.join(old.own.peer_urls)}",
+            next_step=f"if this host replaces the member with the other address, add {suggest('--replaces {}', name)}; if not, "
+            "change the --name of the etcd on this host",
+        )
+    if named is None and options.replaces:
+        raise errors.USAGE.error(
+            f"the cluster has no member `{name}`",
+            where="--replaces",
+            why=f"its members are {', '.join(member.name or hex_id(member.member_id) for member in members)}",
+        )
+    return named
+
+
+def _leave(member: Member) -> Command:
+    return suggest("sudo backstay recover --leave {}", member.name or hex_id(member.member_id))
+
+
+def _refuse_halving(replaced: Member | None, others: Sequence[Member]) -> None:
+    """Raise `JOIN_REFUSED` if the cluster has only two voters, and one of them is the old member of this host.
+
+    A join stops the old member first. The other voter alone has no majority, so it could not remove the old member.
+    """
+    if (
+        replaced is not None
+        and not replaced.is_learner
+        and len([member for member in others if not member.is_learner]) == 1
+    ):
+        raise errors.JOIN_REFUSED.error(
+            f"the old member {replaced.name} must be removed from the cluster before this host can join",
+            where=", ".join(replaced.peer_urls),
+            why="the cluster has only two members, and a join first stops the one on this host; the other member alone has no "
+            "majority, so it could not remove the old member",
+            next_step=f"remove the old member while both members run: `{_leave(replaced)}`; then let this host join again",
+        )
+
+
+def _refuse_release(facts: HostFacts, release: str) -> None:
+    """Raise `JOIN_REFUSED` unless this etcd has the same minor release as the cluster, or the next minor release.
+
+    During an upgrade, the `release` of the cluster is the oldest among its members.
+    """
+    own, others = version_numbers(facts.etcd.version)[:2], version_numbers(release)[:2]
+    if own and others and not others <= own <= (others[0], others[1] + 1):
+        raise errors.JOIN_REFUSED.error(
+            f"etcd {facts.etcd.version} cannot join a cluster of etcd {release}",
+            where=str(facts.etcd.found_in),
+            next_step=f"install etcd {release} on this host, then run the same command again",
+        )
+
+
+def _refuse_at_risk(others: Sequence[Member], credentials: Credentials, clock: Clock) -> list[str]:
+    """Raise an error unless all other members are voters that serve equal data. Returns the releases of these members."""
+    unstarted = [other for other in others if not other.client_urls]
+    learners = [other for other in others if other.is_learner]
+    if unstarted or learners:
+        candidate = (unstarted or learners)[0]
+        raise errors.JOIN_REFUSED.error(
+            f"another member is still joining the cluster: {candidate.name or candidate.peer_urls[0]}",
+            where=candidate.peer_urls[0],
+            next_step="wait until `backstay ctl member list` shows that member as started, and not as a learner; if its join "
+            "was interrupted, finish the join on the host of that member; if that host is gone, remove it with "
+            f"`{_leave(candidate)}` on a healthy host; then let this host join again",
+        )
+    options = with_short_deadline([other.client_urls[0] for other in others], credentials)
+    healths = check_health(options, clock=clock)
+    silent = [
+        (member, health.problem) for member, health in zip(others, healths, strict=True) if health.problem is not None
+    ]
+    if silent:
+        member, problem = silent[0]
+        raise errors.JOIN_REFUSED.error(
+            f"the member {member.name} does not answer, so the cluster could lose its majority if this host joined now",
+            where=member.client_urls[0],
+            why=str(problem),
+            next_step=f"repair {member.name}, or remove that member for good with `{_leave(member)}` on a healthy host; then "
+            "let this host join again",
+        )
+    with contextlib.ExitStack() as opened:
+        clients = {
+            other.name: opened.enter_context(
+                Client(ConnectionOptions.of([other.client_urls[0]], credentials), clock=clock)
+            )
+            for other in others
+        }
+        agreed(clients, clock, ", ".join(clients))
+    return [health.status.version for health in healths if health.status is not None]
+
+
+def _why_healthy(facts: HostFacts, own: Member | None, old: OldCluster, cluster_id: ClusterId, clock: Clock) -> str:
+    """The reason why this host's own member counts as healthy; "" if it is not healthy or the cluster does not list it."""
+    if own is None or set(own.peer_urls).isdisjoint(old.own.peer_urls) or not accepts(facts.etcd.endpoint):
+        return ""
+    try:
+        (health,) = check_health(with_short_deadline([facts.etcd.endpoint], facts.etcd.credentials), clock=clock)
+    except BackstayError:
+        return ""
+    if health.status is None or not health.is_healthy or health.status.header.member_id != MemberId(own.member_id):
+        return ""
+    header = health.status.header
+    if header.cluster_id != cluster_id:  # somebody has emptied the disk, and etcd has founded a new cluster there
+        return f"it serves a cluster of its own, which has {header.revision} revisions"
+    return "it answers reads and has no alarm"

@@ -1,0 +1,125 @@
+"""The plan for a join, as a value: the command line shows it, people confirm it, and the journal keeps it.
+
+Pure. Ids are in hex, and seconds are estimates.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from datetime import datetime
+from pathlib import Path
+from typing import Any
+
+from backstay import errors
+from backstay.errors.suggest import suggest
+from backstay.host.control_plane import API_SERVER, CONTROLLERS, ETCD
+from backstay.recover.bootstrap.old_cluster import name_of
+from backstay.recover.bootstrap.plan import LOG_BYTES, guard_step, target_directories
+from backstay.recover.host.data_dir_swap import DirectoryExchange
+from backstay.recover.host.facts import of_host
+from backstay.recover.host.plan import ID_FORMAT, HostPlan, PlannedStep, host_from_json
+from backstay.recover.join.facts import JoinFacts
+from backstay.text.values import hex_id
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class JoinPlan(HostPlan):
+    """A whole join. `peer_urls` are those of this host. `endpoints` are `url` and the client URLs of the other members.
+
+    `replaced` is the id of the member to remove, "" for none. `old_member` is the member id in this host's old data. `remaining`
+    are the members that this host knows from its old data, but that the cluster does not list.
+    """
+
+    url: str
+    founder: str
+    cluster: str
+    peer_urls: tuple[str, ...]
+    endpoints: tuple[str, ...]
+    replaced: str
+    replaced_name: str
+    old_member: str
+    remaining: tuple[str, ...]
+
+    def join_command(self, member: str) -> str:
+        """The command for the next host. `member` is the id of any member, which is used if the founder was not named."""
+        return suggest("sudo backstay recover --join {} --founder {}", self.url, self.founder or member)
+
+
+def plan_join(facts: JoinFacts, began: datetime, host_root: Path) -> JoinPlan:
+    """The plan. Raises `TARGET_FULL` if the disk has no room for a log."""
+    if facts.disk is not None and facts.disk.available < 2 * LOG_BYTES:
+        raise errors.TARGET_FULL.error(
+            f"the disk has too little free space for `{facts.data_directory}`",
+            where=facts.disk.mount_point,
+            next_step="delete or move files on this disk that etcd does not need, then run the same command again",
+        )
+    identifier = began.strftime(ID_FORMAT)
+    data_target, log_target, exchanges = target_directories(facts, identifier)
+    replaced, host = facts.replaced, of_host(facts, began, host_root)
+    others = [member for member in facts.members if member is not replaced and member.client_urls]
+    present = {member.name for member in facts.members} | {facts.old.own.name}
+    return JoinPlan(
+        **host,
+        cluster_name=facts.old.own.name,
+        exchanges=exchanges,
+        steps=tuple(_steps(facts, host["aside"], exchanges)),
+        notices=tuple(_notices(facts)),
+        url=facts.url,
+        founder=facts.founder,
+        cluster=hex_id(facts.cluster_id),
+        peer_urls=facts.old.own.peer_urls,
+        endpoints=tuple(dict.fromkeys([facts.url, *(member.client_urls[0] for member in others)])),
+        replaced=hex_id(replaced.member_id) if replaced is not None else "",
+        replaced_name=(replaced.name or hex_id(replaced.member_id)) if replaced is not None else "",
+        old_member=hex_id(facts.old.own.id) if facts.old.own.id else "",
+        remaining=tuple(name for member in facts.old.others if (name := name_of(member)) not in present),
+        data_target=data_target,
+        log_target=log_target,
+    )
+
+
+def plan_from_json(fields: Mapping[str, Any]) -> JoinPlan:
+    """Read a plan from a journal. Raises `KeyError`, `TypeError` and `ValueError` if `fields` are not a valid plan."""
+    values = host_from_json(fields)
+    for name in ("peer_urls", "endpoints", "remaining"):
+        values[name] = tuple(values[name])
+    return JoinPlan(**values)
+
+
+def _steps(facts: JoinFacts, aside: Path, exchanges: tuple[DirectoryExchange, ...]) -> Iterator[PlannedStep]:
+    names = [component.name for component in facts.components]
+    own = facts.old.own
+    yield PlannedStep("check", f"check that the cluster at {facts.url} can still accept this host", 1.0)
+    yield PlannedStep(
+        "stop", f"stop {', '.join(names)} (manifests wait in {aside}), and wait until they are gone", 30.0
+    )
+    if facts.replaced is not None:
+        yield PlannedStep("remove", f"remove the old member {facts.replaced.name or own.name} from the cluster", 1.0)
+    yield PlannedStep("add", f"add {own.name} at {', '.join(own.peer_urls)} as a learner, which has no vote", 5.0)
+    yield PlannedStep("write", f"write {exchanges[0].restored}: a log with the id of this member, and no data", 1.0)
+    swapped = "; ".join(f"{exchange.live} to {exchange.kept}, the new one into its place" for exchange in exchanges)
+    yield PlannedStep("exchange", f"move {swapped}", 1.0)
+    if ETCD in names:
+        yield guard_step(facts)
+    yield PlannedStep(ETCD, "start etcd, which copies everything; make it a voter when it has caught up", 15.0)
+    if API_SERVER in names:
+        where = f"https://{facts.api_server_address}:{facts.api_server_port}/readyz"
+        yield PlannedStep(API_SERVER, f"start {API_SERVER} and wait until {where} returns 200", 15.0)
+    if rest := [name for name in CONTROLLERS if name in names]:
+        yield PlannedStep("controllers", f"start {' and '.join(rest)}", 1.0)
+    yield PlannedStep("compare", "ask all members for HashKV at one revision", 1.0)
+
+
+def _notices(facts: JoinFacts) -> Iterator[str]:
+    voters = len([member for member in facts.members if not member.is_learner and member is not facts.replaced])
+    if voters < 3:
+        yield (
+            "until this host has joined as a voting member, do not stop or restart the other members: if one of them fails, the "
+            "cluster accepts no writes"
+        )
+    if facts.why_healthy:
+        yield f"the member on this host is healthy ({facts.why_healthy}), so you have to type its name to confirm"
+    if facts.rivals:
+        listed = ", ".join(map(str, facts.rivals))
+        yield f"the kubelet also runs these copies of manifests, so backstay moves them out of its directory for good: {listed}"

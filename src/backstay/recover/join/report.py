@@ -1,0 +1,64 @@
+"""The report of a join. Fields are stable JSON; seconds are measured."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from backstay.host.control_plane import API_SERVER, ETCD
+from backstay.recover.join.plan import JoinPlan
+
+if TYPE_CHECKING:  # `work` imports the journal, which imports the plan of this package
+    from backstay.recover.step_context import Work
+
+
+@dataclass(frozen=True, slots=True)
+class JoinReport:
+    """A host whose etcd has become a voting member. `members` has the name, id, role and url of each member.
+
+    `revision` and `hash` are the same for all members; None if access control forbids the comparison. `next_hosts` have to join
+    too: run `next_command` on each of them.
+    """
+
+    id: str
+    joined: str
+    url: str
+    seconds_to_voter: float
+    seconds_to_ready: float
+    seconds: Mapping[str, float]
+    members: tuple[Mapping[str, str], ...]
+    revision: int | None
+    hash: int | None
+    notes: tuple[str, ...]
+    kept: tuple[str, ...]
+    next_hosts: tuple[str, ...]
+    next_command: str
+    journal: str
+
+
+def report(work: Work[JoinPlan]) -> JoinReport:
+    """Make the report from the journal, so that it is the same after a resume."""
+    plan, journal = work.plan, work.journal
+    compared, started = journal.result("compare") or {}, journal.result(ETCD) or {}
+    last = API_SERVER if plan.component(API_SERVER) is not None else ETCD
+    ready = journal.ended(last)
+    assert ready is not None
+    notes = [note for step in ("seal", API_SERVER) for note in (journal.result(step) or {}).get("notes", ())]
+    present = {member["name"] for member in compared["members"]}
+    return JoinReport(
+        id=plan.id,
+        joined=plan.cluster_name,
+        url=plan.url,
+        seconds_to_voter=round(journal.seconds_until(started["voter_at"]), 3),
+        seconds_to_ready=round((ready - journal.began).total_seconds(), 3),
+        seconds=journal.seconds(),
+        members=tuple(compared["members"]),
+        revision=compared["revision"],
+        hash=compared["hash"],
+        notes=tuple(notes),
+        kept=tuple((journal.result("exchange") or {}).get("kept", ())),
+        next_hosts=tuple(host for host in plan.remaining if host not in present),
+        next_command=plan.join_command(compared["members"][0]["id"]),
+        journal=str(journal.path),
+    )

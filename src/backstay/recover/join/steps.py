@@ -1,0 +1,266 @@
+"""The steps of a join. Each step checks the cluster and the disk first, so a new run can continue after a killed one:
+
+    killed after                 the next run finds                    and continues with
+    the old member was removed   no member at this host's address      adding a learner
+    the learner was added        a learner that never started          writing a log with the learner's id
+    the data was exchanged       that log in the data directory        starting etcd
+    etcd has begun to copy       part of the data                      starting etcd, which copies the rest
+
+Called by `recovery`.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Iterator, Mapping
+
+from backstay import errors
+from backstay.cluster.hash_check import agreed
+from backstay.cluster.learner_directory import write_joining_directory
+from backstay.cluster.membership import Membership
+from backstay.cluster.start_timeouts import newest_write
+from backstay.errors.suggest import suggest
+from backstay.etcd.client import Client
+from backstay.etcd.connection_options import ConnectionOptions
+from backstay.etcd.messages.results import Member
+from backstay.host import static_pods
+from backstay.host.control_plane import API_SERVER, ETCD, Component, Supervisor, processes_of
+from backstay.host.discovery import HostFiles
+from backstay.host.start_limits import lift_timeout, restore_timeout
+from backstay.recover.bootstrap import verify
+from backstay.recover.bootstrap.old_cluster import with_short_deadline
+from backstay.recover.host import control_plane
+from backstay.recover.host.bootstrap_guard import install_guard, update_guard
+from backstay.recover.host.data_dir_swap import remove_tree
+from backstay.recover.join.plan import JoinPlan
+from backstay.recover.step_context import Act, Result, Work
+from backstay.text.values import ClusterId, MemberId, hex_id
+
+
+def check(work: Work[JoinPlan]) -> Result:
+    """Raise an error unless a majority answers and the planned founder is a member."""
+    with _membership(work) as membership:
+        known = {hex_id(member.member_id) for member in membership.members()}
+    if work.plan.founder and work.plan.founder not in known:
+        raise errors.FOUNDER_UNKNOWN.error(
+            f"the cluster no longer has a member with the id {work.plan.founder}",
+            where=work.plan.url,
+            why=f"the ids of its members are {', '.join(known)}",
+            next_step="undo this join with `backstay recover --rollback`, then join again, and specify the id of a present member "
+            "of the recovered cluster with --founder",
+        )
+    return {}
+
+
+def remove(work: Work[JoinPlan]) -> Result:
+    """Remove the old entry of this host first, because etcd adds no member while a voter is down."""
+    with _membership(work) as membership:
+        membership.remove(MemberId(int(work.plan.replaced, 16)), work.plan.replaced_name)
+    return {}
+
+
+def add(work: Work[JoinPlan]) -> Result:
+    """Add a learner at this host's address. The result has the id of this learner, which `write` needs."""
+    work.progress.begin("adding this member", None)
+    with _membership(work) as membership:
+        added = membership.add_learner(work.plan.peer_urls, work.plan.cluster_name)
+    return {"member": hex_id(added.member_id)}
+
+
+def write(work: Work[JoinPlan]) -> Result:
+    """Remove leftovers of a killed run. Then write the new data directory, with a log that names this member."""
+    plan, added = work.plan, work.journal.result("add")
+    assert added is not None, "a member is added before its log is written"
+    for leftover in (plan.data_target, plan.log_target):
+        if leftover is not None:
+            remove_tree(leftover, work.disk)
+    member, cluster = MemberId(int(added["member"], 16)), ClusterId(int(plan.cluster, 16))
+    write_joining_directory(plan.data_target, plan.log_target, member, cluster, work.disk)
+    control_plane.give_to_owner(plan, plan.data_target, plan.log_target)
+    return {}
+
+
+def guard_manifest(work: Work[JoinPlan]) -> Result:
+    """Change etcd's manifest so that it names only this member."""
+    return install_guard(work, work.plan.peer_urls)
+
+
+def start_etcd(work: Work[JoinPlan]) -> Result:
+    """Start etcd, wait until it has copied everything, make it a voter, and wait until it serves."""
+    plan = work.plan
+    component = plan.component(ETCD)
+    with _membership(work) as membership:
+        if component is not None:
+            start_and_copy(work, component, membership, lambda: _refuse_removed(membership, plan))
+        work.progress.begin("waiting until etcd has caught up", None)
+        membership.promote(
+            plan.peer_urls,
+            plan.cluster_name,
+            look=lambda: _refuse_removed(membership, plan),
+            has_copied=lambda: newest_write(plan.data_directory),
+        )
+        voter_at = work.clock.now().isoformat()
+    work.progress.begin("waiting for etcd", None)
+    verify.wait_until_serving(plan, work.clock, work.deadlines.etcd)
+    return {"voter_at": voter_at}
+
+
+def start_api_server(work: Work[JoinPlan]) -> Result:
+    """Start the API server. The next host can join meanwhile, because a join needs only the etcd of this host."""
+    remaining = work.plan.remaining
+    return control_plane.start_api_server(work, f"; {remaining[0]} can join now" if remaining else "")
+
+
+def compare(work: Work[JoinPlan]) -> Result:
+    """Compare the data of all members at one revision."""
+    work.progress.begin("comparing the members", None)
+    with _membership(work) as membership, contextlib.ExitStack() as opened:
+        membership.settle()
+        members = sorted(membership.members(), key=lambda member: member.name)
+        clients = {
+            member.name: opened.enter_context(Client(_options(work.plan, member.client_urls[0]), clock=work.clock))
+            for member in members
+            if member.client_urls
+        }
+        same = agreed(clients, work.clock, work.plan.url)
+    return {
+        "members": [_described(member) for member in members],
+        "revision": same.revision if same is not None else None,
+        "hash": same.hash if same is not None else None,
+    }
+
+
+ACTS: Mapping[str, Act] = {
+    "check": check,
+    "stop": control_plane.stop,
+    "remove": remove,
+    "add": add,
+    "write": write,
+    "exchange": control_plane.exchange,
+    "seal": guard_manifest,
+    ETCD: start_etcd,
+    API_SERVER: start_api_server,
+    "controllers": control_plane.start_controllers,
+    "compare": compare,
+}
+
+
+def undo(work: Work[JoinPlan]) -> tuple[str, ...]:
+    """Put this host back as it was. The cluster still lists the new member, and somebody has to remove it from the cluster."""
+    restore_limits(work)
+    control_plane.put_old_data_back(work, made="write")
+    remove_tree(work.plan.data_target, work.disk)
+    if not work.journal.has_begun("stop"):
+        return ()
+    update_guard(work, work.plan.peer_urls)
+    return control_plane.start_all_again(work)
+
+
+def _refuse_removed(membership: Membership, plan: JoinPlan) -> None:
+    """Raise `MEMBERSHIP_STUCK` if somebody has removed this member since it was added: a removed id can never be used again."""
+    members = membership.members()
+    if any(set(plan.peer_urls) & set(member.peer_urls) for member in members):
+        return
+    founder = plan.founder or hex_id(members[0].member_id)
+    raise errors.MEMBERSHIP_STUCK.error(
+        f"somebody has removed {plan.cluster_name} from the cluster while this host was joining",
+        where=plan.url,
+        next_step="do not use `--resume`, which would wait forever; join again: `sudo backstay recover --stand-by`, then "
+        f"`{suggest('sudo backstay recover --join {} --founder {}', plan.url, founder)}`",
+    )
+
+
+@contextlib.contextmanager
+def _membership(work: Work[JoinPlan]) -> Iterator[Membership]:
+    with Client(_options(work.plan, *work.plan.endpoints), clock=work.clock) as client:
+        yield Membership(client, work.clock, work.plan.url, errors.MEMBERSHIP_STUCK)
+
+
+def _options(plan: JoinPlan, *urls: str) -> ConnectionOptions:
+    return ConnectionOptions.of(urls, plan.credentials)
+
+
+def _described(member: Member) -> dict[str, str]:
+    role = "learner" if member.is_learner else "voter"
+    return {"name": member.name, "id": hex_id(member.member_id), "role": role, "url": ", ".join(member.client_urls)}
+
+
+# --- a start without time limits ---
+#
+# Starts the etcd of a joining member without time limits, and restores the limits when it has copied everything.
+#
+# In a static pod, etcd first runs from a copy of its manifest that has no probes. When etcd has copied everything,
+# the original manifest replaces this copy, and the kubelet restarts etcd. The restart does not put the quorum at risk, because the
+# new member has no vote yet. Each function may run again after any interruption.
+
+
+RESTART_SECONDS = 60.0
+"""The longest wait for the restart of etcd. The kubelet reads its manifests at least every twenty seconds."""
+_POLL_SECONDS = 0.2
+
+
+def start_and_copy(
+    work: Work[JoinPlan], component: Component, membership: Membership, look: Callable[[], None]
+) -> None:
+    """Start etcd, and return when it has copied everything and runs with its usual limits.
+
+    While etcd copies in a static pod, `look` is called repeatedly. It raises an error if waiting is useless.
+    """
+    if component.supervisor is Supervisor.UNIT:
+        _start_unit(work, component)
+        return
+    if not static_pods.run_without_probes(component, work.plan.aside, work.disk):
+        control_plane.start(work, component)
+        return
+    work.progress.begin("waiting until etcd has copied everything", None)
+    _wait_copied(work, membership, look)
+    before = {process.pid for process in processes_of(work.host, component)}
+    control_plane.start(work, component)
+    deadline = work.clock.monotonic() + RESTART_SECONDS
+    while (
+        before & {process.pid for process in processes_of(work.host, component)} and work.clock.monotonic() < deadline
+    ):
+        work.clock.sleep(_POLL_SECONDS)
+
+
+def restore_limits(work: Work[JoinPlan]) -> None:
+    """Restore the start timeout of the unit, for a join that is undone. `control_plane` puts manifests back."""
+    component = work.plan.component(ETCD)
+    if component is not None and component.supervisor is Supervisor.UNIT:
+        _restore_timeout(work, component)
+
+
+def _start_unit(work: Work[JoinPlan], component: Component) -> None:
+    """Start the unit without a timeout. systemd reports the start when etcd is ready, and then etcd has copied everything."""
+    lift_timeout(HostFiles(work.host.root), component.place, work.disk)
+    _reload(work)
+    try:
+        control_plane.start(work, component)
+    finally:
+        _restore_timeout(work, component)
+
+
+def _restore_timeout(work: Work[JoinPlan], component: Component) -> None:
+    if restore_timeout(HostFiles(work.host.root), component.place):
+        _reload(work)
+
+
+def _reload(work: Work[JoinPlan]) -> None:
+    if work.host.units is not None:
+        work.host.units.reload()
+
+
+def _wait_copied(work: Work[JoinPlan], membership: Membership, look: Callable[[], None]) -> None:
+    wanted = membership.client.maintenance.status().raft_applied_index
+
+    def has_copied() -> bool:
+        with Client(with_short_deadline([work.plan.client_url], work.plan.credentials), clock=work.clock) as client:
+            return client.maintenance.status().raft_applied_index >= wanted
+
+    def wait() -> None:
+        look()
+        raise errors.CLUSTER_UNAVAILABLE.error("the new member has not copied all data yet")
+
+    membership.until(
+        has_copied, wait, f"copying to {work.plan.cluster_name}", lambda: newest_write(work.plan.data_directory)
+    )

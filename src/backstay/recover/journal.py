@@ -1,0 +1,232 @@
+"""Records on disk which steps of a recovery are done, so that another process can resume or undo the recovery.
+
+    /var/lib/backstay/recover/                  below the host's root, 0700
+      lock                                      held (flock) by the process that works
+      20261124T183000Z/journal.jsonl            one JSON object a line; each line is synced before the next step
+
+    {"kind": "plan", "at": "...", "plan": {...}}
+    {"kind": "began", "at": "...", "step": "stop"}
+    {"kind": "done", "at": "...", "step": "stop", "seconds": 3.2, "result": {...}}
+    {"kind": "failed", "at": "...", "step": "etcd", "why": "..."}
+    {"kind": "finished", "at": "...", "report": {...}}
+    {"kind": "rolling-back", "at": "..."}
+    {"kind": "old-data-back", "at": "..."}
+    {"kind": "rolled-back", "at": "..."}
+    {"kind": "started-again", "at": "..."}          a host no longer stands by
+
+The first line also has the `task`, join or stand-by, unless the plan founds a cluster.
+
+A last line without a line break is ignored: the power failed while it was written. `recovery` writes journals, and `doctor` reads
+the newest one.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import fcntl
+import json
+import os
+from collections.abc import Callable, Iterator, Mapping
+from datetime import datetime
+from pathlib import Path
+from typing import Any
+
+from backstay import errors
+from backstay.durable import Disk, make_directories, translated, write_durable
+from backstay.host import Host
+from backstay.recover import journal_lines, standby
+from backstay.recover.bootstrap import plan as founding
+from backstay.recover.host.plan import HostPlan, plan_to_json
+from backstay.recover.join import plan as joining
+from backstay.recover.journal_lines import NAME
+from backstay.runtime.clock import Clock
+
+DIRECTORY = journal_lines.DIRECTORY
+STANDING_BY = "--join URL --founder ID"
+"""The options for a host that stands by; the first host's report has the whole command."""
+
+_MODE = 0o700
+
+
+PLANS: Mapping[str, Callable[[Mapping[str, Any]], HostPlan]] = {
+    "recover": founding.plan_from_json,
+    "join": joining.plan_from_json,
+    "stand-by": standby.plan_from_json,
+}
+"""The function that reads the plan of each task."""
+_FIRST_TASK = "recover"
+"""The first release had only this task, and did not write its name."""
+
+
+class RecoveryJournal:
+    """The journal of one recovery, open for more lines."""
+
+    def __init__(self, path: Path, lines: list[dict[str, Any]], disk: Disk, clock: Clock) -> None:
+        self.path = path
+        self.task: str = lines[0].get("task", _FIRST_TASK)
+        self.plan = PLANS[self.task](lines[0]["plan"])
+        self._lines = lines
+        self._disk = disk
+        self._clock = clock
+        self.after_line: Callable[[str, str], None] = lambda kind, step: None
+        """Called with kind and step when a line is on disk. Tests kill the process at this moment."""
+
+    @property
+    def is_finished(self) -> bool:
+        """Whether all steps of the plan are done."""
+        return self._has("finished")
+
+    @property
+    def is_rolling_back(self) -> bool:
+        """Whether a rollback has begun. After that, the recovery cannot be resumed."""
+        return self._has("rolling-back")
+
+    @property
+    def is_rolled_back(self) -> bool:
+        """Whether a rollback has finished."""
+        return self._has("rolled-back")
+
+    @property
+    def has_old_data_back(self) -> bool:
+        """Whether a rollback has moved the old directories back. After that, their names no longer show the progress."""
+        return self._has("old-data-back")
+
+    @property
+    def is_on_standby(self) -> bool:
+        """Whether the control plane is stopped by this plan, and nobody has started it since."""
+        return self.task == "stand-by" and not self.is_rolled_back and not self.is_over
+
+    @property
+    def is_over(self) -> bool:
+        """Whether the host stood by and has started again. Then this plan no longer counts, but the recovery before it does."""
+        return self._has("started-again")
+
+    @property
+    def began(self) -> datetime:
+        """The time at which the recovery began, after the user had confirmed the plan."""
+        return datetime.fromisoformat(self._lines[0]["at"])
+
+    def ended(self, step: str) -> datetime | None:
+        """The time at which `step` was done; None if it is not done yet."""
+        times = [line["at"] for line in self._lines if line["kind"] == "done" and line["step"] == step]
+        return datetime.fromisoformat(times[-1]) if times else None
+
+    def seconds_until(self, moment: str) -> float:
+        """Seconds from the start of the recovery to `moment`, a time in the result of a step."""
+        return (datetime.fromisoformat(moment) - self.began).total_seconds()
+
+    def has_begun(self, step: str) -> bool:
+        """Whether `step` has begun, so that it may have changed something."""
+        return any(line["kind"] == "began" and line["step"] == step for line in self._lines)
+
+    def result(self, step: str) -> Mapping[str, Any] | None:
+        """The result of `step`; None if it is not done."""
+        for line in reversed(self._lines):
+            if line["kind"] == "done" and line["step"] == step:
+                result: Mapping[str, Any] = line["result"]
+                return result
+        return None
+
+    def seconds(self) -> dict[str, float]:
+        """The duration of each finished step."""
+        return {line["step"]: line["seconds"] for line in self._lines if line["kind"] == "done"}
+
+    def add(self, kind: str, **fields: Any) -> None:
+        """Append one line; it is on disk when this returns."""
+        line = {"kind": kind, "at": self._clock.now().isoformat(), **fields}
+        with translated(self.path):
+            descriptor = os.open(self.path, os.O_RDWR | os.O_APPEND | os.O_CLOEXEC)
+            try:
+                os.ftruncate(descriptor, _whole_bytes(descriptor))
+                self._disk.write(descriptor, [_encoded(line)])
+                self._disk.sync(descriptor)
+            finally:
+                os.close(descriptor)
+        self._lines.append(line)
+        self.after_line(kind, fields.get("step", ""))
+
+    def _has(self, kind: str) -> bool:
+        return any(line["kind"] == kind for line in self._lines)
+
+
+@contextlib.contextmanager
+def exclusive(host: Host, disk: Disk) -> Iterator[Path]:
+    """Lock the directory of this host's recoveries, and yield it. Raises `RECOVERY_UNFINISHED` if another process has the lock."""
+    directory = host.path(DIRECTORY)
+    with translated(directory):
+        make_directories(disk, directory, _MODE)
+        descriptor = os.open(directory / "lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+    try:
+        try:
+            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            raise errors.RECOVERY_UNFINISHED.error(
+                "another `backstay recover` command is running on this host",
+                where=str(directory),
+                next_step="wait until that command has ended, then run the same command again",
+            ) from None
+        yield directory
+    finally:
+        os.close(descriptor)
+
+
+def create(directory: Path, plan: HostPlan, disk: Disk, clock: Clock, task: str = _FIRST_TASK) -> RecoveryJournal:
+    """Create the journal of a new recovery. Raises `TARGET_EXISTS` if another recovery has begun in the same second."""
+    plan_dir = directory / plan.id
+    with translated(plan_dir):
+        make_directories(disk, plan_dir, _MODE)
+    named = {} if task == _FIRST_TASK else {"task": task}
+    line = {"kind": "plan", "at": clock.now().isoformat(), **named, "plan": plan_to_json(plan)}
+    write_durable(disk, plan_dir / NAME, _encoded(line))
+    return RecoveryJournal(plan_dir / NAME, [line], disk, clock)
+
+
+def newest(directory: Path, disk: Disk, clock: Clock) -> RecoveryJournal | None:
+    """The journal of the newest plan that still counts, or None. Raises `FORMAT_INVALID` for a journal that cannot be read."""
+    has_started_again = False
+    for path in journal_lines.paths(directory, newest_first=True):
+        journal = _read(path, disk, clock)
+        has_started_again |= journal.is_over
+        # If a host stood by twice, its new start has ended both plans.
+        if not (has_started_again and journal.task == "stand-by"):
+            return journal
+    return None
+
+
+def before(journal: RecoveryJournal, disk: Disk, clock: Clock) -> RecoveryJournal | None:
+    """The newest recovery that began before the stand-by plan `journal`. None if there is none, or if it was rolled back."""
+    for path in journal_lines.paths(journal.path.parent.parent, newest_first=True):
+        if path < journal.path:
+            found = _read(path, disk, clock)
+            if not found.is_over and found.task != "stand-by":
+                return None if found.is_rolled_back else found
+    return None
+
+
+def _read(path: Path, disk: Disk, clock: Clock) -> RecoveryJournal:
+    lines = journal_lines.read(path)
+    try:
+        return RecoveryJournal(path, lines, disk, clock)
+    except (ValueError, KeyError, TypeError, IndexError, AttributeError) as problem:
+        raise journal_lines.unreadable(path, problem) from problem
+
+
+def option_to_finish(host: Host, disk: Disk, clock: Clock) -> str:
+    """The option of `recover` that finishes the open recovery of this host; "" if there is none. Raises as `newest` does."""
+    journal = newest(host.path(DIRECTORY), disk, clock)
+    if journal is not None and journal.is_on_standby:
+        return STANDING_BY
+    if journal is None or journal.is_finished or journal.is_rolled_back:
+        return ""
+    return "--rollback" if journal.is_rolling_back else "--resume"
+
+
+def _whole_bytes(descriptor: int) -> int:
+    """The size up to the last line break."""
+    size = os.fstat(descriptor).st_size
+    return os.pread(descriptor, size, 0).rfind(b"\n") + 1
+
+
+def _encoded(line: Mapping[str, Any]) -> bytes:
+    """In ASCII, because a path may have bytes that are not text."""
+    return json.dumps(line, separators=(",", ":")).encode() + b"\n"

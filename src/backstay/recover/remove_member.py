@@ -1,0 +1,122 @@
+"""Removes a member from its cluster for good. This can be done on any host that serves.
+
+The etcd of the member then ends by itself, and never serves again on its old data; `--join` brings its host back as a new member.
+Called by the command line. If the member runs on this host, its removal is the first step of a stand-by plan.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from backstay import errors
+from backstay.cluster.membership import Membership
+from backstay.cluster.start_timeouts import WITHOUT_LEADER, after_election
+from backstay.errors.suggest import Command, suggest
+from backstay.etcd.client import Client
+from backstay.etcd.connection_options import ConnectionOptions, Credentials
+from backstay.etcd.health import check_health
+from backstay.etcd.messages.results import Member
+from backstay.recover.bootstrap.old_cluster import with_short_deadline
+from backstay.recover.host.facts import HostFacts
+from backstay.runtime.clock import Clock
+from backstay.text.values import MemberId, hex_id
+
+
+@dataclass(frozen=True, slots=True)
+class LeavePlan:
+    """The member that leaves, and the members that remain. `endpoints` has the URLs of the healthy members that remain."""
+
+    member: str
+    name: str
+    is_here: bool
+    endpoints: tuple[str, ...]
+    remaining: tuple[str, ...]
+    notices: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class LeaveReport:
+    """A member that has left, and the members that remain. Fields are stable JSON."""
+
+    member: str
+    name: str
+    remaining: tuple[str, ...]
+
+
+def plan_leave(facts: HostFacts, name: str, clock: Clock) -> LeavePlan:
+    """Make the plan. Raises `USAGE` for an unknown name, and `LEAVE_REFUSED` if the cluster would lose its majority."""
+    credentials = facts.etcd.credentials
+    try:
+        with Client(with_short_deadline([facts.etcd.endpoint], credentials), clock=clock) as client:
+            members = after_election(client.cluster.members, clock).members
+    except WITHOUT_LEADER as problem:
+        raise errors.LEAVE_REFUSED.error(
+            "the cluster has no majority, so it cannot remove a member",
+            where=facts.etcd.endpoint,
+            why=problem.what,
+            next_step=f"repair {name}; if {name} is lost for good, create a new cluster from the data of this host: "
+            f"`{suggest('sudo backstay recover --stand-by --for {}', facts.cluster_name)}`, then "
+            f"`{suggest('sudo backstay recover --from {} --gone {}', facts.data_directory, name)}`",
+        ) from problem
+    leaving = next((member for member in members if name in (member.name, hex_id(member.member_id))), None)
+    if leaving is None:
+        known = ", ".join(member.name or hex_id(member.member_id) for member in members)
+        raise errors.USAGE.error(f"the cluster has no member `{name}`", where="--leave", why=f"its members are {known}")
+    others = [member for member in members if member is not leaving]
+    serving = _serving(others, credentials, clock)
+    voters = [member for member in others if not member.is_learner]
+    if len([member for member in serving if not member.is_learner]) <= len(voters) // 2:
+        silent = ", ".join(voter.name or hex_id(voter.member_id) for voter in voters if voter not in serving)
+        raise errors.LEAVE_REFUSED.error(
+            f"cannot remove {name}: the healthy members would not be a majority"
+            if voters
+            else f"cannot remove {name}, the last member",
+            where=facts.etcd.endpoint,
+            why=f"{silent} {'does' if ',' not in silent else 'do'} not answer"
+            if silent
+            else "a cluster needs at least one member",
+            next_step=""
+            if voters
+            else "let another host join the cluster first: run `sudo backstay recover --join URL` on that host",
+        )
+    return LeavePlan(
+        member=hex_id(leaving.member_id),
+        name=leaving.name or hex_id(leaving.member_id),
+        is_here=leaving.name == facts.cluster_name,
+        endpoints=tuple(member.client_urls[0] for member in serving),
+        remaining=tuple(member.name for member in others),
+        notices=tuple(_notices(leaving, len(voters))),
+    )
+
+
+def leave(plan: LeavePlan, credentials: Credentials, clock: Clock) -> LeaveReport:
+    """Carry out the plan."""
+    remove(plan.member, plan.name, plan.endpoints, credentials, clock)
+    return LeaveReport(plan.member, plan.name, plan.remaining)
+
+
+def remove(member: str, name: str, endpoints: tuple[str, ...], credentials: Credentials, clock: Clock) -> None:
+    """Remove a member by its id. Does nothing if the member was already removed. Raises `MEMBERSHIP_STUCK`."""
+    with Client(ConnectionOptions.of(endpoints, credentials), clock=clock) as client:
+        membership = Membership(client, clock, endpoints[0], errors.MEMBERSHIP_STUCK)
+        membership.remove(MemberId(int(member, 16)), name)
+        membership.settle()
+
+
+def _serving(members: list[Member], credentials: Credentials, clock: Clock) -> list[Member]:
+    started = [member for member in members if member.client_urls]
+    if not started:
+        return []
+    healths = check_health(with_short_deadline([member.client_urls[0] for member in started], credentials), clock=clock)
+    return [member for member, health in zip(started, healths, strict=True) if health.problem is None]
+
+
+def _notices(leaving: Member, voters: int) -> list[str]:
+    delete = suggest("kubectl delete node {}", leaving.name or Command("NAME"))
+    notices = [f"when the member has left the cluster, delete its Kubernetes node too: {delete}"]
+    if voters == 1:
+        notices.append("only one member remains, and if its disk fails, all data is lost: let another host join soon")
+    elif voters % 2 == 0 and not leaving.is_learner:
+        fewer = "no" if voters == 2 else str((voters - 1) // 2)
+        notices.append(f"{voters} members remain, which tolerate {fewer} failure: let another host join soon")
+    return notices

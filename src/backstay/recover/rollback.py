@@ -1,0 +1,110 @@
+"""Decides whether a host may go back to its old data. Either all hosts of a cluster go back, or none.
+
+If one host went back alone, its etcd would serve old data beside the new cluster, or would not serve at all.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from backstay import errors
+from backstay.errors import BackstayError
+from backstay.errors.suggest import Command, suggest
+from backstay.etcd.client import Client
+from backstay.recover.bootstrap.old_cluster import accepts, with_short_deadline
+from backstay.recover.bootstrap.plan import RecoverPlan
+from backstay.recover.host.bootstrap_guard import has_log
+from backstay.recover.host.plan import HostPlan
+from backstay.recover.join.plan import JoinPlan
+from backstay.recover.standby import StandByPlan
+from backstay.runtime.clock import Clock
+from backstay.text.values import hex_id
+
+AS_IT_IS = (
+    "to start this host again with its present data, run `backstay recover --resume`; to return to the old data on all hosts, run "
+    "`backstay recover --stand-by` on the other hosts too, then `backstay recover --rollback` on every host"
+)
+"""The next step for a host that stands by and must not go back alone."""
+TO_ITS_END = "finish the recovery: `backstay recover --resume`; the old data of this host is kept"
+"""The next step for a host that has not finished its recovery and must not go back alone."""
+
+
+def refuse_going_back_alone(plan: HostPlan, clock: Clock, next_step: str = "") -> None:
+    """Raise `ROLLBACK_REFUSED` while another host serves a cluster that does not list this host's old member."""
+    if isinstance(plan, StandByPlan) and plan.leaving:
+        raise errors.ROLLBACK_REFUSED.error(
+            f"`{plan.cluster_name}` was removed from its cluster for good, so etcd cannot start here with the old data",
+            where=plan.endpoints[0],
+            next_step="let this host join the cluster as a new member: "
+            f"`{suggest('sudo backstay recover --join {}', plan.endpoints[0])}`",
+        )
+    for url in _other_hosts(plan):
+        listed = _members_at(url, plan, clock)
+        if listed is not None and not _belongs(plan, listed):
+            raise errors.ROLLBACK_REFUSED.error(
+                f"cannot return `{plan.cluster_name}` alone to its old data: the recovered cluster runs on another host",
+                where=url,
+                why=f"the cluster there has members with these ids: {', '.join(sorted(listed))}",
+                next_step=next_step,
+            )
+
+
+def ambiguous_rollback(plan: HostPlan, *, has_ended: bool) -> BackstayError:
+    """The error for a host that stands by and can return to two different states.
+
+    `plan` is the earlier recovery of this host. It has ended (`has_ended`) and made the host a member, or it is unfinished.
+    """
+    now = "start this host again with its present data" if has_ended else "finish that recovery"
+    return errors.ROLLBACK_REFUSED.error(
+        f"`{plan.cluster_name}` can return to two different states, and you have to choose one",
+        where=str(plan.data_directory),
+        why=f"its present data, or the data from before the recovery {plan.id}, which lacks everything written since",
+        next_step=f"to {now}, run `backstay recover --resume`; to return to the older data, run "
+        f"`{suggest('backstay recover --rollback --before {}', plan.id)}` here, and roll back all other hosts too",
+    )
+
+
+def is_of_several(plan: HostPlan) -> bool:
+    """Whether the plan also concerned other hosts."""
+    return isinstance(plan, JoinPlan) or (isinstance(plan, RecoverPlan) and bool(plan.others))
+
+
+def what_remains(plan: HostPlan) -> tuple[str, ...]:
+    """The next command after a rollback, as a note. Empty if this host needs no further command.
+
+    If this host had no data before the recovery, its etcd cannot start until the host joins the old cluster.
+    """
+    if not is_of_several(plan) or has_log(plan):
+        return ()
+    join = suggest("sudo backstay recover --join {}", next(iter(_other_hosts(plan)), Command("URL")))
+    return (
+        f"{plan.cluster_name} had no data before the recovery, so its etcd cannot start yet: when the other hosts have gone back "
+        f"too, type `{join}` here",
+    )
+
+
+def _other_hosts(plan: HostPlan) -> Iterable[str]:
+    if isinstance(plan, RecoverPlan):
+        return [host.url for host in plan.others if host.url]
+    return plan.endpoints if isinstance(plan, JoinPlan) else ()
+
+
+def _belongs(plan: HostPlan, listed: set[str]) -> bool:
+    """Whether the old data of this host still has a place in a cluster with these members."""
+    if not isinstance(plan, RecoverPlan | JoinPlan):
+        return False
+    if not plan.old_member:
+        # The disk of this host was empty, so any cluster without the founder counts as the old cluster.
+        return bool(plan.founder) and plan.founder not in listed
+    return plan.old_member in listed
+
+
+def _members_at(url: str, plan: HostPlan, clock: Clock) -> set[str] | None:
+    """The ids of the members that the etcd at `url` lists; None if nothing answers."""
+    if not accepts(url):
+        return None
+    try:
+        with Client(with_short_deadline([url], plan.credentials), clock=clock) as client:
+            return {hex_id(member.member_id) for member in client.cluster.members(linearizable=False).members}
+    except BackstayError:
+        return None

@@ -1,0 +1,152 @@
+"""Standing by: the control plane of this host is stopped while its cluster is recovered on another host.
+
+Its manifests wait beside the kubelet's directory, and its data stays where it is. Later, this host founds a cluster (`--from`) or
+joins one (`--join`); that plan takes over the manifests. `--rollback` starts the control plane as it was. A member of a recovered
+cluster can start in two states: `--resume` starts it with its present data, and `--rollback --before ID` with the data from before
+that recovery.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any
+
+from backstay import errors
+from backstay.errors.suggest import suggest
+from backstay.recover.bootstrap.old_cluster import known_members, name_of, stored
+from backstay.recover.bootstrap.survivors import BOUND, RECOVERING, STANDING_BY, Survivor
+from backstay.recover.host.facts import HostFacts, of_host
+from backstay.recover.host.plan import HostPlan, PlannedStep, host_from_json
+from backstay.recover.remove_member import LeavePlan
+from backstay.recover.votes import seconds_of
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class StandByPlan(HostPlan):
+    """The plan to stop this host.
+
+    If the host leaves its cluster for good, `leaving` is the id of its member, which is removed through the members at `endpoints`.
+
+    `left` are copies of manifests that an earlier recovery has moved aside. They are never put back, because the kubelet would run
+    them too, and start a second etcd.
+    `founder` is the host that may found the cluster, "" if the user named none. `is_founding` is true if this host has begun to
+    found the cluster itself, and may continue.
+    """
+
+    founder: str = ""
+    is_founding: bool = False
+    leaving: str = ""
+    endpoints: tuple[str, ...] = ()
+    left: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class StandByReport:
+    """A host whose control plane is stopped. `survivor` is the line about its data, for the host that founds the cluster."""
+
+    id: str
+    host: str
+    survivor: str
+    aside: str
+    journal: str
+    founder: str = ""
+
+
+def plan_stand_by(
+    facts: HostFacts,
+    began: datetime,
+    host_root: Path,
+    aside: Path | None,
+    leaving: LeavePlan | None = None,
+    recovered: str = "",
+    founder: str = "",
+    *,
+    is_founding: bool = False,
+) -> StandByPlan:
+    """The plan. If an earlier recovery of this host has moved manifests to `aside`, this plan uses the same directory.
+
+    `recovered` is the id of the recovery that has made this host a member, "" for none. `founder` and `is_founding` mean the same
+    as in `StandByPlan`.
+    """
+    host, names = of_host(facts, began, host_root, aside), ", ".join(component.name for component in facts.components)
+    return StandByPlan(
+        **host,
+        cluster_name=facts.cluster_name,
+        data_target=facts.data_directory,
+        log_target=None,
+        exchanges=(),
+        steps=(
+            *([PlannedStep("remove", f"remove {leaving.name} from the cluster", 1.0)] if leaving else ()),
+            PlannedStep(
+                "stop", f"stop {names} (manifests wait in {host['aside']}), and wait until they are gone", 30.0
+            ),
+            PlannedStep("look", "examine the data of this host", 2.0),
+        ),
+        notices=leaving.notices if leaving is not None else (_rollback_notice(recovered, founder),),
+        founder=founder,
+        is_founding=is_founding,
+        leaving=leaving.member if leaving is not None else "",
+        endpoints=leaving.endpoints if leaving is not None else (),
+        left=_copies_in(host["aside"], facts),
+    )
+
+
+def _copies_in(aside: Path, facts: HostFacts) -> tuple[str, ...]:
+    own = {Path(component.place).name for component in facts.components}
+    return tuple(sorted(path.name for path in aside.iterdir() if path.name not in own)) if aside.is_dir() else ()
+
+
+def _rollback_notice(recovered: str, founder: str) -> str:
+    if founder:
+        return (
+            f"the control plane of this host stays stopped until {founder} has created the new cluster and this host joins it; if "
+            f"{founder} cannot do that, `backstay recover --rollback` shows how to start this host again"
+        )
+    stands = "the control plane of this host stays stopped until this host creates or joins a cluster"
+    if not recovered:
+        return f"{stands}; to start it again with its old data, run `backstay recover --rollback`"
+    back = suggest("backstay recover --rollback --before {}", recovered)
+    return (
+        f"{stands}; to start it again with its present data, run `backstay recover --resume`, and with the data from before the "
+        f"recovery, `{back}`"
+    )
+
+
+def voted(survivor: Survivor, plan: StandByPlan) -> Survivor:
+    """The line of a host that stands by, with its vote."""
+    state = RECOVERING if plan.is_founding else BOUND if plan.founder else STANDING_BY
+    return replace(survivor, state=state, founder=plan.founder, at=plan.id)
+
+
+def later_than(seen: Iterable[Survivor], began: datetime) -> datetime:
+    """The start time for a new plan: `began`, or a later time if a line in `seen` has the same or a later time.
+
+    So the new plan counts as the newest, even if the hosts' clocks differ.
+    """
+    return max([began, *(datetime.fromtimestamp(seconds_of(survivor.at) + 1, UTC) for survivor in seen if survivor.at)])
+
+
+def refuse_unknown_founder(founder: str, facts: HostFacts) -> None:
+    """Raise `USAGE` if `founder` is not among the members that the files of this host name."""
+    names = {name_of(member) for member in known_members(facts.etcd, stored(facts.data_directory).members)}
+    names.add(facts.cluster_name)
+    if len(names) > 1 and founder not in names:
+        raise errors.USAGE.error(
+            f"the cluster has no member `{founder}`", where="--for", why=f"its members are {', '.join(sorted(names))}"
+        )
+
+
+def plan_from_json(fields: Mapping[str, Any]) -> StandByPlan:
+    """Read a plan from a journal. Raises `KeyError`, `TypeError` and `ValueError` if `fields` are not a valid plan."""
+    values = host_from_json(fields)
+    values["endpoints"] = tuple(values["endpoints"])
+    values["left"] = tuple(values.get("left", ()))
+    return StandByPlan(**values)
+
+
+def report_of(plan: StandByPlan, survivor: str, journal: Path) -> StandByReport:
+    """The report, with the line for the host that founds the cluster."""
+    return StandByReport(plan.id, plan.cluster_name, survivor, str(plan.aside), str(journal), plan.founder)

@@ -1,0 +1,61 @@
+"""For each kind of plan: its steps, its report, and how to undo it.
+
+Called by `recovery`, which carries out all plans in the same way. `journal` reads the plans from disk.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from backstay.recover import standby
+from backstay.recover.bootstrap import report as founded
+from backstay.recover.bootstrap import steps
+from backstay.recover.bootstrap.survivors import look
+from backstay.recover.host import control_plane
+from backstay.recover.join import report as joined
+from backstay.recover.join import steps as joining
+from backstay.recover.remove_member import remove
+from backstay.recover.standby import StandByPlan
+from backstay.recover.step_context import Act, Result, Work
+from backstay.recover.votes import answering, voter_of
+
+
+@dataclass(frozen=True, slots=True)
+class Task:
+    """One kind of plan. `undo` returns the names of the components that run again."""
+
+    acts: Mapping[str, Act]
+    report: Callable[[Work[Any]], Any]
+    undo: Callable[[Work[Any]], tuple[str, ...]]
+
+
+def _leave(work: Work[StandByPlan]) -> Result:
+    plan = work.plan
+    remove(plan.leaving, plan.cluster_name, plan.endpoints, plan.credentials, work.clock)
+    return {}
+
+
+def _look(work: Work[StandByPlan]) -> Result:
+    plan, found = work.plan, look(work.plan, stands_by=True, progress=work.progress)
+    if plan.founder == plan.cluster_name:
+        return {"survivor": str(answering(found, voter_of(work.host, plan.cluster_name)))}
+    return {"survivor": str(standby.voted(found, plan))}
+
+
+def _result(work: Work[Any], step: str) -> Result:
+    result = work.journal.result(step)
+    assert result is not None, "a report comes after all steps"
+    return result
+
+
+TASKS: Mapping[str, Task] = {
+    "recover": Task(steps.ACTS, founded.report, steps.undo),
+    "join": Task(joining.ACTS, joined.report, joining.undo),
+    "stand-by": Task(
+        {"remove": _leave, "stop": control_plane.stop_and_hold, "look": _look},
+        lambda work: standby.report_of(work.plan, _result(work, "look")["survivor"], work.journal.path),
+        lambda work: control_plane.start_all_again(work, work.plan.left),
+    ),
+}

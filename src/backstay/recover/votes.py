@@ -1,0 +1,139 @@
+"""Reads the vote of this host from its journals, and the votes of other hosts from the lines that `recover` printed on them.
+
+The module `founder` compares these votes. A vote is on disk, in the journal of a host that stands by, before the host prints its
+line. So the vote survives a kill and a reboot.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any
+
+from backstay import errors
+from backstay.errors.suggest import suggest
+from backstay.host import Host
+from backstay.host.control_plane import ETCD
+from backstay.recover import journal_lines
+from backstay.recover.bootstrap.old_cluster import known_ids
+from backstay.recover.bootstrap.survivors import Survivor
+from backstay.recover.first_member import NEVER, RELEASED, Vote, Voter, bound_to
+from backstay.recover.host.plan import ID_FORMAT
+from backstay.runtime.clock import Clock
+from backstay.text.values import MemberId
+
+
+def voter_of(host: Host, name: str) -> Voter:
+    """This host as a voter. `name` is the name of its member. Raises `FORMAT_INVALID` for a journal that cannot be read."""
+    voter = Voter(name)
+    for path in journal_lines.paths(host.path(journal_lines.DIRECTORY)):
+        try:
+            voter = _after(voter, journal_lines.read(path))
+        except (KeyError, TypeError, IndexError, AttributeError) as problem:
+            raise journal_lines.unreadable(path, problem) from problem
+    return voter
+
+
+@dataclass(frozen=True, slots=True)
+class Answers:
+    """The lines of other hosts and the names of lost hosts. They can free this host from its vote."""
+
+    seen: tuple[Survivor, ...] = ()
+    gone: tuple[str, ...] = ()
+
+
+NO_ANSWERS = Answers()
+
+
+def refuse_waiting(host: Host, name: str, data_directory: Path, answers: Answers, clock: Clock) -> None:
+    """Raise `HOST_BOUND` unless this host, whose member is `name`, may start again or vote for another host.
+
+    The lines of other hosts count only if this host has data: their member ids are compared with the ids in this data.
+    """
+    known = known_ids(data_directory)
+    votes = votes_of(answers.seen, known) if known else ()
+    refuse_bound(voter_of(host, name), votes, answers.gone, int(clock.now().timestamp()))
+
+
+def answering(survivor: Survivor, voter: Voter) -> Survivor:
+    """Add to the line of this host the time at which it gave up all votes that it had received.
+
+    The line does not change if this host votes for another host, or has never voted.
+    """
+    if voter.voted_at == NEVER or voter.founder:
+        return survivor
+    return replace(survivor, founder=voter.name, at=datetime.fromtimestamp(voter.voted_at, UTC).strftime(ID_FORMAT))
+
+
+def votes_of(survivors: Iterable[Survivor], known: Mapping[str, MemberId]) -> tuple[Vote, ...]:
+    """The votes in these lines. `known` are the ids of members by name: a host with another id belongs to a newer cluster.
+
+    A host that votes for no other host may print its own name as the founder. Such a line is an answer to the hosts that voted for
+    this host.
+    """
+    return tuple(
+        Vote(
+            survivor.name,
+            survivor.founder,
+            seconds_of(survivor.at) if survivor.at else RELEASED,
+            _has_founded(survivor, known),
+        )
+        for survivor in survivors
+        if survivor.stands_by or (survivor.at and survivor.founder == survivor.name)
+    )
+
+
+def refuse_bound(voter: Voter, votes: Collection[Vote], gone: Collection[str], now: int) -> None:
+    """Raise `HOST_BOUND` while another host may still found the cluster with the vote of this host."""
+    founder = bound_to(voter, votes, gone, now)
+    if not founder:
+        return
+    answer = suggest("sudo backstay recover --stand-by --for {}", voter.name)
+    typed = suggest("--stand-by --for {}", founder)
+    raise errors.HOST_BOUND.error(
+        f"this host has to wait for {founder}, where the new cluster may already exist",
+        where=voter.name,
+        why=f"`{typed}` was run on this host at {datetime.fromtimestamp(voter.voted_at, UTC):%H:%M} UTC",
+        next_step=f"check whether {founder} has created the new cluster. If it has, this host must join it: the command is at the "
+        f"end of the recovery report on {founder}. If it has not, run `{answer}` on {founder}. That command prints a --seen "
+        f"option: repeat the refused command on this host with this option. Only if {founder} is lost for good, add "
+        f"`{suggest('--gone {}', founder)}` instead of --seen",
+    )
+
+
+def seconds_of(identifier: str) -> int:
+    """The time in the id of a plan, in seconds. Raises `USAGE` for text that is not an id."""
+    try:
+        return int(datetime.strptime(identifier, ID_FORMAT).replace(tzinfo=UTC).timestamp())
+    except ValueError as problem:
+        raise errors.USAGE.error(
+            f"the line from another host contains `at={identifier}`, which is not a valid time",
+            where="--seen",
+            why=str(problem),
+            next_step="paste the whole line that `backstay recover --stand-by` printed, in quotes",
+        ) from problem
+
+
+def _after(voter: Voter, lines: Sequence[Mapping[str, Any]]) -> Voter:
+    """The voter after the vote or the recovery whose journal has these `lines`."""
+    plan, kinds = lines[0]["plan"], {line["kind"] for line in lines}
+    at, steps = seconds_of(plan["id"]), {(line["kind"], line.get("step")) for line in lines}
+    if lines[0].get("task") == "stand-by":
+        if ("done", "look") not in steps:  # the host has not printed its vote, so no other host can use it
+            return voter
+        founder = plan.get("founder", "")  # earlier releases did not write this field
+        if founder == voter.name:  # a vote for itself, which no other host can use
+            return replace(voter, founder="")
+        is_free = not kinds.isdisjoint({"rolled-back", "started-again"})
+        return Voter(voter.name, at, "" if is_free else founder, voter.is_open or not founder)
+    if ("began", ETCD) not in steps:
+        return voter
+    # This host has started the etcd of a new cluster, so its old vote is void.
+    return Voter(voter.name, at, is_open=voter.is_open and "rolled-back" in kinds)
+
+
+def _has_founded(survivor: Survivor, known: Mapping[str, MemberId]) -> bool:
+    member = survivor.log.owner.node_id
+    return bool(member) and known.get(survivor.name, member) != member

@@ -1,0 +1,139 @@
+"""The names of a repository's objects (docs/formats/repository.md, 2).
+
+backstay.json
+trust/0000000000000001
+keys/20261124-3132333435363738/0f6c2a9be1d74c55.age
+runs/5d1c9f3a77e2b014/state/2026/11/24/77aa01ce5f3a9c21-<sha256>
+runs/5d1c9f3a77e2b014/log/0000/01/23/000000076b05a3c1-<sha256>      the 7th batch after backup 123
+manifests/5d1c9f3a77e2b014/0000000000000001
+"""
+
+from __future__ import annotations
+
+import re
+from datetime import UTC, datetime
+from typing import TYPE_CHECKING, NamedTuple
+
+if TYPE_CHECKING:  # recognising a repository must not import cryptography
+    from backstay.crypto.object_encryption import EpochId, ObjectClass
+
+DESCRIPTION = "backstay.json"
+TRUST = "trust/"
+KEYS = "keys/"
+RUNS = "runs/"
+MANIFESTS = "manifests/"
+CONFIRMATIONS = "confirmations/"
+PREFIXES = (TRUST, KEYS, RUNS, MANIFESTS, "gc/", "holds/", "pins/", "facts/", "proofs/", "tags/", CONFIRMATIONS)
+
+LINEAGE = "[0-9a-f]{16}"
+SHA256 = "[0-9a-f]{64}"
+REPOSITORY = "[0-9a-f]{32}"
+_DIGITS = 16
+_MANIFEST = re.compile(rf"manifests/({LINEAGE})/(?!0{{16}})([0-9]{{16}})")  # the numbers begin at 1
+_TRUST = re.compile(r"trust/([0-9]{16})")
+_SLOT = re.compile(r"keys/([0-9]{8})-([0-9a-f]{16})/([0-9a-f]{16})\.([a-z0-9-]{1,32})")
+_RUN = re.compile(
+    rf"runs/({LINEAGE})/(base|state|history|log|entries|merged|companions)/[0-9]{{4}}/[0-9]{{2}}/[0-9]{{2}}/"
+    rf"[0-9a-f]{{16}}-({SHA256})"
+)
+RUN = _RUN.pattern
+_BATCH = re.compile(
+    rf"runs/({LINEAGE})/log/(0[0-9]{{3}})/([0-9]{{2}})/([0-9]{{2}})/([0-9a-f]{{8}})([0-9a-f]{{8}})-{SHA256}"
+)
+_LAST_SECOND = 0xFFFF_FFFF
+
+
+class BatchName(NamedTuple):
+    """What the name of a batch says. Reading it needs no key."""
+
+    lineage: str
+    root: int
+    """The sequence of the backup that the batch follows."""
+    number: int
+    """The position of the batch in its chain, from 1."""
+    second: int
+    """The last second in its notes, since 1970; 0 if they have none."""
+
+
+def trust(number: int) -> str:
+    """The name of trust document `number`."""
+    return f"{TRUST}{number:0{_DIGITS}d}"
+
+
+def trust_number(name: str) -> int | None:
+    """The number in the name of a trust document; None for another name."""
+    found = _TRUST.fullmatch(name)
+    return int(found[1]) if found else None
+
+
+def slot(epoch: EpochId, recipient: str, kind: str) -> str:
+    """The name of the slot that holds the key of `epoch` for a recipient."""
+    return f"{KEYS}{epoch}/{recipient}.{kind}"
+
+
+def slot_kind(name: str) -> str | None:
+    """The type in the name of a slot; None for another name."""
+    found = _SLOT.fullmatch(name)
+    return found[4] if found else None
+
+
+def slot_epoch(name: str) -> EpochId | None:
+    """The epoch in the name of a slot; None for another name."""
+    from backstay.crypto.object_encryption import EpochId
+
+    found = _SLOT.fullmatch(name)
+    return EpochId(int(found[1]), bytes.fromhex(found[2])) if found else None
+
+
+def slot_recipient(name: str) -> str | None:
+    """The id of the recipient in the name of a slot; None for another name."""
+    found = _SLOT.fullmatch(name)
+    return found[3] if found else None
+
+
+def run(lineage: str, kind: ObjectClass, day: datetime, salt: bytes, sha256: str) -> str:
+    """The name of a run that is written on `day`."""
+    return f"{RUNS}{lineage}/{kind.label}/{day.astimezone(UTC):%Y/%m/%d}/{salt[:8].hex()}-{sha256}"
+
+
+def batch(parts: BatchName, sha256: str) -> str:
+    """The name of a batch. It has the form of the name of a run, with the number of its backup in place of the day."""
+    root, second = f"{parts.root:08d}", min(max(parts.second, 0), _LAST_SECOND)
+    return f"{RUNS}{parts.lineage}/log/{root[:4]}/{root[4:6]}/{root[6:]}/{parts.number:08x}{second:08x}-{sha256}"
+
+
+def parse_batch(name: str) -> BatchName | None:
+    """The parts of the name of a batch. None for another name, and for a batch of version 0.2, whose name has a day."""
+    found = _BATCH.fullmatch(name)
+    if found is None:
+        return None
+    return BatchName(found[1], int(found[2] + found[3] + found[4]), int(found[5], 16), int(found[6], 16))
+
+
+def is_run(name: str) -> bool:
+    """Whether `name` is the name of a run. Other programs may have put files into the same directory."""
+    return _RUN.fullmatch(name) is not None
+
+
+def run_day(name: str) -> str:
+    """The day in the name of a run, as in 2026/11/24."""
+    return "/".join(name.split("/", 6)[3:6])
+
+
+def run_sha256(name: str) -> str:
+    """The SHA-256 in the name of a run. Raises `ValueError` for another name."""
+    found = _RUN.fullmatch(name)
+    if not found:
+        raise ValueError(f"{name!r} is not the name of a data file of a repository")
+    return found[3]
+
+
+def manifest(lineage: str, sequence: int) -> str:
+    """The name of manifest `sequence` of a lineage."""
+    return f"{MANIFESTS}{lineage}/{sequence:0{_DIGITS}d}"
+
+
+def parse_manifest_name(name: str) -> tuple[str, int] | None:
+    """Lineage and sequence in the name of a manifest; None for another name."""
+    found = _MANIFEST.fullmatch(name)
+    return (found[1], int(found[2])) if found else None

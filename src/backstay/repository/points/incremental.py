@@ -1,0 +1,76 @@
+"""Decides whether a new point can continue the last one, or needs a new base.
+
+A new base is needed if the last base is old, or if runs of the last point were swept or lost. This module reads only
+public documents, so it needs no identity. A point never continues a merged run: without an identity, the writer cannot check that
+the merged run is equivalent to the original runs.
+"""
+
+from __future__ import annotations
+
+from datetime import datetime, timedelta
+
+from backstay.repository import object_names
+from backstay.repository.lineage.catalogue import BROKEN, read_catalogue
+from backstay.repository.lineage.commit import read_following, require_seen
+from backstay.repository.lineage.maintenance_changes import Sweep
+from backstay.repository.lineage.manifest import RunReference
+from backstay.repository.points.writer_state import WriterMemory
+from backstay.repository.repository import Entropy, Repository
+from backstay.runtime.quick_dataclass import dataclass
+
+
+@dataclass(frozen=True, slots=True)
+class BaseRule:
+    """When to make a new base although the last point could be continued."""
+
+    max_age: timedelta = timedelta(hours=24)
+    max_ratio: float = 8.0
+    """The largest size of the state runs since the last base, as a multiple of the size of that base."""
+
+    def reason(self, memory: WriterMemory, now: datetime) -> str:
+        """Why a new base is due; empty if it is not."""
+        if not timedelta(0) <= now - memory.based_at < self.max_age:  # the age is negative if a clock was ahead
+            return f"the last full backup was made at {memory.based_at:%Y-%m-%d %H:%M}"
+        if sum(run.size for run in memory.chain) > self.max_ratio * memory.base.size:
+            return (
+                f"the changes since the last full backup are more than {self.max_ratio:g} times as large as that backup"
+            )
+        return ""
+
+
+def swept_since(repository: Repository, memory: WriterMemory) -> str:
+    """Why a sweep prevents continuing the last point; empty if no sweep affects this point."""
+    if not require_seen(repository, memory.lineage, memory.sequence, memory.head):
+        return "maintenance has deleted the record of the last backup"
+    following = read_following(repository, memory.lineage, memory.sequence)
+    declared = {
+        name for manifest in following if isinstance(manifest.change, Sweep) for name in manifest.change.deleted
+    }
+    gone = declared & {run.name for run in _remembered(memory)}
+    return f"maintenance has deleted files of the last backup: {len(gone)}" if gone else ""
+
+
+def lost_run(repository: Repository, memory: WriterMemory) -> str:
+    """Why the remembered runs cannot be continued; empty if all exist."""
+    there = {blob.name: blob.size for blob in repository.store.list(f"{object_names.RUNS}{memory.lineage}/")}
+    wanted = _remembered(memory)
+    lost = [run for run in wanted if there.get(run.name) != run.size]
+    return f"files of the last backup are missing in the storage: {len(lost)} of {len(wanted)}" if lost else ""
+
+
+def newest_lineage(repository: Repository, cluster: str, entropy: Entropy) -> str:
+    """The newest lineage of this cluster, or a new lineage if the cluster has none or if the chain of the newest is damaged.
+
+    Raises `REPOSITORY_ROLLED_BACK` and `REPOSITORY_NEWER`. Other damage of old backups does not prevent a new backup.
+    """
+    catalogue = read_catalogue(repository)
+    for problem in catalogue.damage:
+        if not isinstance(problem, BROKEN):
+            raise problem
+    own = [point.lineage for point in catalogue.points if point.cluster == cluster]
+    broken = {lineage.id for lineage in catalogue.lineages if lineage.damage is not None}
+    return own[-1] if own and own[-1] not in broken else entropy(8).hex()
+
+
+def _remembered(memory: WriterMemory) -> tuple[RunReference, ...]:
+    return (memory.base, *memory.chain, *(history.run for history in memory.histories))

@@ -1,0 +1,156 @@
+"""Reads keys of a point without restoring it, at any revision that its runs contain.
+
+Runs are sorted by key and have an index of frames. So reading one key takes one frame of each run. Reading all keys takes one pass
+over the runs, with one frame of each run in memory. Nothing is written to disk. If all keys are read at the point's own revision,
+their digest is compared with the recorded digest. For other reads of keys, only the seals of the frames are checked.
+"""
+
+from __future__ import annotations
+
+import heapq
+from bisect import bisect_right
+from collections.abc import Iterable, Iterator, Sequence
+from functools import cached_property
+from itertools import groupby, repeat
+
+from backstay.formats import mvcc
+from backstay.formats.mvcc import KeyValue
+from backstay.repository.external_sort import by_revision
+from backstay.repository.points import merge
+from backstay.repository.points.reader import PointReader, vanished_records
+from backstay.repository.records import StoredRecord
+from backstay.repository.run.reader import RunReader
+
+_NEAR_FRAMES = 4
+"""Reading this many frames costs no more than a second search in every run."""
+
+
+class PointView:
+    """Reads keys of one point. It reads the footers of runs once, and need not be closed. Raises the errors of `PointReader`."""
+
+    def __init__(self, point: PointReader) -> None:
+        self.point = point
+
+    @property
+    def revision(self) -> int:
+        """The point's own revision."""
+        return self.point.facts.revision
+
+    @property
+    def compact_revision(self) -> int:
+        """The oldest revision that can be read; -1 if nothing was compacted."""
+        return self.point.facts.compact_revision
+
+    def alive(self, at: int, first: bytes = b"", end: bytes = b"") -> Iterator[StoredRecord]:
+        """The keys that exist at revision `at`, from `first` up to but excluding `end` (empty: to the last), in order."""
+        if at == self.revision:
+            records = self.point.state() if not first and not end else self._state(first, end)
+            return (record for record in records if not record.tombstone)
+        return _newest_of_each(self.records(first, end), at)
+
+    def records(self, first: bytes = b"", end: bytes = b"", *, since: int = 0) -> Iterator[StoredRecord]:
+        """All records of the source (puts and deletions) for keys from `first` up to but excluding `end`, in the order of keys.
+
+        Runs that end before the revision `since` are not read, so older records may be missing.
+        """
+        readers = [reader for reader in self._readers if since <= 1 or reader.footer.end >= since]
+        if not first and not end and len(readers) == len(self._readers):
+            return self.point.everything()
+        merged = merge.merged(reader.within(first, end) if first or end else reader.records() for reader in readers)
+        return merge.everything(merged, self.point.facts.rule, self._vanished)
+
+    def neighbours(self, keys: Sequence[bytes]) -> Iterator[tuple[bytes, bytes]]:
+        """Divides sorted keys into ranges of keys that are close in the base. Yields the first and the last key of each."""
+        frames = self._chain[0].footer.frames
+        first, last, before = b"", b"", -1
+        for key in keys:
+            frame = bisect_right(frames, key, key=lambda index: index.first)
+            if before >= 0 and frame > before + _NEAR_FRAMES:
+                yield first, last
+                before = -1
+            first, last, before = key if before < 0 else first, key, frame
+        if keys:
+            yield first, last
+
+    def shares_base(self, other: PointView) -> bool:
+        """Whether both are whole backups that continue the same base, so that `differing` can compare them."""
+        return self.point.has_digest and other.point.has_digest and self._chain[0].name == other._chain[0].name
+
+    def differing(self, other: PointView) -> Iterator[tuple[StoredRecord | None, StoredRecord | None]]:
+        """The newest record in this point and in `other` for each key that differs, in order. None stands for a missing key.
+
+        Runs that both points need are read only once. The SHA-256 in the name of each run proves the records.
+        """
+        mine, others = ({reader.name: reader for reader in view._chain} for view in (self, other))
+        marked = (
+            zip(reader.records(), repeat((name in mine, name in others))) for name, reader in (mine | others).items()
+        )
+        for _, group in groupby(heapq.merge(*marked), key=lambda entry: entry[0].key):
+            old = new = None
+            for record, (is_mine, is_other) in group:
+                old, new = record if is_mine else old, record if is_other else new
+            old, new = self._if_alive(old), other._if_alive(new)
+            if old is not new and old != new:
+                yield old, new
+
+    def _if_alive(self, record: StoredRecord | None) -> StoredRecord | None:
+        return None if record is None or record.tombstone or record[1:3] in self._vanished else record
+
+    def versions(self, key: bytes) -> list[StoredRecord]:
+        """All records of one key in all runs, oldest first. They include records that etcd compacted after an earlier backup.
+
+        If etcd compacted the deletion of a key before the next backup, the exact revision of the deletion is unknown. Then the
+        result has a deletion with the revision of that backup.
+        """
+        found: dict[tuple[int, int], StoredRecord] = {}
+        ends: dict[tuple[int, int], int] = {}
+        for reader in self._readers:
+            found |= {record[1:3]: record for record in reader.of_key(key)}
+            ends |= dict.fromkeys(reader.footer.vanished, reader.footer.end)
+        for number in found.keys() & ends.keys():
+            end = ends[number]
+            found.setdefault((end, 0), StoredRecord(key, end, 0, True, mvcc.encode_key_value(KeyValue(key))))
+        return sorted(found.values(), key=by_revision)
+
+    def newest(self, key: bytes, at: int) -> StoredRecord | None:
+        """The record of one key at revision `at`; None if the key did not exist."""
+        found: StoredRecord | None = None
+        readers = self._chain if at == self.revision else self._readers
+        for reader in sorted(readers, key=lambda run_reader: run_reader.footer.end, reverse=True):
+            footer = reader.footer
+            if footer.start >= at or (found is not None and found.main > footer.end):
+                continue
+            for record in (reader.newest(key),) if footer.end <= at else reader.of_key(key):
+                if record is not None and record.main <= at and (found is None or record[1:3] > found[1:3]):
+                    found = record
+        return self._if_alive(found)
+
+    def _state(self, first: bytes, end: bytes) -> Iterator[StoredRecord]:
+        records = merge.merged(reader.within(first, end) for reader in self._chain)
+        return merge.state(records, self.revision, self._vanished)
+
+    @cached_property
+    def _chain(self) -> Sequence[RunReader]:
+        return self.point.chain()
+
+    @cached_property
+    def _readers(self) -> Sequence[RunReader]:
+        return (*self._chain, *self.point.histories())
+
+    @cached_property
+    def _vanished(self) -> frozenset[tuple[int, int]]:
+        return vanished_records(self._chain)
+
+
+def _newest_of_each(records: Iterable[StoredRecord], at: int) -> Iterator[StoredRecord]:
+    """The newest record of each key at or below `at`, if it is a put."""
+    newest: StoredRecord | None = None
+    for record in records:
+        if newest is not None and newest.key != record.key:
+            if not newest.tombstone:
+                yield newest
+            newest = None
+        if record.main <= at:
+            newest = record
+    if newest is not None and not newest.tombstone:
+        yield newest

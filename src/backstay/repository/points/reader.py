@@ -1,0 +1,202 @@
+"""Reads the records of a point: merges its runs, applies the compaction, and compares each stream with its digest.
+
+The digest is compared at the end of an iteration. If the iteration raises an error, the records that it returned may be wrong. So
+callers write files under temporary names, and delete these files after an error.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import contextmanager
+
+from backstay import errors
+from backstay.blobs import BlobStore
+from backstay.blobs.wrappers.progress import WatchedStore
+from backstay.crypto.object_encryption import ObjectClass
+from backstay.repository import object_names
+from backstay.repository.lineage.catalogue import facts_of
+from backstay.repository.lineage.manifest import Manifest, RunReference
+from backstay.repository.lineage.point_states import as_stored
+from backstay.repository.points import merge
+from backstay.repository.records import BucketElement, DigestSum, StoredRecord, record_digest
+from backstay.repository.repository import Repository
+from backstay.repository.run.reader import WINDOW_BYTES, RunReader
+
+_ALL_WINDOWS = 48 << 20
+_SMALLEST_WINDOW = 256 << 10
+_CHAIN = (ObjectClass.BASE, ObjectClass.STATE, ObjectClass.MERGED)
+
+
+class PointReader:
+    """An opened point. A merged run is read only if the runs that it replaced are gone.
+
+    Raises `KEY_UNAVAILABLE`, `OBJECT_MISSING`, `OBJECT_DAMAGED`.
+    """
+
+    has_digest = True
+    """Whether the backup has a digest of all records. Otherwise the SHA-256 in the name of each run proves them."""
+
+    def __init__(self, repository: Repository, manifest: Manifest, stored: Mapping[str, int] | None = None) -> None:
+        """`stored` are the sizes of all runs in the storage. Pass them if many points are read, to list the runs only once."""
+        if manifest.replaced or manifest.may_lack_history or manifest.fallback is not None:
+            if stored is None:
+                listed = repository.store.list(f"{object_names.RUNS}{manifest.lineage}/")
+                stored = {blob.name: blob.size for blob in listed}
+            manifest = as_stored(manifest, stored)
+        self.manifest = manifest
+        self.facts = facts_of(repository, manifest)
+        self.granted: Mapping[int, int] = {}
+        """The TTLs of leases that were granted after the backup, by lease id. Always empty, except in a `MomentReader`."""
+        self._repository = repository
+        self._store: BlobStore = repository.store
+        self._window = max(_SMALLEST_WINDOW, min(WINDOW_BYTES, _ALL_WINDOWS // max(1, len(manifest.runs))))
+
+    @property
+    def newest_revision(self) -> int:
+        """The newest revision that can be read."""
+        return self.facts.revision
+
+    def to_restore(self, revision: int) -> PointReader:
+        """The reader whose records belong into a restored `revision`. A backup has only history that its source still had."""
+        return self
+
+    @contextmanager
+    def watched(self, report: Callable[[int], None]) -> Iterator[None]:
+        """In this block, `report` gets the size of everything that arrives from the storage."""
+        unwatched = self._store
+        self._store = WatchedStore(unwatched, report)
+        try:
+            yield
+        finally:
+            self._store = unwatched
+
+    def run(self, reference: RunReference) -> RunReader:
+        """Open a run of the point. Raises `CHAIN_BROKEN` for a run of another lineage."""
+        reader = RunReader(
+            self._store,
+            reference.name,
+            reference.size,
+            reference.kind,
+            repository=self._repository.id,
+            keys=self._repository.key_of,
+            window=self._window,
+        )
+        if reader.footer.lineage != self.manifest.lineage:
+            raise errors.CHAIN_BROKEN.error(
+                f"the backup {self.manifest.id} refers to `{reference.name}`, which belongs to another series of backups",
+                where=self.manifest.where,
+            )
+        return reader
+
+    def everything(self) -> Iterator[StoredRecord]:
+        """All records of the source, in the order of keys. Raises `POINT_UNPROVEN` at the end if their digest is wrong.
+
+        A state-only point has only the records of its state.
+        """
+        if self.manifest.is_state_only:
+            yield from self.state()
+            return
+        readers = [*self.chain(), *self.histories()]
+        merged = merge.merged(reader.records() for reader in readers)
+        records = merge.everything(merged, self.facts.rule, vanished_records(readers))
+        yield from self._proven(records, self.facts.records_digest, "records")
+
+    def state(self) -> Iterator[StoredRecord]:
+        """The newest record of every key that existed, and the records of the point's revision, in the order of keys."""
+        readers = self.chain()
+        merged = merge.merged(reader.records() for reader in readers)
+        records = merge.state(merged, self.facts.revision, vanished_records(readers))
+        return self._proven(records, self.facts.state_digest, "state", with_tombstones=False)
+
+    def proven_revisions(self) -> int:
+        """Read all records, and count the revisions above the compact revision. Raises `POINT_UNPROVEN`."""
+        floor = max(self.facts.compact_revision, 1)
+        revisions = {record.main for record in self.everything() if record.main > floor}
+        for _ in self.state():
+            pass
+        return len(revisions)
+
+    def newest(self, key: bytes) -> StoredRecord | None:
+        """The newest record of one key; None if the key does not exist at the point. Reads at most one frame of each run.
+
+        The seals are checked, but no digest is compared.
+        """
+        readers = self.chain()
+        vanished = vanished_records(readers)
+        for reader in reversed(readers):
+            record = reader.newest(key)
+            if record is not None:
+                return None if record.tombstone or record[1:3] in vanished else record
+        return None
+
+    def entries(self) -> Iterator[BucketElement]:
+        """The elements of all buckets except `key`. Raises `POINT_UNPROVEN` before the first element if their digest is wrong."""
+        for reference in self.manifest.of_kind(ObjectClass.ENTRIES):
+            reader = self.run(reference)
+            if reader.plain_sha256() != self.facts.entries_digest:
+                raise self._unproven(
+                    "the checksum of the users, leases and other data beside the keys differs from the stored checksum"
+                )
+            yield from reader.entries()
+
+    def chain(self) -> list[RunReader]:
+        """The base and the state runs that continue it. Raises `POINT_UNPROVEN` if they do not fit together."""
+        readers = [self.run(run) for run in self.manifest.of_kind(*_CHAIN)]
+        self._check_chain(readers)
+        return readers
+
+    def histories(self) -> list[RunReader]:
+        """The runs with the older records, which the chain does not contain."""
+        return [self.run(run) for run in self.manifest.of_kind(ObjectClass.HISTORY)]
+
+    def _check_chain(self, readers: list[RunReader]) -> None:
+        """Check that each run continues the state of the previous run, and that the last run ends with the state of the point.
+
+        Revisions may be missing between two runs, if all their records were compacted before the next backup.
+        """
+        at, state = 0, ""
+        for number, reader in enumerate(readers):
+            footer = reader.footer
+            is_base = number == 0
+            if footer.start < at or (is_base and footer.start) or is_base != (footer.kind is ObjectClass.BASE):
+                raise self._unproven(f"`{reader.name}` begins at revision {footer.start}, not {at}")
+            if footer.before != state:
+                raise self._unproven(f"`{reader.name}` does not continue the file before it")
+            at, state = footer.end, footer.after
+        if at > self.facts.revision or state != self.facts.state_digest:
+            raise self._unproven(
+                f"its files end at revision {at}, and do not match the checksum that was stored with the backup"
+            )
+
+    def _proven(
+        self, records: Iterable[StoredRecord], wanted: str, what: str, *, with_tombstones: bool = True
+    ) -> Iterator[StoredRecord]:
+        total = DigestSum()
+        for record in records:
+            if with_tombstones or not record.tombstone:
+                total.add(record_digest(record))
+            yield record
+        self._require(total.text, wanted, what)
+
+    def require_digest(self, found: str) -> None:
+        """Raise `POINT_UNPROVEN` unless `found` is the digest of `everything`."""
+        if self.manifest.is_state_only:
+            self._require(found, self.facts.state_digest, "state")
+        else:
+            self._require(found, self.facts.records_digest, "records")
+
+    def _require(self, found: str, wanted: str, what: str) -> None:
+        if found != wanted:
+            raise self._unproven(
+                f"the checksum of the {what} differs from the checksum that was stored with the backup"
+            )
+
+    def _unproven(self, why: str) -> errors.BackstayError:
+        return errors.POINT_UNPROVEN.error(
+            f"the backup {self.manifest.id} cannot be read completely", where=self.manifest.where, why=why
+        )
+
+
+def vanished_records(readers: Iterable[RunReader]) -> frozenset[tuple[int, int]]:
+    """The records that a run lists as removed by compaction."""
+    return frozenset(span for reader in readers for span in reader.footer.vanished)

@@ -1,0 +1,284 @@
+"""Finds the point, and the revision of its history, that the value of `--at` refers to.
+
+    latest                    the newest point; `latest~1` is the point before it
+    before-upgrade            a tag; the newest point that has it
+    5d1c9f3a77e2b014-12       an id, or an unambiguous beginning of an id
+    120431                    the revision of a point, or an older revision in its history; needs an identity
+    5d1c9f3a@120431           a revision of this point, or of this lineage
+    2026-11-25T00:10          a time, here any time in that minute; in UTC, or with an offset (+02:00)
+    2026-11-25T00:10:07       a second; if no backup was made in it, the archive may have the revision of that second
+    20261125                  the day, if the revisions of all points are lower than this number
+    yesterday                 the newest point of that day
+    yesterday 07:00, 2h       the data at that moment; `2h` is two hours ago
+    before 2026-11-25         the data at the end of the day before; also `before friday`
+    before-delete:KEY         the last state before the deletion of the key began (`before_delete`)
+
+The timeline decides what can be restored. If nothing matches exactly, or if a moment lies in a gap of the archive, the error names
+the nearest states. If the points belong to several clusters, only an id is accepted.
+Otherwise a user might restore another cluster because its backup happened to be newer.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Sequence
+from datetime import datetime, timedelta
+from math import ceil
+
+from backstay import errors
+from backstay.errors.suggest import suggest
+from backstay.formats.times import Span, read_relative, read_time
+from backstay.repository.archive.timeline import Newest, State, Timeline, time_of
+from backstay.repository.lineage.catalogue import facts_of
+from backstay.repository.lineage.manifest import Manifest
+from backstay.repository.notes.tags import read_tags
+from backstay.repository.points.before_delete import before_delete
+from backstay.repository.repository import Repository
+from backstay.runtime.clock import SystemClock
+
+LATEST = "latest"
+_EARLIER = re.compile(r"latest~([0-9]{1,5})", re.IGNORECASE)
+_BEFORE_DELETE = re.compile(r"before-delete[: ](.+)", re.DOTALL)
+_ID = re.compile(r"[0-9a-f]{4,16}(-[0-9]+)?")
+_REVISION_OF = re.compile(r"([0-9a-f]{4,16}(?:-[0-9]+)?)@([0-9]{1,19})")
+_REVISION = re.compile(r"[0-9]{1,19}")
+_SECONDS = range(1_420_070_400, 2_000_000_000)
+"""A number in this range may be a time in seconds since 1970, from the years 2015 to 2033."""
+_SHOWN = 3
+_BACK_UP = (
+    "run `backstay backup` on the host that keeps the archive, because this host may still have the missing changes"
+)
+_SOON = timedelta(seconds=30)
+_MOST_OFFSET = timedelta(hours=14)
+"""No time zone is further ahead of UTC."""
+_MOST_NAMED = 10
+
+
+def choose(
+    repository: Repository,
+    points: Sequence[Manifest],
+    wanted: str,
+    *,
+    within_history: bool = True,
+    now: datetime | None = None,
+    timeline: Timeline | None = None,
+) -> State:
+    """Find `wanted` among `points`, which are oldest first. Older revisions are considered only if `within_history`.
+
+    A caller that has the `timeline` of these points passes it, so that the archive is read only once.
+
+    Raises `POINT_NOT_FOUND`, `USAGE`, and `KEY_UNAVAILABLE` where an identity is needed.
+    """
+    if not points:
+        raise errors.POINT_NOT_FOUND.error(
+            "the repository has no backups yet", next_step="make a backup with `backstay backup REPO`"
+        )
+    timeline = (timeline or Timeline(repository, points)) if within_history else None
+    wanted, now = wanted.strip(), now or SystemClock().now()
+    if found := _REVISION_OF.fullmatch(wanted):
+        return _at_revision(repository, _with_id(points, found[1]), int(found[2]), timeline)
+    if wanted.lower() == LATEST:
+        return State(_of_one_cluster(points)[-1])
+    if found := _EARLIER.fullmatch(wanted):
+        return _earlier(_of_one_cluster(points), int(found[1]))
+    if found := _BEFORE_DELETE.fullmatch(wanted):
+        return before_delete(Timeline(repository, _of_one_cluster(points)), found[1], only_backups=not within_history)
+    if _REVISION.fullmatch(wanted):
+        if (day := _day(wanted)) and int(wanted) > max(facts_of(repository, point).revision for point in points):
+            return _at_time(_of_one_cluster(points), wanted, day, timeline, now)
+        return _at_revision(repository, _of_one_cluster(points), int(wanted), timeline)
+    if span := _span(wanted):
+        return _at_time(_of_one_cluster(points), wanted, span, timeline, now)
+    return _named(repository, points, wanted, timeline, now)
+
+
+def choose_newest(repository: Repository, points: Sequence[Manifest]) -> Newest:
+    """The newest state of `points` and of the archive after them. Raises as `choose` does."""
+    latest = choose_point(repository, points, LATEST)
+    return Timeline(repository, [point for point in points if point.cluster == latest.cluster]).newest()
+
+
+def choose_point(repository: Repository, points: Sequence[Manifest], wanted: str) -> Manifest:
+    """Find a point. Older revisions in the history of a point are not considered. Raises as `choose` does."""
+    return choose(repository, points, wanted, within_history=False).point
+
+
+def _named(
+    repository: Repository, points: Sequence[Manifest], wanted: str, timeline: Timeline | None, now: datetime
+) -> State:
+    """The point that `wanted` names by its tag, its id or its time."""
+    tagged = _tagged(repository, points, wanted) if wanted else []
+    if tagged:
+        return State(_of_one_cluster(tagged)[-1])
+    span = _span(wanted, lambda text: read_relative(text, now))
+    if _ID.fullmatch(wanted) and (span is None or any(point.lineage.startswith(wanted) for point in points)):
+        return State(_with_id(points, wanted)[-1])
+    if span is not None:
+        meant = f"{span.begin:%Y-%m-%d}" if span.length >= timedelta(days=1) else f"{span.begin:%Y-%m-%d %H:%M} UTC"
+        named = f"{wanted} ({meant})" if span.length else meant
+        return _at_time(_of_one_cluster(points), named, span, timeline, now)
+    raise errors.USAGE.error(
+        f"no backup has the name `{wanted}`",
+        next_step="write `latest`, `latest~1` for the second newest backup, a tag or an id from "
+        "`backstay list REPO`, a revision, `yesterday`, or a time such as 2026-11-25T00:10",
+    )
+
+
+def _earlier(points: Sequence[Manifest], count: int) -> State:
+    """The point `count` points before the newest."""
+    if count >= len(points):
+        raise errors.POINT_NOT_FOUND.error(
+            f"the repository has only {len(points)} {'backup' if len(points) == 1 else 'backups'}",
+            why=f"`latest~{count}` means the backup {count} before the newest",
+        )
+    return State(points[-1 - count])
+
+
+def _of_one_cluster(points: Sequence[Manifest]) -> Sequence[Manifest]:
+    """Return `points`, or raise `USAGE` if they belong to several clusters."""
+    clusters = sorted({point.cluster for point in points})
+    if len(clusters) > 1:
+        raise errors.USAGE.error(
+            f"the repository has backups of {len(clusters)} clusters, so you must choose a cluster",
+            why=", ".join(clusters[:_MOST_NAMED]),
+            next_step="add --cluster NAME, or give the id of a backup",
+        )
+    return points
+
+
+def _tagged(repository: Repository, points: Sequence[Manifest], wanted: str) -> list[Manifest]:
+    """The points with the tag `wanted`, oldest first. A point gets its tags when it is made, or later."""
+    given = {point for tag in read_tags(repository) if tag.text == wanted for point in tag.points}
+    return [point for point in points if point.id in given or wanted in _own_tags(repository, point)]
+
+
+def _own_tags(repository: Repository, point: Manifest) -> Sequence[str]:
+    try:
+        return facts_of(repository, point).tags
+    except errors.KeyUnavailable:
+        return ()
+
+
+def _with_id(points: Sequence[Manifest], wanted: str) -> list[Manifest]:
+    """The points of one lineage whose id begins with `wanted`."""
+    lineage, _, number = wanted.partition("-")
+    fitting = [point for point in points if point.lineage.startswith(lineage) and number in ("", str(point.sequence))]
+    if len({manifest.lineage for manifest in fitting}) == 1:
+        return fitting
+    raise _not_found(
+        f"`{wanted}` matches several backups" if fitting else f"no backup has the id `{wanted}`",
+        (fitting or points)[-3:],
+    )
+
+
+def _day(wanted: str) -> Span | None:
+    """The day that `wanted` means if it has eight digits, such as 20261125; None for other numbers."""
+    try:
+        return read_time(f"{wanted[:4]}-{wanted[4:6]}-{wanted[6:]}") if len(wanted) == len("20261125") else None
+    except ValueError:
+        return None
+
+
+def _span(wanted: str, read: Callable[[str], Span | None] = read_time) -> Span | None:
+    try:
+        return read(wanted)
+    except ValueError as problem:
+        raise errors.USAGE.error(f"`{wanted}` is not a valid time", why=str(problem)) from problem
+
+
+def _at_time(points: Sequence[Manifest], wanted: str, span: Span, timeline: Timeline | None, now: datetime) -> State:
+    begin, width = span
+    step = ""
+    if begin > now + _MOST_OFFSET:
+        step = "this time is in the future: check the date"
+    elif begin > now:
+        step = f"a time without an offset is in UTC, where it is now {now:%H:%M}; for a local time, add the offset, as in +02:00"
+    fitting = [point for point in points if (begin <= point.time < begin + width if width else point.time <= begin)]
+    if timeline is not None and timeline.has_archive and not (fitting and width):
+        return _in_archive(timeline, wanted, span, fitting[-1] if fitting else None, step, now)
+    if fitting:
+        return State(fitting[-1])
+    around = [
+        *[point for point in points if point.time < begin][-1:],
+        *[point for point in points if point.time >= begin][:1],
+    ]
+    if not step:
+        side = "last backup before" if around[0].time < begin else "first backup after"
+        step = f"for the {side} this time, write `{suggest('--at {}', around[0].id)}`"
+    raise _not_found(f"there is no backup {'of' if width else 'before'} {wanted}", around, step)
+
+
+def _in_archive(
+    timeline: Timeline, wanted: str, span: Span, backup: Manifest | None, step: str, now: datetime
+) -> State:
+    """The last state in `span`, or the last one before it if it is a moment. `backup` is the last backup before that moment."""
+    last = ceil((span.begin + span.length).timestamp()) - 1
+    if last in timeline.seconds:
+        return timeline.at_second(last)
+    if timeline.missing_key is not None:
+        raise timeline.missing_key
+    noted = max((second for second in timeline.seconds if second <= last), default=None)
+    since = span.begin if span.length else None if backup is None else backup.time
+    found = None if backup is None else State(backup)
+    if noted is not None and (since is None or noted >= int(since.timestamp())):
+        found = timeline.at_second(noted)
+    if found is not None and not timeline.hides_changes(found, last):
+        return found
+    times = [*(point.time for point in timeline.points), *map(time_of, timeline.seconds)]
+    before = max((time for time in times if time.timestamp() < last + 1), default=None)
+    after = min((time for time in times if time.timestamp() >= last + 1), default=None)
+    near = [f"{time:%Y-%m-%dT%H:%M:%S}Z" for time in (before, after) if time is not None]
+    problem = _problem_text(timeline)
+    if not step and not problem and after is None and span.begin <= now <= span.begin + _SOON:
+        step = "wait ten seconds and try again: the newest changes are still on their way into the archive"
+    other_time = f"choose one of these times: `{suggest('--at {}', near[0])}`"
+    raise errors.POINT_NOT_FOUND.error(
+        f"neither a backup nor the archive covers the time {wanted}",
+        why=f"nearest: {', '.join(near)}{problem}",
+        next_step=step or (f"{other_time}; or {_BACK_UP}" if problem else other_time),
+    )
+
+
+def _problem_text(timeline: Timeline) -> str:
+    """The first damage of the archive, as a part of an error message; empty if there is none."""
+    return "".join(f"; {problem}" for problem in timeline.problems[-1:])
+
+
+def _at_revision(repository: Repository, points: Sequence[Manifest], revision: int, timeline: Timeline | None) -> State:
+    """The point with this revision, otherwise the first point whose history contains it, otherwise the moment in the archive.
+
+    Without a `timeline`, only the first of these counts.
+    """
+    known = timeline or Timeline(repository, points)
+    found = known.at_revision(revision, points, only_backups=timeline is None)
+    if len(found) > 1:
+        several = ", ".join(f"{state.point.id} of {state.point.cluster}" for state in found[-_SHOWN:])
+        raise errors.POINT_NOT_FOUND.error(
+            f"revision {revision} is ambiguous: several backups have different data under this number",
+            why=several,
+            next_step=f"write the id of a backup and the revision, for example {found[-1].point.id}@{revision}, "
+            "or add --cluster NAME",
+        )
+    if found:
+        return found[0]
+    if known.missing_key is not None:
+        raise known.missing_key
+    held = [(known.facts(point).revision, point) for point in points]
+    if timeline is not None:
+        held += [(window.end, point) for point in points for window in timeline.after(point)]
+    before = max((pair for pair in held if pair[0] < revision), key=lambda pair: pair[0], default=None)
+    after = min((pair for pair in held if pair[0] > revision), key=lambda pair: pair[0], default=None)
+    near = ", ".join(f"{point.id} at revision {number}" for number, point in filter(None, (before, after)))
+    problem = _problem_text(known)
+    step = _BACK_UP if problem else ""
+    if revision in _SECONDS:
+        meant = f"before {time_of(revision + 1):%Y-%m-%dT%H:%M:%S}"  # needs no backup in this very second
+        step = f"if this number is a time in seconds, write `{suggest('--at {}', meant)}`"
+    raise errors.POINT_NOT_FOUND.error(
+        f"there is no backup of revision {revision}", why=f"nearest: {near}{problem}", next_step=step
+    )
+
+
+def _not_found(what: str, near: Sequence[Manifest], next_step: str = "") -> errors.BackstayError:
+    nearest = ", ".join(f"{manifest.id} of {manifest.time:%Y-%m-%dT%H:%M:%S}Z" for manifest in near)
+    return errors.POINT_NOT_FOUND.error(what, why=f"nearest: {nearest}", next_step=next_step)

@@ -1,0 +1,228 @@
+"""Makes a point: decides whether it continues the previous point, stores its runs, and commits its manifest.
+
+The backup job calls `back_up` after it has checked the source. `back_up` writes only the records since the writer's last point, if
+the writer remembers this point and can continue it (see `incremental`). Otherwise `back_up` writes a base, which has all records.
+`back_up` reads only the public documents of the repository, so the writer needs no identity.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from backstay import errors
+from backstay.crypto.object_encryption import SALT_SIZE
+from backstay.repository.lineage.catalogue import head_number
+from backstay.repository.lineage.commit import OvertakenError, commit, read_following, require_runs
+from backstay.repository.lineage.maintenance_changes import Sweep
+from backstay.repository.lineage.manifest import (
+    BACKUP,
+    Manifest,
+    Parent,
+    PointFacts,
+    RunReference,
+    require_cluster,
+    seal_facts,
+)
+from backstay.repository.points.draft import BackupDraft, CommittedPoint, LineageTip, Writer
+from backstay.repository.points.incremental import lost_run, newest_lineage, swept_since
+from backstay.repository.points.new_runs import NewRuns
+from backstay.repository.points.source import Classification, RecordSource
+from backstay.repository.points.writer_state import HistoryDiffersError, WriterMemory, vanished_since
+from backstay.repository.repository import Repository
+
+_ATTEMPTS = 5
+_MOST_VANISHED = 1 << 20
+"""The highest number of vanished records in the footer of a run. The size of a footer is limited."""
+
+
+def back_up(
+    repository: Repository,
+    source: RecordSource,
+    classification: Classification,
+    draft: BackupDraft,
+    memory: WriterMemory | None,
+    writer: Writer,
+) -> CommittedPoint:
+    """Make a point of `source`.
+
+    Raises `USAGE` for an invalid name of a cluster, `REPOSITORY_ROLLED_BACK`, `COMMIT_LOST`, `OBJECT_MISSING`,
+    `OBJECT_DAMAGED` if the store lost or changed runs, and the store's own errors. After an error, the point does not exist, with
+    one exception: if the store committed the point but its answer was lost, the point exists and is complete.
+    """
+    require_cluster(draft.cluster)
+    if writer.epoch is not None:
+        repository.add_key(writer.epoch)
+    for number in range(_ATTEMPTS + 1):
+        if number == _ATTEMPTS:
+            # The lineage has a permanent gap, so it cannot be continued. Begin a new lineage, so that the backup succeeds.
+            memory, draft = None, replace(draft, lineage=writer.entropy(8).hex())
+        try:
+            return _back_up(repository, source, classification, draft, memory, writer)
+        except OvertakenError as problem:
+            why = str(problem)
+    raise errors.COMMIT_LOST.error(
+        "the new backup could not be added to the list of backups",
+        where=repository.store.location,
+        why=why,
+        next_step="run the command again; if the error comes back, run `backstay check REPO` to see what is damaged",
+    )
+
+
+def _back_up(
+    repository: Repository,
+    source: RecordSource,
+    classification: Classification,
+    draft: BackupDraft,
+    memory: WriterMemory | None,
+    writer: Writer,
+) -> CommittedPoint:
+    reason, parent, swept = "this host has no record of an earlier backup", None, ""
+    lineage = draft.lineage if memory is None else memory.lineage
+    if not lineage:
+        lineage = newest_lineage(repository, draft.cluster, writer.entropy)
+    if memory is not None:
+        swept = swept_since(repository, memory)
+        reason = writer.rule.reason(memory, writer.now) or swept or lost_run(repository, memory)
+    since = head_number(repository, lineage) if memory is None or swept else memory.sequence
+    if memory is not None:
+        try:
+            return _make(repository, source, classification, draft, LineageTip(lineage, since), memory, writer, reason)
+        except HistoryDiffersError as problem:
+            reason = f"the history differs: {problem}"
+            parent, lineage, since = Parent(memory.lineage, memory.sequence), writer.entropy(8).hex(), 0
+    return _make(repository, source, classification, draft, LineageTip(lineage, since, parent), None, writer, reason)
+
+
+def _make(
+    repository: Repository,
+    source: RecordSource,
+    classification: Classification,
+    draft: BackupDraft,
+    tip: LineageTip,
+    memory: WriterMemory | None,
+    writer: Writer,
+    reason: str,
+) -> CommittedPoint:
+    """Store the runs of the point and commit the point. If `reason` is not empty, the point gets a new base.
+
+    `HistoryDiffersError` is raised before anything is stored.
+    """
+    if memory is not None and draft.differs:
+        raise HistoryDiffersError(draft.differs)
+    vanished = _vanished(memory, source, classification) if memory is not None else ()
+    if len(vanished) > _MOST_VANISHED:
+        reason = (
+            reason or f"{len(vanished)} keys were deleted since the last backup, and their deletions were compacted"
+        )
+    archived = None if memory is None else draft.archived(memory, source.revision)
+    with NewRuns(repository, source, classification, tip.lineage, writer, archived) as new:
+        records = new.base(memory) if reason or memory is None else new.delta(memory, vanished)
+        entries, entries_digest = new.entries()
+        # The point does not need history runs that end at or below the compact revision. Only the run `complete` always stays,
+        # because the archive reads older revisions from this run.
+        histories = tuple(
+            history
+            for history in records.histories
+            if history.end > source.compact_revision or history.run == new.complete
+        )
+        companions = new.companions(draft.companions, records.base.name)
+        notes = new.archive_notes()
+        runs = (records.base, *records.chain, *(history.run for history in histories), *notes, entries, *companions)
+        _require_runs(repository, runs, tip)
+        facts = PointFacts(
+            revision=source.revision,
+            compact_revision=source.compact_revision,
+            keeps_tombstones=classification.keeps_tombstones,
+            normalised=classification.normalised,
+            keys=classification.keys,
+            records=classification.records,
+            state_digest=classification.state_digest,
+            records_digest=classification.records_digest,
+            entries_digest=entries_digest,
+            file=draft.file,
+            hash_kv=draft.hash_kv,
+            source=draft.source,
+            tags=draft.tags,
+        )
+        source.require_unchanged()
+        manifest = _commit(repository, draft, facts, runs, new, tip, writer)
+    remembered = WriterMemory(
+        repository.id,
+        draft.cluster,
+        tip.lineage,
+        manifest.sequence,
+        manifest.sha256,
+        source.revision,
+        source.compact_revision,
+        facts.state_digest,
+        records.based_at,
+        records.base,
+        records.chain,
+        histories,
+        classification.index,
+    )
+    return CommittedPoint(
+        manifest, facts, remembered, sum(new.sizes.values()), frozenset(new.sizes), reason, new.complete is not None
+    )
+
+
+def _vanished(
+    memory: WriterMemory, source: RecordSource, classification: Classification
+) -> tuple[tuple[int, int], ...]:
+    """The records of the remembered point that are gone. Raises `HistoryDiffersError` if the source does not continue the point."""
+    if source.revision < memory.revision:
+        raise HistoryDiffersError(f"the revision of the cluster went back from {memory.revision} to {source.revision}")
+    return vanished_since(memory.index, memory.revision, classification.index, source.compact_revision)
+
+
+def _commit(
+    repository: Repository,
+    draft: BackupDraft,
+    facts: PointFacts,
+    runs: tuple[RunReference, ...],
+    new: NewRuns,
+    tip: LineageTip,
+    writer: Writer,
+) -> Manifest:
+    names = frozenset(run.name for run in runs)
+
+    def look_at(manifest: Manifest) -> None:
+        _refuse_swept(names, manifest)
+        draft.confirm()
+
+    draft.confirm()
+    return commit(
+        repository,
+        Manifest(
+            lineage=tip.lineage,
+            sequence=0,
+            previous="",
+            parent=tip.parent,
+            kind=BACKUP,
+            cluster=draft.cluster,
+            time=writer.now,
+            trust=repository.trust.number,
+            runs=runs,
+            slots=new.slots,
+            sealed=seal_facts(facts, repository.id, writer.epoch, writer.entropy(SALT_SIZE)),
+        ),
+        writer.key,
+        since=tip.since,
+        meanwhile=look_at,
+    )
+
+
+def _require_runs(repository: Repository, runs: tuple[RunReference, ...], tip: LineageTip) -> None:
+    try:
+        require_runs(repository.store, runs)
+    except errors.ObjectMissing:
+        # If a sweep deleted the runs, a new base solves the problem. Otherwise the store has lost them, and the user must be told.
+        for manifest in read_following(repository, tip.lineage, tip.since):
+            _refuse_swept(frozenset(run.name for run in runs), manifest)
+        raise
+
+
+def _refuse_swept(runs: frozenset[str], manifest: Manifest) -> None:
+    """Raise `OvertakenError` if `manifest` is a sweep that deleted any of `runs`."""
+    if isinstance(manifest.change, Sweep) and (gone := runs.intersection(manifest.change.deleted)):
+        raise OvertakenError(f"maintenance has deleted files that the new backup needs (deleted: {len(gone)})")

@@ -1,0 +1,179 @@
+"""The maintenance lease: only its holder merges and sweeps. A lease consists of numbered objects, which are never overwritten.
+
+    gc/0000000000000007/00000000       lease 7 is taken by the host that created this object
+    gc/0000000000000007/00000003       renewed for the third time; the earlier objects are removed
+    gc/0000000000000007/released       released by its holder
+    gc/0000000000000007/broken         ended by `retention break-lease`
+
+A lease ends `TTL` after its newest object was stored, by the clock of the storage. Then another host may take the next number, even
+if the holder is dead. Before each batch of deletions the holder checks that its number is still the highest. The lease only
+avoids double work. Safety comes from the order of commits, and does not depend on clocks.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+
+from backstay import errors
+from backstay.blobs.interface import Blob, BlobStore
+from backstay.errors.suggest import suggest
+from backstay.repository.lineage.commit import put_once
+from backstay.repository.retention.reserved_space import with_room
+from backstay.runtime.clock import Clock
+
+PREFIX = "gc/"
+TTL = timedelta(seconds=60)
+RENEWED_AFTER = timedelta(seconds=20)
+_OBJECT = re.compile(r"gc/([0-9]{16})/([0-9]{8}|released|broken)")
+_ENDED = ("released", "broken")
+_KEPT = 20
+_KEPT_FOR = timedelta(days=30)
+
+
+@dataclass(frozen=True, slots=True)
+class LeaseState:
+    """The newest lease. `number` is 0 if the repository never had a lease.
+
+    `ended` is `released`, `broken`, or empty if nobody has ended the lease. `seen` is the time of its last renewal.
+    """
+
+    number: int
+    ended: str
+    seen: datetime | None
+
+    def is_held(self, now: datetime) -> bool:
+        """Whether a host holds the lease at `now`."""
+        return bool(self.number) and not self.ended and self.seen is not None and now < self.seen + TTL
+
+
+class MaintenanceLease:
+    """A lease that this process holds. `maintaining` creates it."""
+
+    def __init__(self, store: BlobStore, number: int, clock: Clock) -> None:
+        self.number = number
+        ahead = clock.now() - store.stat(_name(number, "00000000")).modified
+        # A small difference does not show a wrong clock: storages round times to seconds, and a request takes time.
+        self._ahead = ahead if ahead > TTL else timedelta(0)
+        self._store, self._clock = store, clock
+        self._beat = 0
+        self._renewed = clock.now()
+
+    def now(self) -> datetime:
+        """The time of this host or of the storage, whichever is earlier.
+
+        The storage dates the objects. If this host's clock is ahead, its time would make the objects look older than they are.
+        """
+        return self._clock.now() - self._ahead
+
+    def check(self) -> None:
+        """Renew the lease if that is due. Raises `LEASE_LOST` if this process no longer holds it."""
+        state = lease_state(self._store)
+        if state.number != self.number or state.ended:
+            raise errors.LEASE_LOST.error(
+                f"this host lost its maintenance lock on the repository (lease {self.number}), so the command stopped",
+                where=self._store.location,
+                why="somebody removed the lock with `backstay retention break-lease`"
+                if state.ended == "broken"
+                else f"another host took the lock (lease {state.number})",
+            )
+        now = self._clock.now()
+        if now - self._renewed >= RENEWED_AFTER or now < self._renewed:
+            self._beat += 1
+            with_room(
+                self._store, lambda: put_once(self._store, _name(self.number, f"{self._beat:08d}"), _content(now))
+            )
+            self._delete(_name(self.number, f"{self._beat - 1:08d}"))
+            self._renewed = now
+
+    def release(self) -> None:
+        """End the lease."""
+        put_once(self._store, _name(self.number, "released"), _content(self._clock.now()))
+
+    def _delete(self, name: str) -> None:
+        with contextlib.suppress(errors.BackstayError):  # an old object does no harm
+            self._store.delete(name)
+
+
+@contextlib.contextmanager
+def maintaining(store: BlobStore, clock: Clock) -> Iterator[MaintenanceLease]:
+    """Hold the lease. Raises `LEASE_HELD` if another host holds it."""
+    state = lease_state(store)
+    if state.is_held(clock.now()):
+        raise _held(store, state.number)
+    number = state.number + 1
+    try:
+        with_room(store, lambda: store.put(_name(number, "00000000"), _content(clock.now())))
+    except errors.BlobExists as problem:
+        raise _held(store, number) from problem
+    lease = MaintenanceLease(store, number, clock)
+    _forget(store, number, clock.now())
+    try:
+        yield lease
+    finally:
+        # The lease also ends after a failure, so that the next host need not wait. If the release fails too, the lease expires.
+        with contextlib.suppress(errors.BackstayError):
+            lease.release()
+
+
+def lease_state(store: BlobStore) -> LeaseState:
+    """The newest lease."""
+    found = _objects(store)
+    number = max((lease_number for lease_number, _, _ in found), default=0)
+    own = [(word, blob) for lease_number, word, blob in found if lease_number == number]
+    ended = next((word for word, _ in own if word in _ENDED), "")
+    return LeaseState(number, ended, max((blob.modified for _, blob in own), default=None))
+
+
+def break_lease(store: BlobStore, number: int, *, now: datetime) -> None:
+    """End the lease `number` of another host. Raises `LEASE_LOST` if this lease has ended or is not the newest."""
+    state = lease_state(store)
+    if state.number != number or state.ended:
+        why = (
+            f"the newest lock has the number {state.number}"
+            if state.number
+            else "no host has ever locked this repository"
+        )
+        why += ", and was already removed" if state.ended else ""
+        raise errors.LEASE_LOST.error(
+            f"the repository has no maintenance lock with the number {number}",
+            where=store.location,
+            why=why,
+            next_step="nothing to do: the repository is not locked"
+            if state.ended or not state.number
+            else f"if no other host is working, give the number {state.number}",
+        )
+    put_once(store, _name(number, "broken"), _content(now))
+
+
+def _held(store: BlobStore, number: int) -> errors.BackstayError:
+    end = suggest("backstay retention break-lease {} {}", store.location, number)
+    return errors.LEASE_HELD.error(
+        f"another host has locked the repository (lease {number}) to delete or merge old backups",
+        where=store.location,
+        next_step=f"wait a minute and try again; if no other host is working, remove the lock with `{end}`",
+    )
+
+
+def _objects(store: BlobStore) -> list[tuple[int, str, Blob]]:
+    matches = ((_OBJECT.fullmatch(blob.name), blob) for blob in store.list(PREFIX))
+    return [(int(match[1]), match[2], blob) for match, blob in matches if match is not None]
+
+
+def _forget(store: BlobStore, number: int, now: datetime) -> None:
+    """Remove the objects of leases that ended long ago. The newest leases always stay."""
+    for lease_number, _, blob in _objects(store):
+        if lease_number < number - _KEPT and blob.modified < now - _KEPT_FOR:
+            with contextlib.suppress(errors.BackstayError):
+                store.delete(blob.name)
+
+
+def _name(number: int, word: str) -> str:
+    return f"{PREFIX}{number:016d}/{word}"
+
+
+def _content(now: datetime) -> bytes:
+    return f"{now.isoformat()}\n".encode()

@@ -1,0 +1,168 @@
+"""Merges consecutive runs into one, and proves that the result is equivalent.
+
+    kept of each key   the newest record at or below revision `floor`, and all records above `floor`
+
+`floor` is the lowest compact revision of the points whose chains contain all of these runs. Compaction has
+removed the other records from every one of these points. So each point restores byte for byte as before, with all its history.
+The newest record of every key, which is the state, is always kept. The merged run is read back from the store and compared with a
+second reading of the runs that it replaces.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from pathlib import Path
+
+from backstay import errors
+from backstay.crypto.object_encryption import SALT_SIZE, EpochKey, ObjectClass
+from backstay.repository import object_names
+from backstay.repository.lineage.commit import put_run
+from backstay.repository.lineage.manifest import RunReference
+from backstay.repository.points import merge
+from backstay.repository.records import DigestSum, StoredRecord, record_digest
+from backstay.repository.repository import Entropy, Repository
+from backstay.repository.run.reader import RunReader
+from backstay.repository.run.writer import RunFacts, write_records
+
+_ALL_WINDOWS = 48 << 20
+_SMALLEST_WINDOW = 256 << 10
+
+
+@dataclass(frozen=True, slots=True)
+class RowWriter:
+    """The key and the time for new runs, and a directory for temporary sealed data."""
+
+    epoch: EpochKey | None
+    now: datetime
+    entropy: Entropy
+    spill: Path
+
+
+def merge_row(
+    repository: Repository, lineage: str, runs: Sequence[RunReference], floor: int, writer: RowWriter
+) -> RunReference:
+    """Merge `runs` of `lineage` into one run, and store it.
+
+    Raises `CHAIN_BROKEN` if a run does not continue the run before it, `POINT_UNPROVEN` if the stored run is not equivalent,
+    `OBJECT_DAMAGED`, `KEY_UNAVAILABLE`, and the store's own errors.
+    """
+    readers = _follow(repository, lineage, runs)
+    first, last = readers[0].footer, readers[-1].footer
+    gone = tuple(sorted({span for reader in readers for span in reader.footer.vanished}))
+    facts = RunFacts(ObjectClass.MERGED, lineage, first.start, last.end, first.before, last.after, gone)
+    written = write_records(
+        thinned(merge.merged(reader.records() for reader in readers), floor),
+        facts,
+        repository=repository.id,
+        epoch=writer.epoch,
+        salt=writer.entropy(SALT_SIZE),
+        spill=writer.spill,
+    )
+    with written:
+        name = object_names.run(lineage, ObjectClass.MERGED, writer.now, written.salt, written.sha256)
+        put_run(repository.store, name, written.content, written.size)
+        run = RunReference(ObjectClass.MERGED, name, written.size)
+    prove_row(repository, lineage, runs, run, floor)
+    return run
+
+
+def thinned(records: Iterable[StoredRecord], floor: int) -> Iterator[StoredRecord]:
+    """Keep, for each key, the last record at or below `floor` and all records above `floor`. `records` must be sorted by key."""
+    candidate: StoredRecord | None = None
+    for record in records:
+        if candidate is not None and (candidate.key != record.key or record.main > floor):
+            yield candidate
+            candidate = None
+        if record.main <= floor:
+            candidate = record
+        else:
+            yield record
+    if candidate is not None:
+        yield candidate
+
+
+def _follow(repository: Repository, lineage: str, runs: Sequence[RunReference]) -> list[RunReader]:
+    """Open the runs, and check that each run continues the previous run."""
+    window = max(_SMALLEST_WINDOW, _ALL_WINDOWS // len(runs))
+    readers = [
+        RunReader(
+            repository.store, run.name, run.size, run.kind,
+            repository=repository.id, keys=repository.key_of, window=window,
+        )
+        for run in runs
+    ]  # fmt: skip
+    before = None
+    for reader in readers:
+        footer = reader.footer
+        # There may be a gap between the revisions of two runs. So the digests of the state must also match.
+        follows = before is None or (footer.start >= before.end and footer.before == before.after)
+        if footer.lineage != lineage or not follows:
+            raise errors.CHAIN_BROKEN.error(
+                f"the files cannot be merged: `{reader.name}` does not continue the file before it", where=reader.name
+            )
+        before = footer
+    return readers
+
+
+def prove_row(
+    repository: Repository, lineage: str, runs: Sequence[RunReference], run: RunReference, floor: int
+) -> None:
+    """Raise `POINT_UNPROVEN` unless the stored `run` is equivalent to `runs`, for points that were compacted at `floor` or above.
+
+    The proof does not rely on `thinned`: it compares digests of the newest record of each key, and of the records above
+    the floor. Raises the errors of reading too.
+    """
+    if {original.kind for original in runs} - {ObjectClass.STATE, ObjectClass.MERGED}:
+        raise _unproven(runs, run, "it replaces runs of a kind that cannot be merged")
+    wanted, found = _follow(repository, lineage, runs), _follow(repository, lineage, [run])
+    if _ends(wanted) != _ends(found):
+        raise _unproven(runs, run, "it begins or ends at another revision or state")
+    expected = _digests(merge.merged(reader.records() for reader in wanted), floor)
+    if expected != _digests((record for reader in found for record in reader.records()), floor):
+        raise _unproven(runs, run, "its records differ")
+
+
+def _unproven(runs: Sequence[RunReference], run: RunReference, why: str) -> errors.BackstayError:
+    return errors.POINT_UNPROVEN.error(
+        f"the merged file does not have the same data as the {len(runs)} files that it replaces",
+        where=run.name,
+        why=why,
+        next_step="report a bug of backstay; no backup is lost, because the original files still exist",
+    )
+
+
+def _ends(readers: Sequence[RunReader]) -> tuple[object, ...]:
+    """The facts outside the records: first and last revision and state, and the vanished records."""
+    first, last = readers[0].footer, readers[-1].footer
+    return (
+        first.start,
+        first.before,
+        last.end,
+        last.after,
+        {span for reader in readers for span in reader.footer.vanished},
+    )
+
+
+def _digests(records: Iterable[StoredRecord], floor: int) -> tuple[str, str, str]:
+    """Digests of the newest record of each key, of its last record up to the floor, and of all records above the floor."""
+    newest, settled, recent = DigestSum(), DigestSum(), DigestSum()
+    last: StoredRecord | None = None
+    old: StoredRecord | None = None
+    for record in records:
+        if last is not None and last.key != record.key:
+            newest.add(record_digest(last))
+            if old is not None:
+                settled.add(record_digest(old))
+            old = None
+        last = record
+        if record.main > floor:
+            recent.add(record_digest(record))
+        else:
+            old = record
+    if last is not None:
+        newest.add(record_digest(last))
+    if old is not None:
+        settled.add(record_digest(old))
+    return newest.text, settled.text, recent.text

@@ -1,0 +1,131 @@
+"""Updates key slots after a change of recipients: every trusted recipient, and nobody else, gets a slot for every epoch.
+
+    add        an available identity opens the epoch key, which is then wrapped again; no backup is read or written
+    remove     the slots of recipients that are no longer trusted
+
+Slots are written once and never changed. A slot is deleted only if another slot of its epoch stays, so every epoch keeps a slot.
+A slot that the storage has locked stays until the lock expires; this is reported, but not an error. Removed recipients can still
+open earlier copies of the repository. They cannot open backups of the next epoch, which begins with the change of trust.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from backstay import errors
+from backstay.crypto.object_encryption import EpochId
+from backstay.repository import object_names
+from backstay.repository.lineage.catalogue import read_catalogue
+from backstay.repository.lineage.commit import put_once
+from backstay.repository.repository import Repository
+from backstay.repository.trust.documents import TrustedRecipient
+from backstay.runtime.quick_dataclass import dataclass
+from backstay.telemetry import Progress, SilentProgress
+from backstay.text.plural import counted
+
+_NOT_WRAPPED = (errors.KeyServiceFailed, errors.KeyServiceDenied, errors.KeyUnavailable)
+_NOT_DELETED = (errors.BlobLocked, errors.StorageDenied)
+
+
+@dataclass(frozen=True, slots=True)
+class MissingSlot:
+    """A slot that a recipient lacks."""
+
+    epoch: EpochId
+    recipient: TrustedRecipient
+
+    @property
+    def name(self) -> str:
+        """The name under which the slot will be stored."""
+        return object_names.slot(self.epoch, self.recipient.id, self.recipient.type)
+
+
+@dataclass(frozen=True, slots=True)
+class RewrapPlan:
+    """The slots to add, and the names of slots to delete."""
+
+    epochs: int
+    missing: tuple[MissingSlot, ...]
+    stale: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Rewrapped:
+    """The result. `failures` has the errors of slots that could not be added; `kept` are slots that could not be deleted."""
+
+    added: int
+    removed: int
+    kept: tuple[str, ...]
+    failures: tuple[tuple[MissingSlot, errors.BackstayError], ...]
+
+
+def epochs(repository: Repository) -> Iterator[EpochId]:
+    """Every epoch that has slots, oldest first."""
+    found = {epoch for name in slot_names(repository) if (epoch := object_names.slot_epoch(name)) is not None}
+    yield from sorted(found)
+
+
+def slot_names(repository: Repository) -> list[str]:
+    """The names of all slots."""
+    return [
+        blob.name for blob in repository.store.list(object_names.KEYS) if object_names.slot_epoch(blob.name) is not None
+    ]
+
+
+def plan_rewrap(
+    repository: Repository, recipients: Sequence[TrustedRecipient], *, remove_stale: bool = True
+) -> RewrapPlan:
+    """Find the slots that `recipients` lack, and the slots that belong to none of them.
+
+    Raises `REPOSITORY_ROLLED_BACK` if a trust document is missing. Otherwise recipients could lose their slots because an older
+    document does not name them.
+    """
+    if remove_stale:
+        for problem in read_catalogue(repository).damage:
+            if problem.kind is errors.REPOSITORY_ROLLED_BACK:
+                raise problem
+    there = slot_names(repository)
+    present = set(there)
+    trusted = {recipient.id for recipient in recipients}
+    known = sorted({epoch for name in there if (epoch := object_names.slot_epoch(name)) is not None})
+    wanted = (MissingSlot(epoch, recipient) for epoch in known for recipient in recipients)
+    return RewrapPlan(
+        len(known),
+        tuple(slot for slot in wanted if slot.name not in present),
+        tuple(name for name in there if remove_stale and object_names.slot_recipient(name) not in trusted),
+    )
+
+
+def rewrap(repository: Repository, plan: RewrapPlan, progress: Progress | None = None) -> Rewrapped:
+    """Carry out `plan`, and add as many slots as possible. Raises the storage's own errors; the caller may then try again."""
+    watch = progress if progress is not None else SilentProgress()
+    added, failures = 0, []
+    watch.begin(f"wrapping {counted(len(plan.missing), 'key')}", None)
+    for slot in plan.missing:
+        try:
+            key = repository.key_of(slot.epoch, slot.name)
+            if key is not None:
+                put_once(repository.store, slot.name, repository.wrap(key, slot.recipient))
+                added += 1
+        except _NOT_WRAPPED as problem:
+            failures.append((slot, problem))
+    removed, kept = _remove(repository, plan.stale)
+    return Rewrapped(added, removed, tuple(kept), tuple(failures))
+
+
+def _remove(repository: Repository, stale: Sequence[str]) -> tuple[int, list[str]]:
+    """Delete slots. Returns the number of deleted slots, and the names of the slots that had to stay."""
+    removed: int = 0
+    kept: list[str] = []
+    going = set(stale)
+    held = {object_names.slot_epoch(name) for name in slot_names(repository) if name not in going}
+    for name in stale:
+        if object_names.slot_epoch(name) not in held:
+            kept.append(name)
+            continue
+        try:
+            repository.store.delete(name)
+            removed += 1
+        except _NOT_DELETED:
+            kept.append(name)
+    return removed, kept

@@ -1,0 +1,229 @@
+"""How a command reaches etcd: the options of the user, completed by what this host has.
+
+Everything that connects to a running etcd calls this module:
+
+    reached = reach(connection, root=...)                          chooses the options for the client
+    reached = reach_and_report(connection, reporter, root=...)     does the same, and reports the reasons
+
+The rules in their order: flags and variables are used unchanged. A domain is looked up in DNS. Endpoints without a certificate get
+the certificates of the installation to which they belong. Without endpoints, discovery chooses an installation of etcd on this
+host. If this host has none, etcdctl's default address is used if a server listens there.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from backstay import errors
+from backstay.errors.suggest import suggest
+from backstay.etcd.connection_options import ConnectionOptions, Credentials, Endpoint
+from backstay.resolve.connection_options import ConnectionSettings
+from backstay.runtime.quick_dataclass import dataclass
+from backstay.telemetry import Reporter
+
+if TYPE_CHECKING:  # loaded when needed: most sources are files
+    from backstay.host.discovery import Discovery, Installation
+
+DEFAULT_ENDPOINT = "127.0.0.1:2379"
+ROOT_VARIABLE = "BACKSTAY_HOST_ROOT"
+"""This variable has the directory in which a container has mounted the root directory of its host."""
+
+_PROBE_SECONDS = 0.3
+_UNVERIFIED = (
+    "the server's certificate is not verified (--insecure-skip-tls-verify): anyone on the network path can read and change "
+    "everything"
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Reached:
+    """The options for a client, and the reasons for them. `installation` is None if nothing of this host was used."""
+
+    options: ConnectionOptions
+    reasons: tuple[str, ...]
+    installation: Installation | None = None
+
+
+def host_root(environment: Mapping[str, str]) -> Path:
+    """The root directory for discovery."""
+    return Path(environment.get(ROOT_VARIABLE) or "/")
+
+
+def listens(endpoint: Endpoint) -> bool:
+    """Whether a server accepts connections at `endpoint`."""
+    import socket  # not needed for files
+
+    try:
+        socket.create_connection((endpoint.host, endpoint.port), timeout=_PROBE_SECONDS).close()
+    except OSError:
+        return False
+    return True
+
+
+def reach_and_report(connection: ConnectionSettings, reporter: Reporter, *, root: Path = Path("/")) -> Reached:
+    """Like `reach`, but also report which options come from this host and not from the user."""
+    for remark in connection.remarks:
+        reporter.warn(remark)
+    reached = reach(connection, root=root)
+    if reached.installation is not None or connection.endpoints is None:
+        for reason in reached.reasons:
+            reporter.note(reason)
+    elif connection.insecure_skip_tls_verify:
+        reporter.note(_UNVERIFIED)
+    return reached
+
+
+def reach(
+    connection: ConnectionSettings,
+    *,
+    root: Path = Path("/"),
+    listens: Callable[[Endpoint], bool] = listens,
+) -> Reached:
+    """The options for a connection to the etcd that the user means.
+
+    Raises `NO_ETCD_FOUND`, whose details are the searched places; `CREDENTIALS_UNREADABLE`, with the users who may read the files;
+    and `USAGE` for settings that contradict each other.
+    """
+    reached = _choose(connection, root, listens)
+    if connection.insecure_skip_tls_verify:
+        return replace(reached, reasons=(*reached.reasons, _UNVERIFIED))
+    return reached
+
+
+def _choose(connection: ConnectionSettings, root: Path, listens: Callable[[Endpoint], bool]) -> Reached:
+    if connection.discovery_srv is not None:
+        connection = _found_in_dns(connection, connection.discovery_srv)
+    if connection.endpoints is not None:
+        return _use_given_endpoints(connection, root)
+    from backstay.host.discovery import discover  # slow to import, and not needed if endpoints are given
+
+    discovery = discover(root)
+    if discovery.chosen is None:
+        return _use_default_endpoint(connection, discovery, listens)
+    installation = discovery.chosen
+    credentials, is_found = _complete_credentials(connection, installation.credentials)
+    if is_found and installation.problem is not None:
+        raise installation.problem
+    endpoints = installation.client_urls if installation.data_dir is None else (installation.endpoint,)
+    return Reached(_options(endpoints, credentials, connection), discovery.reasons, installation)
+
+
+def _found_in_dns(connection: ConnectionSettings, domain: str) -> ConnectionSettings:
+    """The connection with the endpoints that DNS has for `domain`. Raises `ENDPOINTS_NOT_IN_DNS`."""
+    from backstay.etcd.srv_records import endpoints_in_dns
+
+    needs_tls = connection.insecure_discovery is False
+    endpoints = endpoints_in_dns(domain, connection.discovery_srv_name or "", needs_tls=needs_tls)
+    origin = f"DNS, by {connection.origin('discovery_srv')}"
+    return replace(connection, endpoints=endpoints, origins={**connection.origins, "endpoints": origin})
+
+
+def _use_given_endpoints(connection: ConnectionSettings, root: Path) -> Reached:
+    endpoints = connection.endpoints or ()
+    origin = connection.origin("endpoints")
+    given, _ = _complete_credentials(connection, Credentials())
+    reasons: tuple[str, ...] = (f"etcd: {', '.join(endpoints)} (from {origin})",)
+    plain = _options(endpoints, given, connection)
+    if _gives_certificates(connection) or not any(endpoint.is_tls for endpoint in plain.endpoints):
+        return Reached(plain, reasons)
+    from backstay.host.discovery import discover
+    from backstay.host.discovery.etcd_flags import hosts_of_cluster
+
+    installation = discover(root).chosen
+    if installation is None or installation.problem is not None or not installation.credentials.cert:
+        return Reached(plain, reasons)
+    hosts = hosts_of_cluster(installation.flags) | {Endpoint.parse(url).host for url in installation.client_urls}
+    if not all(endpoint.host in hosts for endpoint in plain.endpoints):
+        return Reached(plain, reasons)
+    credentials, _ = _complete_credentials(connection, installation.credentials)
+    reasons = (*reasons, f"the certificates are those of {installation}, whose cluster this is")
+    return Reached(_options(endpoints, credentials, connection), reasons, installation)
+
+
+def _use_default_endpoint(
+    connection: ConnectionSettings, discovery: Discovery, listens: Callable[[Endpoint], bool]
+) -> Reached:
+    credentials, _ = _complete_credentials(connection, Credentials())
+    options = _options((DEFAULT_ENDPOINT,), credentials, connection)
+    if listens(options.endpoints[0]):
+        reason = f"etcd: {options.endpoints[0]} (etcd's usual address; a server answers there)"
+        return Reached(options, (*discovery.reasons[1:], reason))  # the first reason is "no etcd was found"
+    from backstay.host.discovery.listen_addresses import addresses_with_server
+
+    passed_over = "; ".join(str(finding) for finding in discovery.findings)
+    elsewhere = addresses_with_server(options.endpoints[0].port)
+    if elsewhere:
+        raise errors.NO_ETCD_FOUND.error(
+            f"you specified no etcd, and nothing answers at etcd's default address {options.endpoints[0].address}",
+            why=f"a server on this host listens at {', '.join(elsewhere)} instead",
+            next_step=f"if that server is your etcd, add `{suggest('--endpoints {}', elsewhere[0])}`",
+        )
+    why, step = _without_etcd(discovery)
+    raise errors.NO_ETCD_FOUND.error(
+        "you specified no etcd, and this host has none",
+        why=passed_over or why or f"no etcd is installed here, and nothing answers at {options.endpoints[0]}",
+        next_step="" if passed_over else step,
+        details=f"looked for etcd in {', '.join(discovery.looked_at)}",
+    )
+
+
+def _without_etcd(discovery: Discovery) -> tuple[str, str]:
+    """Why the k3s or RKE2 server of this host has no etcd, and the next step; both are empty on other hosts."""
+    server = discovery.server
+    if server is None:
+        return "", ""
+    restart = suggest("sudo systemctl restart {}", server.unit)
+    if server.has_etcd:
+        log = suggest("journalctl -u {}", server.unit)
+        return (
+            f"{server.program} is configured for etcd, but has not started with this configuration yet",
+            f"run `{restart}`; if it fails, `{log}` shows why",
+        )
+    why = f"this {server.program} server keeps Kubernetes' objects in {server.datastore}"
+    if server.database is None:
+        return why, "make the backups on the hosts of that database"
+    return (
+        f"{why} ({server.database}), and backstay saves only etcd",
+        f"add the line `cluster-init: true` to {server.configuration} and run `{restart}`: k3s then moves the objects "
+        f"into etcd, which cannot be undone. To stay with SQLite, stop k3s and copy `db` and `token` from {server.directory}",
+    )
+
+
+def _gives_certificates(connection: ConnectionSettings) -> bool:
+    given = (connection.cacert, connection.cert, connection.key, connection.insecure_skip_tls_verify)
+    return any(value is not None for value in given)
+
+
+def _complete_credentials(connection: ConnectionSettings, found: Credentials) -> tuple[Credentials, bool]:
+    """The given credentials, completed from `found`; and whether anything of `found` is used."""
+    has_own = connection.cert is not None or connection.key is not None
+    credentials = Credentials(
+        cacert=connection.cacert if connection.cacert is not None else found.cacert,
+        cert=(connection.cert or "") if has_own else found.cert,
+        key=(connection.key or "") if has_own else found.key,
+        user=connection.user or "",
+        password=connection.password or "" if connection.user else "",
+        token=connection.auth_jwt_token or "",
+        insecure_skip_tls_verify=bool(connection.insecure_skip_tls_verify),
+        # As in etcdctl: with --insecure-discovery=false, the certificate of the server must be valid for the domain.
+        server_name=connection.discovery_srv or "" if connection.insecure_discovery is False else "",
+    )
+    is_found = bool(found.cert and not has_own) or bool(found.cacert and connection.cacert is None)
+    return credentials, is_found
+
+
+def _options(endpoints: tuple[str, ...], credentials: Credentials, connection: ConnectionSettings) -> ConnectionOptions:
+    if connection.insecure_transport is False:  # as in etcdctl: TLS, except for endpoints that begin with http://
+        endpoints = tuple(str(Endpoint.parse(text, default_scheme="https")) for text in endpoints)
+    options = ConnectionOptions.of(endpoints, credentials)
+    timeouts = {
+        "dial_timeout_seconds": connection.dial_timeout_seconds or None,  # 0 means the default
+        "command_timeout_seconds": connection.command_timeout_seconds,
+        "keepalive_interval_seconds": connection.keepalive_time_seconds,
+        "keepalive_timeout_seconds": connection.keepalive_timeout_seconds,
+    }
+    seconds: dict[str, Any] = {name: value for name, value in timeouts.items() if value is not None}
+    return replace(options, **seconds)

@@ -1,0 +1,103 @@
+"""The state of the clusters in backstay.toml. All copies of a cluster are queried at once, and two clusters at a time.
+
+`status` imports this module only when it needs the configuration, because the imports are slow.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+
+from backstay import errors
+from backstay.agent.destination import CopyState
+from backstay.agent.journal import CopyMemory, RunJournal
+from backstay.agent.objectives import Promised
+from backstay.agent.scheduler import plans_of
+from backstay.agent.status import ClusterStatus, CopyStatus, FailedAttempts, judge
+from backstay.backup.archive.status_files import present_problems
+from backstay.config.model import Cluster
+from backstay.config.objectives import Copy, promise_of
+from backstay.config.parser import load
+from backstay.durable import LocalDisk
+from backstay.resolve.destinations import ConfiguredCopy, Wiring, promised_to, usual_tools
+from backstay.resolve.repositories import Access
+from backstay.resolve.repository_names import named_cluster
+from backstay.runtime.clock import SystemClock
+from backstay.runtime.workers import ThreadedWorkers, of_all_clusters
+from backstay.telemetry import Reporter
+
+_ASKING_SECONDS = 60.0
+
+
+def configured_statuses(
+    files: Sequence[Path], cluster: str, scale: float, access: Access, reporter: Reporter
+) -> list[ClusterStatus]:
+    """The state of `cluster` in the configuration `files`, or of all their clusters if it is empty."""
+    jobs = []
+    for file in files:
+        configuration = load(file)
+        if cluster and len(files) > 1 and cluster not in configuration.clusters:
+            continue
+        own = replace(access, config=str(file)).of(configuration)
+        chosen = [named_cluster(configuration, cluster, file)] if cluster else list(configuration.clusters.values())
+        if not chosen:
+            reporter.warn(f"{file} has no cluster to check; add a section [clusters.NAME] for each cluster")
+        wiring = Wiring(own, reporter, usual_tools(own, reporter))
+        jobs += [partial(_of_cluster, configured, promised_to(configured, scale), wiring) for configured in chosen]
+    if cluster and not jobs:
+        raise errors.USAGE.error(
+            f"none of the configuration files has a cluster called `{cluster}`",
+            where=access.config,
+            next_step="with --cluster, give the NAME of a section [clusters.NAME] in one of these files",
+        )
+    return of_all_clusters(jobs)
+
+
+def _of_cluster(cluster: Cluster, promise: Promised, wiring: Wiring) -> ClusterStatus:
+    now = SystemClock().now()
+    copies = wiring.copies(cluster, promise)
+    answers = ThreadedWorkers().work({copy.name: _asking(copy) for copy in copies}, _ASKING_SECONDS)
+    by_name = {copy.name: copy for copy in promise_of(cluster).copies}
+    problems = present_problems(wiring.access.state_directory, cluster.name, now)
+    journal = RunJournal(wiring.access.state_directory, cluster.name, LocalDisk(), cluster.places)
+    memory = journal.load()
+    statuses = [
+        _with_attempts(_copy_status(by_name[name], answer, problems.get(name, "")), memory.of(name))
+        for name, answer in answers.items()
+    ]
+    next_start = None
+    if any(copy.runs for copy in memory.copies.values()):
+        plans = plans_of(promise, {copy.name: memory.of(copy.name) for copy in copies}, now)
+        next_start = min(plan.start for plan in plans.values())
+    else:
+        newest = max((status.state.newest for status in statuses if status.state and status.state.newest), default=None)
+        next_start = None if newest is None else newest + promise.interval
+    return replace(judge(cluster.name, promise, statuses, now, next_start), is_running=journal.is_running)
+
+
+def _with_attempts(copy: CopyStatus, memory: CopyMemory) -> CopyStatus:
+    """`copy` with the runs of this host. Failed runs are no longer a finding when somebody has made a backup after them."""
+    own = (run for run in memory.runs if run.ended > run.started or not run.good)  # others' backups have no duration
+    copy = replace(copy, runs=tuple(sorted(own, key=lambda run: run.started, reverse=True)))
+    last = max((run.started for run in memory.runs), default=None)
+    newest = copy.state.newest if copy.state is not None else None
+    if last is None or not memory.failures or (newest is not None and newest > last):
+        return copy
+    return replace(copy, attempts=FailedAttempts(memory.failures, last, memory.problem))
+
+
+def _asking(copy: ConfiguredCopy) -> Callable[[], CopyState]:
+    def ask() -> CopyState:
+        with copy.open() as address:
+            return address.state(SystemClock().now())
+
+    return ask
+
+
+def _copy_status(copy: Copy, answer: CopyState | errors.BackstayError, archive_problem: str) -> CopyStatus:
+    if isinstance(answer, errors.BackstayError):
+        return CopyStatus(copy.name, copy.form.value, copy.location, copy.place, None, answer)
+    state = replace(answer, archive_problem=archive_problem)
+    return CopyStatus(copy.name, copy.form.value, copy.location, copy.place, state)

@@ -1,0 +1,221 @@
+"""The connection options of the user: flags first, then `BACKSTAY_*`, then `ETCDCTL_*`.
+
+`resolve` reads only the flags and the environment, and fills in no defaults: None means "not given". The module `clusters` then
+creates the options of the client from these settings. Names and meanings are those of etcdctl. As in etcdctl, `ETCDCTL_API` is
+ignored, and an empty variable counts as unset.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import field
+from types import MappingProxyType
+
+from backstay import errors
+from backstay.runtime.quick_dataclass import dataclass
+from backstay.text.values import duration_seconds as duration_seconds
+
+Flags = Mapping[str, tuple[str, ...]]
+"""The given flags by their field in `ConnectionSettings`, each with all its values in their order."""
+
+PREFIXES = ("BACKSTAY_", "ETCDCTL_")
+TRUE_WORDS = ("1", "t", "T", "true", "TRUE", "True")
+FALSE_WORDS = ("0", "f", "F", "false", "FALSE", "False")
+
+
+@dataclass(frozen=True, slots=True)
+class ConnectionSettings:
+    """The given connection options. `origins` has the flag or variable of each value that is not None."""
+
+    endpoints: tuple[str, ...] | None = None
+    cacert: str | None = None
+    cert: str | None = None
+    key: str | None = None
+    user: str | None = None
+    password: str | None = field(default=None, repr=False)
+    auth_jwt_token: str | None = field(default=None, repr=False)
+    insecure_skip_tls_verify: bool | None = None
+    insecure_transport: bool | None = None
+    dial_timeout_seconds: float | None = None
+    command_timeout_seconds: float | None = None
+    keepalive_time_seconds: float | None = None
+    keepalive_timeout_seconds: float | None = None
+    discovery_srv: str | None = None
+    discovery_srv_name: str | None = None
+    insecure_discovery: bool | None = None
+    origins: Mapping[str, str] = field(default_factory=lambda: MappingProxyType({}))
+    remarks: tuple[str, ...] = ()
+    """Sentences about settings that were given but have no effect."""
+
+    @property
+    def names_etcd(self) -> bool:
+        """Whether the user has said which etcd is meant, by endpoints or by a domain."""
+        return self.endpoints is not None or self.discovery_srv is not None
+
+    @property
+    def needs_password(self) -> bool:
+        """Whether a user was named without a password. etcdctl then asks for the password."""
+        return self.user is not None and self.password is None
+
+    def origin(self, name: str) -> str:
+        """The flag or variable that set `name`, or empty."""
+        return self.origins.get(name, "")
+
+
+@dataclass(frozen=True, slots=True)
+class _Found:
+    text: str
+    origin: str
+    rank: int  # 0 is a flag; lower ranks take precedence
+
+
+def resolve(flags: Flags, environment: Mapping[str, str]) -> ConnectionSettings:
+    """Combine `flags` and `environment`. Raises `errors.USAGE` for an invalid value."""
+    found = {name: value for name in _NAMES if (value := _find(name, flags, environment)) is not None}
+    _refuse_empty(found)
+    given = {name: value for name, value in found.items() if value.text}
+    remarks = (*_without_effect(given), *_unknown_variables(environment))
+    user, password = _user_and_password(given)
+    return ConnectionSettings(
+        endpoints=_endpoints(given.get("endpoints")),
+        cacert=_text(given.get("cacert")),
+        cert=_text(given.get("cert")),
+        key=_text(given.get("key")),
+        user=user,
+        password=password,
+        auth_jwt_token=_text(given.get("auth_jwt_token")),
+        insecure_skip_tls_verify=_truth(given.get("insecure_skip_tls_verify")),
+        insecure_transport=_truth(given.get("insecure_transport")),
+        dial_timeout_seconds=_seconds(given.get("dial_timeout")),
+        command_timeout_seconds=_seconds(given.get("command_timeout")),
+        keepalive_time_seconds=_seconds(given.get("keepalive_time")),
+        keepalive_timeout_seconds=_seconds(given.get("keepalive_timeout")),
+        discovery_srv=_text(given.get("discovery_srv")),
+        discovery_srv_name=_text(given.get("discovery_srv_name")),
+        insecure_discovery=_truth(given.get("insecure_discovery")),
+        origins=MappingProxyType({_field(name): value.origin for name, value in given.items()}),
+        remarks=remarks,
+    )
+
+
+_DURATIONS = ("dial_timeout", "command_timeout", "keepalive_time", "keepalive_timeout")
+_NAMES = (
+    "endpoints", "cacert", "cert", "key", "user", "password", "auth_jwt_token",
+    "insecure_skip_tls_verify", "insecure_transport", "discovery_srv", "discovery_srv_name", "insecure_discovery",
+    *_DURATIONS,
+)  # fmt: skip
+_OTHER_VARIABLES = frozenset(
+    {
+        "api",
+        "cluster",
+        "debug",
+        "hex",
+        "max_recv_bytes",
+        "max_request_bytes",
+        "watch_key",
+        "watch_range_end",
+        "write_out",
+    }
+)
+"""Other variables that etcdctl reads; they do not concern the connection."""
+
+
+def _field(name: str) -> str:
+    return f"{name}_seconds" if name in _DURATIONS else name
+
+
+def _find(name: str, flags: Flags, environment: Mapping[str, str]) -> _Found | None:
+    if given := flags.get(name):
+        # If --endpoints is repeated, all its values are used, as in etcdctl. For every other option, only the last value is used.
+        text = ",".join(given) if name == "endpoints" else given[-1]
+        return _Found(text, f"--{name.replace('_', '-')}", 0)
+    for rank, prefix in enumerate(PREFIXES, start=1):
+        variable = prefix + name.upper()
+        if text := environment.get(variable, ""):
+            return _Found(text, variable, rank)
+    return None
+
+
+def _refuse_empty(found: Mapping[str, _Found]) -> None:
+    """Refuse an empty --endpoints. Without this error, a script with an unset variable would use the etcd of this host."""
+    given = found.get("endpoints")
+    if given is not None and given.rank == 0 and not given.text.strip(" ,"):
+        step = "write the address of an etcd member, or leave the option out to use the etcd of this host"
+        raise errors.USAGE.error(f"{given.origin} is empty", where=given.origin, next_step=step)
+
+
+def _without_effect(said: dict[str, _Found]) -> list[str]:
+    """If endpoints and a domain are both given, drop one of them and return a remark.
+
+    A flag takes precedence over a variable, and `BACKSTAY_*` over `ETCDCTL_*`. If both are flags, or variables
+    with the same prefix, the endpoints are dropped.
+    """
+    endpoints, domain = said.get("endpoints"), said.get("discovery_srv")
+    if endpoints is None or domain is None:
+        return []
+    counts, ignored = (endpoints, domain) if endpoints.rank < domain.rank else (domain, endpoints)
+    del said["discovery_srv" if ignored is domain else "endpoints"]
+    return [f"{ignored.origin} is ignored, because {counts.origin} is given"]
+
+
+def _unknown_variables(environment: Mapping[str, str]) -> list[str]:
+    known = {f"ETCDCTL_{name.upper()}" for name in (*_NAMES, *_OTHER_VARIABLES)}
+    unknown = sorted(name for name in environment if name.startswith("ETCDCTL_") and name not in known)
+    return [f"{name} is ignored: etcdctl has no such variable in its v3 API" for name in unknown]
+
+
+def _text(found: _Found | None) -> str | None:
+    return found.text if found is not None else None
+
+
+def _endpoints(found: _Found | None) -> tuple[str, ...] | None:
+    if found is None:
+        return None
+    return tuple(part for text in found.text.split(",") if (part := text.strip())) or None
+
+
+def _user_and_password(given: Mapping[str, _Found]) -> tuple[str | None, str | None]:
+    user, password = given.get("user"), given.get("password")
+    if user is None:
+        return None, _text(password)
+    # --user is NAME or NAME:PASSWORD. As in etcdctl, a separate password makes all of --user the name, even if it contains a colon.
+    # But the password in --user is used if the separate password has a lower precedence, for example because it is in a variable.
+    if password is not None and (password.rank <= user.rank or ":" not in user.text):
+        return user.text, password.text
+    name, colon, inline = user.text.partition(":")
+    return name, inline if colon else None
+
+
+def _truth(found: _Found | None) -> bool | None:
+    if found is None:
+        return None
+    if found.text in TRUE_WORDS:
+        return True
+    if found.text in FALSE_WORDS:
+        return False
+    raise errors.USAGE.error(
+        f"{found.text!r} is neither true nor false", where=found.origin, next_step="write `true` or `false`"
+    )
+
+
+def _seconds(found: _Found | None) -> float | None:
+    if found is None:
+        return None
+    try:
+        return duration_seconds(found.text)
+    except ValueError as error:
+        raise errors.USAGE.error(
+            str(error), where=found.origin, next_step="write a duration such as 5s, 1m30s or 500ms"
+        ) from None
+
+
+def password_required(connection: ConnectionSettings) -> ConnectionSettings:
+    """Return `connection` if it has the password for its user. Raises `USAGE` if not."""
+    if not connection.needs_password:
+        return connection
+    raise errors.USAGE.error(
+        f"user {connection.user!r} was given without a password",
+        where=connection.origin("user"),
+        why="no terminal is available to ask for the password",
+        next_step="give --password, or set ETCDCTL_PASSWORD",
+    )

@@ -1,0 +1,71 @@
+"""The `Deployment` of a cluster of backstay.toml, from which `deploy` makes manifests and units."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+from pathlib import Path, PurePosixPath
+
+from backstay import errors
+from backstay.blobs.location import parse_location
+from backstay.config.model import Cluster
+from backstay.config.objectives import promise_of
+from backstay.config.parser import load
+from backstay.deploy.deployment import Deployment, minutes_between_looks
+from backstay.resolve import repositories
+from backstay.resolve.repository_names import named_cluster
+from backstay.text.encoding import decode_text
+
+_LONGEST_RUN = timedelta(hours=4)
+
+
+def deployment_of(path: Path, cluster: str, *, state: str, metrics: str) -> Deployment:
+    """The deployment of `cluster` in the file `path`, or of its only cluster. Raises `USAGE`, and the errors of `load`."""
+    configuration = load(path)
+    chosen = named_cluster(configuration, cluster, path)
+    promise = promise_of(chosen)
+    state = state or str(configuration.state_dir or repositories.SYSTEM_STATE)
+    rpo = chosen.tier.rpo.length
+    return Deployment(
+        cluster=chosen.name,
+        configuration=decode_text(path.read_bytes()),
+        minutes=minutes_between_looks(promise.interval, rpo),
+        # A run that hangs must not delay the next run beyond the RPO.
+        longest=min(rpo, _LONGEST_RUN),
+        state=host_path(state, "--state-dir"),
+        pki=tuple(PurePosixPath(file) for file in (chosen.cacert, chosen.cert, chosen.key) if file is not None),
+        authorities=_authorities(chosen),
+        places=_local_repositories(chosen),
+        credentials=_schemes(chosen),
+        needs_password=bool(chosen.user),
+        companions=chosen.companions,
+        metrics=host_path(metrics, "--metrics-dir") if metrics else None,
+        has_archive=chosen.tier.archive is not None,
+        rpo=rpo,
+        interval=promise.interval,
+    )
+
+
+def host_path(text: str, option: str) -> PurePosixPath:
+    """A path of the host. Raises `USAGE` when it is relative."""
+    path = PurePosixPath(text)
+    if not path.is_absolute() or ".." in path.parts:
+        raise errors.USAGE.error(
+            f"{option} is not an absolute path: {text!r}",
+            next_step=f"specify {option} with a path that begins with `/` and does not contain `..`",
+        )
+    return path
+
+
+def _local_repositories(cluster: Cluster) -> tuple[PurePosixPath, ...]:
+    locations = [parse_location(repository.location) for repository in cluster.repositories]
+    return tuple(PurePosixPath(location.path) for location in locations if location.scheme == "file")
+
+
+def _authorities(cluster: Cluster) -> tuple[PurePosixPath, ...]:
+    named = [parse_location(repository.location).parameters.get("ca", "") for repository in cluster.repositories]
+    return tuple(PurePosixPath(path) for path in dict.fromkeys(named) if path)
+
+
+def _schemes(cluster: Cluster) -> tuple[str, ...]:
+    schemes = [parse_location(repository.location).scheme for repository in cluster.repositories]
+    return tuple(dict.fromkeys(scheme for scheme in schemes if scheme != "file"))

@@ -1,0 +1,121 @@
+"""Creates an object for each copy of a cluster that backstay.toml lists. The commands `run` and `status` use these objects."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, contextmanager
+from pathlib import Path
+from typing import TypeAlias
+
+from backstay.agent.objectives import Promised, promised
+from backstay.agent.plain_destination import PlainCopy
+from backstay.agent.repository_destination import RepositoryCopy, Tools
+from backstay.backup.host_state import WriterState
+from backstay.blobs import parse_location
+from backstay.blobs.wrappers.retry import RetryPolicy
+from backstay.config.model import Cluster, Form, RepositoryEntry
+from backstay.config.objectives import promise_of
+from backstay.crypto import read_recipients
+from backstay.crypto.signatures import SigningKey
+from backstay.durable import LocalDisk
+from backstay.policy.three_two_one import CopyStorage
+from backstay.repository.repository import Repository
+from backstay.resolve.identities import with_recipient_files
+from backstay.resolve.repositories import Access, opened_repository, opened_store
+from backstay.rotate.compress_encrypt import Sealing
+from backstay.rotate.destination import Destination
+from backstay.runtime.clock import SystemClock
+from backstay.runtime.quick_dataclass import dataclass
+from backstay.telemetry import Reporter
+
+ConfiguredCopy: TypeAlias = RepositoryCopy | PlainCopy
+
+ATTEMPTS = 3
+LONGEST_PATIENCE_SECONDS = 60.0
+
+
+@dataclass(frozen=True, slots=True)
+class Wiring:
+    """The common settings of all copies in a run.
+
+    If the state directory has no signing key, backups are signed with the key in `keys` that the repository trusts.
+    """
+
+    access: Access
+    reporter: Reporter
+    tools: Tools
+    keys: tuple[SigningKey, ...] = ()
+
+    def copies(self, cluster: Cluster, promise: Promised) -> list[ConfiguredCopy]:
+        """Every copy of `cluster`, in the order of the configuration."""
+        storages = {copy.name: copy.place for copy in promise_of(cluster).copies}
+        return [self._copy(cluster, entry, storages[entry.name], promise) for entry in cluster.repositories]
+
+    def _copy(
+        self, cluster: Cluster, entry: RepositoryEntry, storage: CopyStorage, promise: Promised
+    ) -> ConfiguredCopy:
+        # Limit the time that a run waits for one storage. Otherwise the next run, and with it all copies, would be late.
+        seconds = min(LONGEST_PATIENCE_SECONDS, promise.copy_timeout.total_seconds() / 4)
+        retry_policy = RetryPolicy(attempts=ATTEMPTS, total_seconds=seconds)
+        if entry.form is Form.PLAIN:
+            sealing = Sealing(
+                compress=True,
+                recipients=read_recipients(with_recipient_files(entry.recipients), self.access.environment),
+            )
+
+            def opened_place() -> AbstractContextManager[Destination]:
+                return self._open_destination(entry.location, retry_policy)
+
+            return PlainCopy(
+                entry.name,
+                storage,
+                promise.keep if entry.keep is None else entry.keep.length,
+                sealing,
+                promise.verified_within,
+                opened_place,
+                LocalDisk(),
+                cluster.name,
+            )
+
+        def opener(location: str) -> Callable[[], AbstractContextManager[Repository]]:
+            return lambda: opened_repository(location, self.access, self.reporter, retry_policy)
+
+        others = [
+            repository
+            for repository in cluster.repositories
+            if repository.form is Form.REPOSITORY and repository is not entry
+        ]
+        return RepositoryCopy(
+            entry.name,
+            storage,
+            promise.cluster,
+            entry.retention(cluster.tier),
+            promise.verified_within,
+            opener(entry.location),
+            self._state_of,
+            self.tools,
+            entry.lock,
+            tuple(opener(repository_entry.location) for repository_entry in others) if entry.requires_copy else (),
+            promise.keep,
+        )
+
+    @contextmanager
+    def _open_destination(self, location: str, retry_policy: RetryPolicy) -> Iterator[Destination]:
+        where = parse_location(location)
+        with opened_store(location, self.access, retry_policy) as store:
+            yield Destination(store, Path(where.path) if where.scheme == "file" else None)
+
+    def _state_of(self, repository: Repository) -> WriterState:
+        trusted = (key for key in self.keys if repository.trust.writer(key.public) is not None)
+        return WriterState(self.access.state_directory, repository.id, LocalDisk(), next(trusted, None))
+
+
+def promised_to(cluster: Cluster, times: float = 1) -> Promised:
+    """The promise to `cluster`. For a demonstration, its intervals are divided by `times`; the retention does not change."""
+    return promised(cluster.name, cluster.site, cluster.tier, times, cluster.paces)
+
+
+def usual_tools(access: Access, reporter: Reporter, scratch: Path | None = None) -> Tools:
+    """The usual `Tools`: the system clock, the machine's entropy, a directory for temporary files, and the progress display."""
+    return Tools(SystemClock(), os.urandom, access.scratch(scratch), reporter.watch())

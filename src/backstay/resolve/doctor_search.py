@@ -1,0 +1,69 @@
+"""Where `doctor` looks: at the given files, or at the etcd of this host and the backups that backstay.toml names for it."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+from pathlib import Path
+
+from backstay import errors
+from backstay.doctor.gather import Search
+from backstay.etcd.connection_options import ConnectionOptions
+from backstay.host.discovery import discover
+from backstay.resolve.clusters import reach
+from backstay.resolve.configured_backups import ConfiguredBackups, find_configured_backups
+from backstay.resolve.connection_options import ConnectionSettings
+
+
+def search_for(
+    connection: ConnectionSettings,
+    data_dir: Path | None,
+    snapshot: Path | None,
+    backups: tuple[Path, ...],
+    probe: bool,
+    root: Path,
+    environment: Mapping[str, str],
+) -> tuple[Search, tuple[str, ...]]:
+    """Where to search, and notes that explain the choice."""
+    if data_dir is not None and snapshot is not None:
+        raise errors.USAGE.error(
+            "--data-dir and --snapshot cannot be used together", next_step="run the command once for each of them"
+        )
+    for path in (data_dir, snapshot):
+        if path is not None and not path.exists():
+            raise errors.SOURCE_NOT_FOUND.error(f"`{path}` does not exist", where=str(path))
+    if data_dir is not None and data_dir.name == "member" and not (data_dir / "member").exists():
+        data_dir = data_dir.parent
+    if data_dir is not None or snapshot is not None:
+        beside = find_configured_backups((), environment, Path()) if data_dir is not None else ConfiguredBackups()
+        search = Search(data_dir=data_dir, snapshot=snapshot, backup_directories=backups, probe=probe)
+        return replace(search, repositories=beside.repositories), ()
+    discovery = discover(root)
+    options: ConnectionOptions | None = None
+    notes: tuple[str, ...] = discovery.reasons
+    try:
+        reached = reach(connection, root=root)
+        options, notes = reached.options, reached.reasons
+    except errors.Usage:
+        raise
+    except errors.NoEtcdFound:
+        pass
+    except errors.BackstayError as problem:
+        notes = (*notes, f"the members were not asked: {problem}")
+    places = ConfiguredBackups()
+    if discovery.chosen is not None:
+        places = find_configured_backups(discovery.chosen.client_urls, environment, Path())
+    if places.repositories:
+        notes = (
+            *notes,
+            f"according to backstay.toml, the backups are in {', '.join(places.repositories)}; `backstay status` checks them",
+        )
+    search = Search(
+        discovery,
+        options=options,
+        backup_directories=(*backups, *places.folders),
+        repositories=places.repositories,
+        remembered=places.remembered,
+        probe=probe,
+    )
+    return search, notes

@@ -1,0 +1,143 @@
+"""Hints for a repository that does not open: a disk that is not mounted, a mistyped path, a wrong key, the key of another user.
+
+This module is imported only after a failure.
+"""
+
+from __future__ import annotations
+
+import difflib
+import os
+import pwd
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from itertools import islice
+from pathlib import Path
+from typing import NamedTuple
+
+from backstay import errors
+from backstay.blobs import parse_location
+from backstay.durable.mounts import unmounted
+from backstay.errors.suggest import suggest
+from backstay.repository.object_names import DESCRIPTION
+from backstay.resolve.identities import given_identities
+
+_STATE_BELOW_HOME = Path(".local") / "state" / "backstay"
+_MOST_ENTRIES = 200
+"""The search checks at most this number of entries in one directory."""
+
+
+class TriedKeys(NamedTuple):
+    """What the user gave to open a repository, and which identities that yielded."""
+
+    identity_files: tuple[str, ...]
+    environment: Mapping[str, str]
+    configured: Path | None  # the identity that backstay.toml names
+    is_given: bool
+    has_passphrase: bool
+    asks_services: bool
+    has_read: bool  # an identity from a file
+    has_asked: bool  # an identity from a passphrase or a key service
+
+
+def explain_location(problem: errors.BackstayError, location: str) -> None:
+    """Complete the error about a location without a repository."""
+    if problem.kind not in (errors.REPOSITORY_MISSING, errors.STORAGE_ABSENT):
+        return
+    where = parse_location(location)
+    if where.scheme == "file" and (point := unmounted(where.path)):
+        from backstay.blobs.hints import not_mounted
+
+        problem.why, problem.next_step = not_mounted(point)
+    elif meant := _nearby_repository(location):
+        problem.next_step = f"name `{meant}` if you mean that repository; otherwise {problem.next_step}"
+    elif problem.kind is errors.REPOSITORY_MISSING and (file := _nearby_snapshot(location)):
+        problem.why = "the directory has snapshot files, but no repository"
+        problem.next_step = f"restore a file with `{suggest('backstay snapshot restore {} --data-dir NEW', file)}`"
+
+
+def explain_missing_key(problem: errors.BackstayError, tried: TriedKeys) -> None:
+    """Complete the error `KEY_UNAVAILABLE`."""
+    configured = tried.configured
+    if tried.has_passphrase and not tried.has_asked:
+        problem.why = "a passphrase was given, but only key files open this repository"
+    elif tried.has_passphrase and not tried.has_read and not tried.asks_services:
+        problem.why = "the passphrase is wrong"
+        problem.next_step = "type the passphrase again; the recovery kit opens the repository too: --identity KIT"
+    elif not tried.has_read and not tried.has_asked and given_identities(tried.identity_files, tried.environment):
+        problem.why = "an SSH key was given, which can decrypt single files, but no repository"
+        problem.next_step = "give a secret key of age with --identity FILE, such as the recovery kit"
+    elif not tried.is_given and "SUDO_USER" in tried.environment:
+        problem.next_step += "; sudo passes on variables such as BACKSTAY_IDENTITY only as `sudo -E`"
+    if configured is not None and not configured.exists():
+        where = "where backstay.toml expects it, or name it with --identity FILE"
+        problem.next_step = f"copy `{configured}` to this host, {where}"
+    elif configured is not None and tried.is_given:
+        problem.next_step = f"leave out the identity: then `{configured}` is used, which backstay.toml names"
+
+
+def explain_signing_key(
+    problem: errors.BackstayError, repository: str, system_state: str, environment: Mapping[str, str]
+) -> None:
+    """Each user has a state directory. So the host may have a key, but of the user who called sudo, or of root."""
+    if os.geteuid() != 0:
+        if os.path.isdir(system_state):
+            problem.next_step = (
+                f"if root makes the backups of this host, run the command with sudo; {problem.next_step}"
+            )
+        return
+    with suppress(KeyError, OSError):
+        state = Path(pwd.getpwnam(environment["SUDO_USER"]).pw_dir) / _STATE_BELOW_HOME
+        if (state / repository / "signing.key").is_file():
+            option = suggest("--state-dir {}", state)
+            problem.next_step = f"add `{option}`: the user who called sudo has the key of this host"
+
+
+def _nearby_repository(location: str) -> str:
+    """A repository above or below the path `location`, or a repository with a similar path; empty if none is found.
+
+    Remote storages are not searched.
+    """
+    where = parse_location(location)
+    if where.scheme != "file":
+        return ""
+    path = Path(os.path.abspath(where.path))
+    for above in path.parents:
+        if _is_repository(above):
+            return str(above)
+    existing = next(ancestor for ancestor in (path, *path.parents) if os.path.isdir(ancestor))
+    if existing == Path("/"):
+        return ""
+    below = {str(repository.relative_to(existing)): str(repository) for repository in _repositories_below(existing)}
+    if existing == path:
+        return next(iter(below.values()), "")
+    similar = difflib.get_close_matches(str(path.relative_to(existing)), below, n=1)
+    return below[similar[0]] if similar else ""
+
+
+def _nearby_snapshot(location: str) -> str:
+    """A snapshot file in the directory `location`, the last one by name; empty if there is none."""
+    from backstay.snapshot.opened.folder import glance
+
+    where = parse_location(location)
+    if where.scheme != "file":
+        return ""
+    with suppress(OSError):
+        files = sorted(path for path in islice(Path(where.path).iterdir(), _MOST_ENTRIES) if path.is_file())
+        return next((str(file) for file in reversed(files) if glance(file).is_snapshot), "")
+    return ""
+
+
+def _is_repository(path: Path) -> bool:
+    return os.path.isfile(path / DESCRIPTION)
+
+
+def _repositories_below(directory: Path, levels: int = 2) -> Iterator[Path]:
+    with suppress(OSError), os.scandir(directory) as entries:
+        for entry in islice(entries, _MOST_ENTRIES):
+            if not entry.is_dir(follow_symlinks=False):
+                continue
+            path = Path(entry.path)
+            if _is_repository(path):
+                yield path
+            elif levels > 1:
+                yield from _repositories_below(path, levels - 1)

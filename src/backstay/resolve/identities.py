@@ -1,0 +1,163 @@
+"""Collects what is needed to open a snapshot or a data directory: the identities, and the directory of the write-ahead log."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import stat
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+from backstay import errors
+from backstay.errors import ErrorKind
+from backstay.errors.suggest import suggest
+from backstay.snapshot.opened import Unpacking
+from backstay.telemetry import Progress, SilentProgress
+from backstay.text.encoding import decode_text
+
+_VARIABLE = "BACKSTAY_IDENTITY"
+_SECRET = "AGE-SECRET-KEY-"
+_SERVICES = "kms"
+"""With this word as identity, key services decrypt a repository. Key services cannot decrypt single files.
+`key_services.IDENTITY_WORD` is the same word."""
+
+
+def unpacking_with(
+    identity_files: Sequence[str],
+    environment: Mapping[str, str],
+    *,
+    progress: Progress | None = None,
+    scratch: Path | None = None,
+    adopt_log: bool = False,
+    source_wal_dir: Path | None = None,
+) -> Unpacking:
+    """How to open compressed and encrypted files. The identities are read only when a file is encrypted.
+
+    `source_wal_dir` is the directory of the write-ahead log, if the log is outside the data directory. On the member's own host,
+    backstay finds this directory automatically.
+    """
+
+    def identities() -> Sequence[Any]:
+        from backstay.crypto.identity_files import read_age_identities
+
+        return read_age_identities(given_identities(identity_files, environment))
+
+    return Unpacking(
+        identities,
+        environment,
+        scratch,
+        progress=progress or SilentProgress(),
+        adopt_log=adopt_log,
+        log_of=lambda directory: _log_directory(directory, source_wal_dir, environment),
+    )
+
+
+def _log_directory(source: Path, named: Path | None, environment: Mapping[str, str]) -> Path | None:
+    """The directory of the write-ahead log: `named`, else the `--wal-dir` of the etcd on this host whose data is in `source`.
+
+    None if the log is inside `source`, or if `source` is a file.
+    """
+    if named is not None or not source.is_dir() or (source / "member" / "wal").exists():
+        return named
+    if not (source / "member").is_dir():
+        return None
+    # Slow to import, and most sources are files.
+    from backstay.host.discovery import discover
+    from backstay.resolve.clusters import host_root
+
+    own = source.resolve()
+    for installation in discover(host_root(environment)).found:
+        if (
+            installation.data_dir is not None
+            and installation.wal_dir is not None
+            and installation.data_dir.resolve() == own
+        ):
+            return installation.wal_dir
+    return None
+
+
+def given_identities(files: Sequence[str], environment: Mapping[str, str]) -> list[tuple[str, str]]:
+    """Name and text of every given identity. The variable `BACKSTAY_IDENTITY` is used if no file was named."""
+    found = [(name, read_identity(Path(name))) for name in files if name != _SERVICES]
+    variable = environment.get(_VARIABLE, "")
+    if variable and variable != _SERVICES and not files:
+        is_itself = _SECRET in variable.upper()
+        found.append((_VARIABLE, variable if is_itself else read_identity(Path(variable))))
+    return found
+
+
+def with_recipient_files(texts: Sequence[str]) -> list[str]:
+    """The recipients in `texts`. The name of a file is replaced by the recipients in the file, as with `age -R`.
+
+    An example of such a file is `~/.ssh/id_ed25519.pub`. Raises `RECIPIENT_INVALID` for a file without recipients.
+    """
+    from backstay.crypto import is_for_age
+
+    found: list[str] = []
+    for text in map(str.strip, texts):
+        path = Path(text).expanduser()
+        if is_for_age(text) or not path.is_file():
+            found.append(text)
+            continue
+        try:
+            lines = [line.strip() for line in decode_text(path.read_bytes()).splitlines()]
+        except (OSError, UnicodeDecodeError) as problem:
+            raise errors.RECIPIENT_INVALID.error(
+                "cannot read the file with the recipients",
+                where=text,
+                why=str(problem),
+                next_step="specify a text file that this user can read, with one public key on each line",
+            ) from problem
+        inside = [line for line in lines if is_for_age(line)]
+        if not inside and any(line.startswith("-----BEGIN PGP PUBLIC") for line in lines):
+            raise errors.RECIPIENT_INVALID.error(
+                "gpg reads its keys only from its keyring, not from this file",
+                where=text,
+                next_step=f"run `{suggest('gpg --import {}', path)}`, and give the mail address of the key instead of the file",
+            )
+        if not inside:
+            why = "no line begins with age1, ssh-ed25519 or ssh-rsa"
+            raise errors.RECIPIENT_INVALID.error("the file has no public key to encrypt to", where=text, why=why)
+        found += inside
+    return found
+
+
+def readable_by_others(files: Sequence[str]) -> list[str]:
+    """The identity files that every user of this host can read."""
+    found = []
+    for name in files:
+        with contextlib.suppress(OSError):
+            if name and stat.S_IMODE(Path(name).stat().st_mode) & stat.S_IROTH:
+                found.append(name)
+    return found
+
+
+def read_identity(path: Path, option: str = "--identity", kind: ErrorKind = errors.IDENTITY_INVALID) -> str:
+    """The text of the key file `path`, the value of `option`. Raises an error of `kind`, and `USAGE` for an empty name."""
+    if path == Path():
+        raise errors.USAGE.error(
+            f"{option} names no file",
+            next_step="write the path of the key file; if a variable should contain the path, check that the variable is set",
+        )
+    if _SECRET in str(path).upper():
+        raise kind.error(
+            f"{option} needs the name of a file, but its value is the key itself",
+            where=option,
+            why="other users of this host can read command lines, and the shell keeps them in its history",
+            next_step=f"write the key to a file, and name the file with {option}; or set {_VARIABLE} to a key of age",
+        )
+    try:
+        content = Path(os.path.expanduser(path)).read_bytes()
+    except OSError as problem:
+        why = problem.strerror or str(problem)
+        raise kind.error(
+            "cannot read the key file",
+            where=str(path),
+            why=why,
+            next_step="correct the path, or the permissions of the file",
+        ) from problem
+    try:
+        return decode_text(content)
+    except UnicodeDecodeError:
+        return content.decode("latin-1")  # keys are ASCII; only comments may contain other characters

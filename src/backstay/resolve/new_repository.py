@@ -1,0 +1,102 @@
+"""Creates repositories with their directories and keys, for `backstay init` and `backstay config init`."""
+
+from __future__ import annotations
+
+import os
+import random
+import socket
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+
+from backstay import errors
+from backstay.backup import init
+from backstay.backup.init import Founded, InitOptions
+from backstay.blobs.location import create_sftp_directory, parse_location
+from backstay.crypto.key_slots import AgeIdentity, identity_of
+from backstay.durable import LocalDisk, write_durable
+from backstay.durable.mounts import unmounted
+from backstay.resolve.repositories import Access, opened_store, state_of
+from backstay.runtime.clock import SystemClock
+from backstay.telemetry import Reporter
+
+
+@dataclass(frozen=True, slots=True)
+class Keys:
+    """The new key files. `operator` opens all backups; `recovery` has a key for emergencies for each repository."""
+
+    operator: Path
+    recovery: dict[str, Path]
+
+
+def make_repositories(repositories: dict[str, str], keys: Keys, access: Access, reporter: Reporter) -> None:
+    """Create the repositories, all for the same new identity. Each key is saved before its repository exists."""
+    disk, own = LocalDisk(), identity_of(os.urandom(32))
+    options = InitOptions(socket.gethostname() or "this host", (("operator", own.public),))
+    # If a later place failed, the keys and repositories of the earlier ones would prevent a second attempt.
+    for location in repositories.values() if len(repositories) > 1 else ():
+        _prepare_storage(location, options, access, reporter)
+    for name, location in repositories.items():
+
+        def keep(made: Founded, kit: str, path: Path = keys.recovery[name]) -> None:
+            if not keys.operator.exists():
+                write_durable(disk, keys.operator, identity_text(made, own))
+            write_durable(disk, path, kit.encode())
+
+        make_repository(location, options, access, reporter, keep)
+
+
+def make_repository(
+    location: str, options: InitOptions, access: Access, reporter: Reporter, keep: Callable[[Founded, str], None]
+) -> Founded:
+    """Create a repository. `keep` must save the new keys and the recovery kit. If `keep` fails, no repository is created."""
+    _make_directory(location, access, reporter)
+    with opened_store(location, access) as store:
+
+        def keep_all(made: Founded) -> None:
+            keep(made, init.recovery_kit(made, store.location))
+            state_of(access, made.repository).found(made.writer, made.repository.description.root)
+
+        made = init.found(
+            store,
+            options,
+            clock=SystemClock(),
+            entropy=os.urandom,
+            random_source=random.Random(),
+            services=access.services,
+            keep=keep_all,
+        )
+    for finding in made.findings:
+        reporter.note(finding.sentence)
+    return made
+
+
+def _prepare_storage(location: str, options: InitOptions, access: Access, reporter: Reporter) -> None:
+    """Raise the error that `make_repository` would raise for this storage. Creates nothing but its directory."""
+    _make_directory(location, access, reporter)
+    with opened_store(location, access) as store:
+        init.require_usable(store, options, SystemClock(), random.Random())
+
+
+def identity_text(made: Founded, identity: AgeIdentity) -> bytes:
+    """The text of an identity file, which age can read too."""
+    head = f"# opens the backstay repository {made.repository.id}\n# public key: {identity.public}\n"
+    return f"{head}{identity.secret}\n".encode()
+
+
+def _make_directory(location: str, access: Access, reporter: Reporter) -> None:
+    """Create the directory `location`, but never its parent: if the parent is missing too, a disk is probably not mounted."""
+    parsed = parse_location(location)
+    if parsed.scheme == "sftp" and create_sftp_directory(parsed, access.environment):
+        reporter.note(f"created the directory {parsed}")
+    path = Path(parsed.path)
+    if parsed.scheme == "file" and (point := unmounted(path)):
+        from backstay.blobs.hints import not_mounted
+
+        why, step = not_mounted(point)
+        raise errors.STORAGE_ABSENT.error(
+            f"the repository would be on the system disk, not on `{point}`", where=location, why=why, next_step=step
+        )
+    if parsed.scheme == "file" and not path.exists() and path.parent.is_dir():
+        path.mkdir(mode=0o700)
+        reporter.note(f"created the directory {path}")

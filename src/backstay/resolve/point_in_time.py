@@ -1,0 +1,93 @@
+"""Opens the Kubernetes objects of a source at a time between two backups, from the history in the later backup.
+
+A backup of 14:00 holds every change since etcd's last compaction. The Leases in it tell which revision was the newest at 13:57. A
+snapshot file and a data directory have such a history too. Commands and the console open objects with this module.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, contextmanager
+from datetime import datetime, timedelta
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from backstay import errors
+from backstay.formats.times import Span, read_relative, read_time
+from backstay.kube.objects import Objects, Settings, open_objects
+from backstay.kube.objects.revision_times import revision_at
+from backstay.resolve.repositories import opened_repository
+from backstay.resolve.sources import Sources, find_repository
+from backstay.resolve.store_keys import decrypted
+from backstay.runtime.clock import SystemClock
+from backstay.telemetry import Reporter
+from backstay.text.values import Revision
+
+if TYPE_CHECKING:  # most sources are files
+    from backstay.repository.lineage.manifest import Manifest
+
+
+@contextmanager
+def opened_objects(
+    sources: Sources, source: str, settings: Settings, reporter: Reporter, *, at: str = "", keys: Sequence[Path] = ()
+) -> Iterator[Objects]:
+    """The objects of `source`. `at` names a backup of a repository, or a time; `keys` are the key files of an encrypted store.
+
+    Raises the errors of `Sources.open` and of `decrypted`.
+    """
+    now, problem = SystemClock().now(), None
+    dated = at if find_repository(source, sources.access) is None and _span(at, now) is not None else ""
+    with ExitStack() as opened:
+        try:
+            found = opened.enter_context(sources.open(source, reporter, at="" if dated else at))
+        except errors.PointNotFound as caught:
+            later = _later(sources, source, at, reporter)
+            if later is None:
+                raise
+            found, dated, problem = opened.enter_context(sources.open(source, reporter, at=later.id)), at, caught
+        objects = opened.enter_context(open_objects(decrypted(found, keys), settings))
+        if dated:
+            revision = dated_revision(objects, dated, now)
+            if revision is None:
+                raise problem or errors.POINT_NOT_FOUND.error(
+                    f"backstay cannot find out which revision `{source}` had at the time `{at}`",
+                    where=source,
+                    next_step="specify the revision with --revision instead of the time",
+                )
+            objects = objects.at(revision)
+        yield objects
+
+
+def dated_revision(objects: Objects, text: str, now: datetime) -> Revision | None:
+    """The newest revision at the time in `text`. None if `text` is not a time, or if the history does not go back that far."""
+    span = _span(text, now)
+    if span is None:
+        return None
+    return revision_at(objects, span.begin + max(timedelta(0), span.length - timedelta(seconds=1)))
+
+
+def backup_after(points: Sequence[Manifest], text: str) -> Manifest | None:
+    """The first backup after the time in `text`, because its history may include that time.
+
+    None if there is no later backup, or if `text` is not an absolute time.
+    """
+    span = read_time(text)
+    return None if span is None else next((point for point in points if point.time >= span.begin + span.length), None)
+
+
+def _later(sources: Sources, source: str, at: str, reporter: Reporter) -> Manifest | None:
+    from backstay.repository.lineage.catalogue import read_catalogue
+
+    found = find_repository(source, sources.access)
+    if found is None or _span(at, SystemClock().now()) is None:
+        return None
+    location, _, access = found
+    with opened_repository(location, access, reporter, read_only=True) as repository:
+        return backup_after(read_catalogue(repository).of_cluster(sources.cluster), at)
+
+
+def _span(text: str, now: datetime) -> Span | None:
+    try:
+        return read_time(text) or read_relative(text, now) if text else None
+    except ValueError:
+        return None

@@ -1,0 +1,346 @@
+"""Opens a repository with the given identities, and compares it with the last state that this host remembers.
+
+`BACKSTAY_IDENTITY` has the same values as --identity: a file, the identity itself, or `kms`. With `kms`, the key services among
+the recipients of the repository decrypt it; their credentials come from the environment. `BACKSTAY_PASSPHRASE` is a passphrase.
+`BACKSTAY_STATE_DIR` is the state directory; the default is /var/lib/backstay for root, and a directory in the home for other users.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator, Mapping
+from contextlib import closing, contextmanager, suppress
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from backstay import errors
+from backstay.errors.suggest import suggest
+from backstay.resolve.identities import given_identities, read_identity, readable_by_others, unpacking_with
+from backstay.resolve.repository_names import Named
+from backstay.runtime.clock import SystemClock
+from backstay.runtime.quick_dataclass import dataclass
+from backstay.telemetry import Reporter
+
+if TYPE_CHECKING:  # loaded when a repository is opened: commands that only read a file do not need it
+    from backstay.backup.host_state import WriterState
+    from backstay.blobs import BlobStore
+    from backstay.blobs.wrappers.rate_limit import Rate
+    from backstay.blobs.wrappers.retry import RetryPolicy
+    from backstay.config.model import Configuration
+    from backstay.crypto.key_services import KeyServices
+    from backstay.crypto.key_slots import AgeIdentity, SlotIdentity
+    from backstay.crypto.signatures import SigningKey
+    from backstay.repository.repository import Repository
+    from backstay.snapshot.opened import Unpacking
+    from backstay.telemetry import Progress
+
+SYSTEM_STATE = "/var/lib/backstay"
+_CHECKED = "checked-manifests"
+
+
+@dataclass(frozen=True, slots=True)
+class Access:
+    """The given identities, and the state directory."""
+
+    identity_files: tuple[str, ...]
+    passphrase: str
+    state_directory: Path
+    environment: Mapping[str, str]
+    config: str = ""
+    is_state_given: bool = False
+    """Whether a flag or a variable set the state directory."""
+    named: Named | None = None
+    """The repository in the configuration, if the user gave its name."""
+    given: tuple[SlotIdentity, ...] = ()
+    """Identities that a program has already read. They replace all other identities."""
+    upload: Rate | None = None
+    download: Rate | None = None
+    """The speed limits for all storages together; None means unlimited."""
+
+    @classmethod
+    def from_arguments(
+        cls,
+        identity_files: tuple[str, ...],
+        environment: Mapping[str, str],
+        *,
+        state_directory: str = "",
+        config: str = "",
+        named: Named | None = None,
+        limit_upload: int | None = None,
+        limit_download: int | None = None,
+    ) -> Access:
+        """Read the arguments, completed by the environment and by the configuration that names the repository."""
+        chosen = state_directory or environment.get("BACKSTAY_STATE_DIR") or ""
+        state = Path(chosen) if chosen else usual_state_directory(environment, named.configuration if named else None)
+        passphrase = environment.get("BACKSTAY_PASSPHRASE", "")
+        access = cls(
+            identity_files, passphrase, state, environment, config, is_state_given=bool(chosen), named=named,
+            upload=_rate(limit_upload), download=_rate(limit_download),
+        )  # fmt: skip
+        return access if named is None else access.of(named.configuration)
+
+    def of(self, configuration: Configuration) -> Access:
+        """Complete the state directory and the limits from a configuration."""
+        state = self.state_directory if self.is_state_given else usual_state_directory(self.environment, configuration)
+        return replace(
+            self,
+            state_directory=state,
+            upload=self.upload or _rate(configuration.limit_upload),
+            download=self.download or _rate(configuration.limit_download),
+        )
+
+    @property
+    def is_given(self) -> bool:
+        """Whether the user gave an identity, a passphrase or key services."""
+        return bool(self.identity_files or self.environment.get("BACKSTAY_IDENTITY") or self.passphrase or self.given)
+
+    @property
+    def personal_state(self) -> str:
+        """The state directory if it is not the one that root uses; otherwise empty. The units of systemd run as root."""
+        return "" if self.state_directory == Path(SYSTEM_STATE) else os.path.abspath(self.state_directory)
+
+    def identities(self) -> tuple[AgeIdentity, ...]:
+        """The identities of the files and of the environment. Raises `IDENTITY_INVALID`."""
+        from backstay.crypto.identity_files import is_ssh_key
+        from backstay.crypto.key_slots import read_identities
+
+        found: list[AgeIdentity] = []
+        for name, text in given_identities(self.identity_files, self.environment):
+            if not is_ssh_key(text):  # an SSH key can open files, but not a repository
+                found += read_identities(text, name)
+        configured = self.named.entry.identity if self.named is not None else None
+        # The configured file exists only on a few hosts. On the other hosts, commands show only what is not encrypted.
+        if not found and configured is not None and configured.exists():
+            found += read_identities(read_identity(configured), str(configured))
+        return tuple(found)
+
+    def unpacking(
+        self,
+        progress: Progress | None = None,
+        scratch: Path | None = None,
+        *,
+        adopt_log: bool = False,
+        source_wal_dir: Path | None = None,
+    ) -> Unpacking:
+        """How to open a compressed or encrypted snapshot."""
+        return unpacking_with(
+            self.identity_files,
+            self.environment,
+            progress=progress,
+            scratch=scratch,
+            adopt_log=adopt_log,
+            source_wal_dir=source_wal_dir,
+        )
+
+    def scratch(self, given: Path | None = None) -> Path:
+        """The directory for temporary files: `given`, or the usual one."""
+        from backstay.durable import scratch_place
+
+        return given or scratch_place(self.environment)
+
+    @property
+    def services(self) -> KeyServices:
+        """The key services, with the credentials of the environment."""
+        from backstay.crypto.key_services import KeyServices
+
+        return KeyServices(self.environment)
+
+    @property
+    def asks_services(self) -> bool:
+        """Whether the user wants key services to decrypt backups, with the identity `kms`."""
+        from backstay.crypto.key_services import IDENTITY_WORD
+
+        files = self.identity_files or (self.environment.get("BACKSTAY_IDENTITY", ""),)
+        return IDENTITY_WORD in files
+
+
+def _rate(kibibytes: int | None) -> Rate | None:
+    """A limit in KiB per second, like in restic."""
+    if kibibytes is None:
+        return None
+    from backstay.blobs.wrappers.rate_limit import Rate
+
+    return Rate(kibibytes << 10, SystemClock())
+
+
+@contextmanager
+def opened_store(
+    location: str, access: Access, retry_policy: RetryPolicy | None = None, *, read_only: bool = False
+) -> Iterator[BlobStore]:
+    """The store at `location`, with the speed limits of `access`. Calls to a remote store are repeated."""
+    import random
+
+    from backstay.blobs import open_store, parse_location
+    from backstay.blobs.wrappers.read_only import ReadOnlyStore
+    from backstay.blobs.wrappers.retry import RetryingStore, RetryPolicy
+
+    where = parse_location(location)
+    with closing(open_store(where, access.environment)) as store:
+        if access.upload is not None or access.download is not None:
+            from backstay.blobs.wrappers.rate_limit import LimitedStore
+
+            store = LimitedStore(store, upload=access.upload, download=access.download)
+        if where.scheme != "file":
+            store = RetryingStore(store, SystemClock(), random.Random(), retry_policy or RetryPolicy())
+        yield ReadOnlyStore(store) if read_only else store
+
+
+@contextmanager
+def opened_repository(
+    location: str,
+    access: Access,
+    reporter: Reporter,
+    retry_policy: RetryPolicy | None = None,
+    *,
+    read_only: bool = False,
+    cache: Path | None = None,
+) -> Iterator[Repository]:
+    """The repository at `location`, opened with the given identities.
+
+    Raises `REPOSITORY_ROLLED_BACK` if this host remembers a newer state of the repository, or another repository in its place.
+
+    `read_only` is for commands that only read, and for dry runs. `cache` is a directory for blocks of a remote repository, which
+    stay encrypted. Commands that verify or write must not use a cache.
+    """
+    from backstay.blobs import parse_location
+    from backstay.repository.repository import open_repository
+    from backstay.repository.retention.pins import explaining_sweeps
+
+    with opened_store(location, access, retry_policy, read_only=read_only) as store:
+        services = access.services
+        for name in readable_by_others(access.identity_files):
+            reporter.warn(
+                f"every user of this host can read the secret key in `{name}`; "
+                f"to prevent that, run `{suggest('chmod 600 {}', name)}`"
+            )
+        identities = access.given or access.identities()
+        try:
+            repository = open_repository(store, identities, services=services)
+        except errors.BackstayError as problem:
+            from backstay.resolve.hints import explain_location
+
+            explain_location(problem, location)
+            raise
+        if not repository.is_sealed:
+            reporter.warn("this repository is NOT encrypted: anyone who can read the storage can read every Secret")
+        seen = seen_state(access, repository)
+        seen.require_seen(repository)
+        more = asked_identities(access, repository)
+        if more:
+            repository = open_repository(store, (*identities, *more), services=services)
+        if cache is not None and repository.is_sealed and parse_location(location).scheme != "file":
+            from backstay.blobs.wrappers.cache import CachingStore
+            from backstay.repository import object_names
+
+            # These objects never change, and each read checks their seal or signature.
+            repository.store = CachingStore(store, cache, (object_names.RUNS, object_names.MANIFESTS))
+        checked = seen.directory / _CHECKED
+        repository.checked.load(checked)
+        try:
+            with explaining_sweeps(repository):
+                yield repository
+            repository.checked.save(checked)
+        except errors.SigningKeyInvalid as problem:
+            from backstay.resolve.hints import explain_signing_key
+
+            if not access.is_state_given:
+                explain_signing_key(problem, repository.id, SYSTEM_STATE, access.environment)
+            raise
+        except errors.KeyUnavailable as problem:
+            from backstay.resolve.hints import TriedKeys, explain_missing_key
+
+            configured = access.named.entry.identity if access.named is not None else None
+            tried = TriedKeys(
+                access.identity_files, access.environment, configured,
+                is_given=access.is_given, has_passphrase=bool(access.passphrase), asks_services=access.asks_services,
+                has_read=bool(identities), has_asked=bool(more),
+            )  # fmt: skip
+            explain_missing_key(problem, tried)
+            raise
+
+
+def asked_identities(access: Access, repository: Repository) -> tuple[SlotIdentity, ...]:
+    """The identities that need the trust document: those from a passphrase, and the key services that are recipients."""
+    recipients = repository.trust.recipients
+    found: list[SlotIdentity] = []
+    if access.passphrase:
+        rules = [recipient.passphrase for recipient in recipients if recipient.passphrase is not None]
+        found += [rule.identity(text) for rule in rules for text in _spellings(access.passphrase)]
+    if access.asks_services:
+        found += [
+            repository.services.service(recipient.type, recipient.public)
+            for recipient in recipients
+            if recipient.is_service
+        ]
+    return tuple(found)
+
+
+def _spellings(passphrase: str) -> tuple[str, ...]:
+    """The passphrase, and without the quotes and the carriage return that `docker run --env-file` keeps."""
+    plain = passphrase.rstrip("\r\n")
+    if len(plain) > 1 and plain[0] == plain[-1] and plain[0] in "\"'":
+        plain = plain[1:-1]
+    return tuple(dict.fromkeys((passphrase, plain)))
+
+
+def read_root_key(path: Path) -> SigningKey:
+    """The root key in a recovery kit, or in its own file. Raises `SIGNING_KEY_INVALID`."""
+    from backstay.crypto.signatures import read_signing_key
+
+    return read_signing_key(read_identity(path, "--root-key", errors.SIGNING_KEY_INVALID), str(path))
+
+
+def state_of(access: Access, repository: Repository) -> WriterState:
+    """The state that this host keeps of the repository."""
+    from backstay.backup.host_state import WriterState
+    from backstay.durable import LocalDisk
+
+    return WriterState(access.state_directory, repository.id, LocalDisk())
+
+
+def remember_trust(access: Access, repository: Repository) -> None:
+    """Remember the new trust document, so that this host notices if somebody removes it.
+
+    Ignores errors, because the trust has already changed.
+    """
+    from backstay.repository.repository import open_repository
+
+    with suppress(errors.BackstayError):
+        state_of(access, repository).see_trust(open_repository(repository.store, ()))
+
+
+def copy_state(access: Access, repository: Repository, location: str = "") -> WriterState:
+    """The state that this host keeps of a copy. It is separate, because a copy may be older than the original.
+
+    `repository` is the copy, or the original if the copy at `location` is just being created.
+    """
+    import hashlib
+
+    from backstay.backup.host_state import WriterState
+    from backstay.durable import LocalDisk
+
+    where = location or repository.store.location
+    where = where if "://" in where else os.path.realpath(where)
+    name = hashlib.sha256(where.encode()).hexdigest()[:16]
+    return WriterState(access.state_directory / repository.id / "copies", name, LocalDisk())
+
+
+def seen_state(access: Access, repository: Repository) -> WriterState:
+    """The state with which to compare `repository`.
+
+    If this host created `repository` as a copy of another repository, the result is the state of the copy. Otherwise it is the
+    state that `state_of` returns.
+    """
+    copy = copy_state(access, repository)
+    return copy if copy.directory.exists() else state_of(access, repository)
+
+
+def usual_state_directory(environment: Mapping[str, str], configuration: Configuration | None) -> Path:
+    """The state directory in the configuration, or the default."""
+    if configuration is not None and configuration.state_dir is not None:
+        return configuration.state_dir
+    if os.geteuid() == 0:
+        return Path(SYSTEM_STATE)
+    base = environment.get("XDG_STATE_HOME") or str(Path(environment.get("HOME") or "/") / ".local" / "state")
+    return Path(base) / "backstay"

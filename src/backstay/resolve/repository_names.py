@@ -1,0 +1,164 @@
+"""REPO on a command line: a location, a directory, or a name in backstay.toml.
+
+A text with a slash or a scheme is a location. Any other text is first looked up in the configuration, and then taken as a
+directory or file. If neither exists, the error suggests the nearest name.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from backstay import errors
+from backstay.errors.suggest import suggest
+from backstay.resolve.connection_options import ConnectionSettings
+from backstay.runtime.quick_dataclass import dataclass
+from backstay.text.encoding import decode_text
+
+if TYPE_CHECKING:  # loaded when a name is looked up: most sources are files
+    from backstay.config.model import Cluster, Configuration, RepositoryEntry
+
+
+@dataclass(frozen=True, slots=True)
+class Named:
+    """A repository in a configuration."""
+
+    entry: RepositoryEntry
+    configuration: Configuration
+    file: Path
+
+
+def look_up(text: str, config: str, environment: Mapping[str, str], directory: Path) -> Named | None:
+    """The configured repository with the name `text`; None for a location.
+
+    `config` is the value of --config, or empty. Raises `USAGE` for an unknown name and for plain copies,
+    `CONFIGURATION_INVALID`, and `CONFIGURATION_NOT_FOUND` for a missing `config`.
+    """
+    if not text or "/" in text or text in (".", "..") or text.startswith("::"):
+        return None
+    if ":" in text:
+        from backstay.blobs.hints import translated
+
+        if translated(text):  # a location in the syntax of another program, such as s3:bucket
+            return None
+    from backstay.config.model import Form
+    from backstay.config.parser import load
+    from backstay.config.search_path import candidates, find
+
+    is_there = (directory / text).exists()
+    if config or environment.get("BACKSTAY_CONFIG"):
+        file = find(config, environment, directory)
+    else:
+        found = next((path for path in candidates(environment, directory) if path.is_file()), None)
+        if found is None:
+            return None
+        file = found
+    try:
+        configuration = load(file)
+    except errors.BackstayError:
+        if is_there and f"repositories.{text}]" not in decode_text(file.read_bytes()):
+            return None  # `text` is an existing directory, so the mistake in the configuration does not matter
+        raise
+    entry = configuration.repositories.get(text)
+    if entry is None:
+        if is_there:
+            return None
+        raise _unknown(text, configuration, file)
+    if entry.form is Form.PLAIN:
+        raise errors.USAGE.error(
+            f"`{text}` keeps backups as plain files, and this command needs a repository",
+            where=str(file),
+            why=f'the configuration has `form = "plain"` for `{text}`',
+            next_step=f"open the files in {entry.location} with age, zstd and etcdutl, or specify a repository",
+        )
+    return Named(entry, configuration, file)
+
+
+def _unknown(text: str, configuration: Configuration, file: Path) -> errors.BackstayError:
+    from backstay.config.model import Form
+    from backstay.config.problems import nearest
+
+    names = [name for name, entry in configuration.repositories.items() if entry.form is Form.REPOSITORY]
+    better = nearest(text, names)
+    if text in configuration.clusters:
+        listed = ", ".join(repository.name for repository in configuration.clusters[text].repositories)
+        return errors.USAGE.error(
+            f"`{text}` is a cluster, not a repository",
+            where=str(file),
+            next_step=f"specify a repository of this cluster: {listed}, or the cluster with `{suggest('--cluster {}', text)}`",
+        )
+    if text == "latest":
+        return errors.USAGE.error(
+            "`latest` is a backup, not a repository",
+            next_step=f"specify the repository first: `{names[0] if names else 'REPO'} --at latest`",
+        )
+    return errors.USAGE.error(
+        f"the configuration has no repository `{text}`, and no directory has that name",
+        where=str(file),
+        why=f"the repositories in the configuration: {', '.join(names) or 'none'}",
+        next_step=f"did you mean `{better}`?"
+        if better
+        else f"add [repositories.{text}] to the configuration, or write a directory as a path, such as ./{text}",
+    )
+
+
+def named_cluster(configuration: Configuration, name: str, file: Path) -> Cluster:
+    """The cluster with this name, or the only cluster. Raises `USAGE`, with the nearest name."""
+    if name in configuration.clusters:
+        return configuration.clusters[name]
+    if not name and len(configuration.clusters) == 1:
+        return next(iter(configuration.clusters.values()))
+    if not name:
+        names = ", ".join(configuration.clusters) or "none"
+        raise errors.USAGE.error(
+            "you must specify the cluster",
+            where=str(file),
+            why=f"the clusters in the configuration: {names}",
+            next_step="add the name of one of these clusters to the command",
+        )
+    from backstay.config.problems import nearest
+
+    better = nearest(name, list(configuration.clusters))
+    raise errors.USAGE.error(
+        f"the configuration has no cluster {name!r}",
+        where=str(file),
+        why=f"the clusters in the configuration: {', '.join(configuration.clusters) or 'none'}",
+        next_step=f"did you mean `{better}`?"
+        if better
+        else f"add [clusters.{name}] to the configuration, or name another cluster",
+    )
+
+
+def configured_cluster(named: Named | None, wanted: str) -> Cluster | None:
+    """The cluster `wanted`, else the only cluster with a copy in the repository."""
+    if named is None:
+        return None
+    if wanted:
+        return named.configuration.clusters.get(wanted)
+    clusters = named.configuration.clusters_of(named.entry.name)
+    return clusters[0] if len(clusters) == 1 else None
+
+
+def connection_to(cluster: Cluster, connection: ConnectionSettings) -> ConnectionSettings:
+    """The connection to `cluster`: flags and variables, completed by the configuration."""
+    if connection.names_etcd:
+        return connection
+
+    def path(given: str | None, configured: Path | None) -> str | None:
+        return given if given is not None or configured is None else str(configured)
+
+    return replace(
+        connection,
+        endpoints=cluster.endpoints,
+        cacert=path(connection.cacert, cluster.cacert),
+        cert=path(connection.cert, cluster.cert),
+        key=path(connection.key, cluster.key),
+        user=connection.user if connection.user is not None else cluster.user or None,
+        origins={
+            **connection.origins,
+            "endpoints": f"the configuration of {cluster.name}",
+            "user": "the configuration",
+        },
+    )

@@ -1,0 +1,49 @@
+"""The state of the clusters in one repository, without their promises."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import NamedTuple
+
+from backstay.agent.repository_state import Heads, copy_state_of
+from backstay.agent.status import ClusterStatus, CopyStatus, judge
+from backstay.policy.three_two_one import CopyStorage
+from backstay.repository.archive.timeline import Timeline
+from backstay.repository.lineage.catalogue import Catalogue, read_catalogue
+from backstay.repository.notes.verification_results import read_facts
+from backstay.repository.points.name_conflicts import name_conflicts
+from backstay.repository.points.store_keys import newest_store_keys
+from backstay.resolve.repositories import Access, opened_repository
+from backstay.retention.policy_check import leaving_points, notice
+from backstay.runtime.clock import SystemClock
+from backstay.telemetry import Reporter
+
+
+class RepositoryStatus(NamedTuple):
+    """The clusters, the catalogue that they come from, and a notice about backups that will be deleted; it may be empty."""
+
+    clusters: list[ClusterStatus]
+    catalogue: Catalogue
+    notice: str
+
+
+def read_status(location: str, cluster: str, access: Access, reporter: Reporter) -> RepositoryStatus:
+    """All clusters with backups in one repository, without their promises."""
+    now = SystemClock().now()
+    with opened_repository(location, access, reporter) as repository:
+        catalogue, facts = read_catalogue(repository).require_sound(), read_facts(repository)
+        told, going = notice(repository, catalogue), leaving_points(repository, catalogue)
+        shared = name_conflicts(repository, catalogue.points)
+        names = sorted({point.cluster for point in (*catalogue.points, *going) if cluster in ("", point.cluster)})
+        points = {name: [point for point in catalogue.points if point.cluster == name] for name in names}
+        ends = {name: Timeline(repository, own).archive_end() for name, own in points.items()}
+        store_keys = {name: newest_store_keys(repository, own) for name, own in points.items()}
+    place = CopyStorage("", "", object_store=False, plain=False)
+    found = []
+    for name, own in points.items():
+        state = replace(
+            copy_state_of(Heads.of(own), facts, now), points=len(own), name_conflict=shared.get(name, ""),
+            archived=ends[name].time, archive_gap=ends[name].problem, store_keys=store_keys[name],
+        )  # fmt: skip
+        found.append(judge(name, None, [CopyStatus(location, "repository", location, place, state)], now))
+    return RepositoryStatus(found, catalogue, told)

@@ -1,0 +1,84 @@
+"""The retention policy that backstay.toml gives a repository, and the backups that its other repositories have too."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from dataclasses import dataclass
+from functools import partial
+
+from backstay import errors
+from backstay.config.model import Cluster, Form
+from backstay.policy.retention.policy import Policy
+from backstay.repository.lineage.catalogue import read_catalogue
+from backstay.repository.repository import Repository
+from backstay.resolve.repositories import Access, opened_repository
+from backstay.retention.other_copies import held_elsewhere
+from backstay.telemetry import Reporter
+
+
+@dataclass(frozen=True, slots=True)
+class ConfiguredPolicy:
+    """A policy, its cluster, and its origin.
+
+    With `RepositoryEntry.requires_copy`, a backup is deleted only if another repository has a copy of it. `others` are the
+    locations of these other repositories.
+    """
+
+    policy: Policy
+    cluster: Cluster
+    policy_source: str
+    others: tuple[str, ...]
+
+
+def configured_policy(access: Access, cluster: str) -> ConfiguredPolicy | None:
+    """The policy for `cluster`. If `cluster` is empty, the policy for the only cluster that has backups in the repository.
+
+    None if backstay.toml has no such cluster. Raises `USAGE` if `cluster` is empty and several clusters use the repository.
+    """
+    named, clusters = access.named, _clusters(access, cluster)
+    if named is None or not clusters:
+        return None
+    entry = named.entry
+    if len(clusters) > 1:
+        raise errors.USAGE.error(
+            f"{len(clusters)} clusters have backups in `{entry.name}`, so you must choose whose retention rules to use",
+            where=str(named.file),
+            why="the clusters are "
+            + ", ".join(f"{configured.name} (tier {configured.tier.name})" for configured in clusters),
+            next_step="choose a cluster with --cluster NAME, or give the rules with --keep",
+        )
+    chosen = clusters[0]
+    others = tuple(
+        repository.location
+        for repository in chosen.repositories
+        if repository.form is Form.REPOSITORY and repository.name != entry.name
+    )
+    policy_source = f"the tier {chosen.tier.name} of {chosen.name} in {named.file}"
+    return ConfiguredPolicy(entry.retention(chosen.tier), chosen, policy_source, others if entry.requires_copy else ())
+
+
+def only_configured_policy(access: Access) -> ConfiguredPolicy | None:
+    """The policy if exactly one cluster has a copy in the repository, else None."""
+    return configured_policy(access, "") if len(_clusters(access, "")) == 1 else None
+
+
+def _clusters(access: Access, cluster: str) -> tuple[Cluster, ...]:
+    if access.named is None:
+        return ()
+    there = access.named.configuration.clusters_of(access.named.entry.name)
+    return tuple(configured for configured in there if cluster in ("", configured.name))
+
+
+def copied_points(
+    repository: Repository, configured: ConfiguredPolicy, access: Access, reporter: Reporter
+) -> Collection[str] | None:
+    """The backups that `requires_copy` does not protect: another repository has them, or they are older than the tier's `keep`.
+
+    None if the configuration does not require a second copy.
+    """
+    if not configured.others:
+        return None
+    catalogue = read_catalogue(repository)
+    opened = [partial(opened_repository, location, access, reporter) for location in configured.others]
+    every = (*catalogue.points, *catalogue.expired, *catalogue.swept)
+    return held_elsewhere(every, opened, promised=configured.cluster.tier.keep.length)

@@ -1,0 +1,179 @@
+"""Creates servers from parts of several packages: a server of a store, a server of a backup, and self-signed certificates for them.
+Only the command line calls this module.
+"""
+
+from __future__ import annotations
+
+import os
+import tempfile
+from contextlib import ExitStack
+from dataclasses import replace
+from datetime import timedelta
+from pathlib import Path
+from random import SystemRandom
+from typing import TYPE_CHECKING
+
+from backstay import errors
+from backstay.durable import LocalDisk, scratch_directory, translated, write_durable
+from backstay.formats.data_directory import DATABASE, MEMBER, SNAP
+from backstay.runtime.clock import Clock, SystemClock
+from backstay.server import startup
+from backstay.server.handler.host_interface import Snapshot
+from backstay.server.settings import ServerSettings, Url
+from backstay.server.startup import OpenedServer
+from backstay.store.durable import StoreOptions
+from backstay.store.durable.open import check_keys
+from backstay.store.state import StoreState
+from backstay.text.values import Revision
+
+if TYPE_CHECKING:  # loaded only to serve a backup
+    from backstay.repository.points.reader import PointReader
+    from backstay.snapshot.opened import OpenedStore, Unpacking
+    from backstay.telemetry import Progress
+
+_DIRECTORY_MODE, _KEY_MODE = 0o700, 0o600
+_YEAR = 365
+
+
+def open_server(
+    settings: ServerSettings,
+    *,
+    clock: Clock | None = None,
+    keys: StoreOptions | None = None,
+) -> OpenedServer:
+    """Open the store in the data directory of `settings`, or create a new one. `keys` has the keys of an encrypted store.
+
+    Raises what `server.startup.open_server` raises.
+    """
+    clock = clock or SystemClock()
+    settings = _with_certificate(settings, settings.data_directory / "fixtures" / "client", clock)
+    return startup.open_server(settings, clock=clock, randomness=SystemRandom(), keys=keys)
+
+
+def open_backup(
+    settings: ServerSettings,
+    source: Path,
+    at_revision: int | None,
+    *,
+    unpacking: Unpacking | None = None,
+    keys: StoreOptions | None = None,
+) -> OpenedServer:
+    """Serve a snapshot file or a data directory, read-only, as of the revision `at_revision`. None means the newest revision.
+
+    `keys` has the keys of an encrypted store.
+
+    An uncompressed file is not copied until a client requests a snapshot. Raises `LISTENING_FAILED`,
+    `SERVER_CERTIFICATE_UNUSABLE`, what `open_store` raises, and what `view_state` raises.
+    """
+    from backstay.snapshot.opened import open_store
+
+    _refuse_joining(settings)
+    store = open_store(source, refuse_in_use=False, unpacking=unpacking)
+    file = store.path / MEMBER / SNAP / DATABASE if store.path.is_dir() else store.place
+    return _serve_store(settings, store, file, at_revision, keys)
+
+
+def open_point_server(
+    settings: ServerSettings,
+    point: PointReader,
+    at_revision: int | None,
+    *,
+    scratch: Path,
+    progress: Progress,
+    keys: StoreOptions | None = None,
+) -> OpenedServer:
+    """Serve a backup of a repository, read-only, as of the revision `at_revision`. None means the newest revision.
+
+    First rebuilds and verifies the backup in an unnamed file in `scratch`. The repository is not needed afterwards.
+    Raises what `open_backup` and `open_private` raise.
+    """
+    from backstay.restore.temporary_snapshot import open_private
+
+    _refuse_joining(settings)
+    # Revisions after the backup come from the archive.
+    later = at_revision if point.newest_revision > point.facts.revision else None
+    store = open_private(point, scratch, entropy=os.urandom, progress=progress, revision=later).store
+    return _serve_store(settings, store, store.path, at_revision, keys)
+
+
+def _refuse_joining(settings: ServerSettings) -> None:
+    if settings.joins_existing:
+        raise errors.SEVERAL_MEMBERS_WANTED.error(
+            "`serve --from` always runs as a single member, so it cannot join an existing cluster",
+            where="--initial-cluster-state",
+            next_step="remove `initial-cluster-state: existing` from the flags, variables or configuration file",
+        )
+
+
+def _serve_store(
+    settings: ServerSettings, store: OpenedStore, file: Path, at_revision: int | None, keys: StoreOptions | None
+) -> OpenedServer:
+    """A server of `store`. When the server is closed, it closes the store too."""
+    from backstay.snapshot.read_only_state import view_file, view_state
+
+    clock, options = SystemClock(), keys or StoreOptions()
+    held = ExitStack()
+    held.callback(store.close)
+
+    def read() -> tuple[StoreState, Path]:
+        state = view_state(store, Revision(at_revision) if at_revision is not None else None)
+        # Alarms of the original cluster must not block reading.
+        state.alarms = set()
+        check_keys(store.path, state, options.sealing, options.given_up)
+        state.sealing = options.sealing
+        return state, file
+
+    try:
+        if _makes_certificate(settings):
+            directory = held.enter_context(scratch_directory(Path(tempfile.gettempdir())))
+            settings = _with_certificate(settings, directory, clock)
+        return startup.open_view(
+            settings,
+            read,
+            lambda state: Snapshot(*view_file(store, state)),
+            clock=clock,
+            randomness=SystemRandom(),
+            require_unchanged=store.require_unchanged,
+            findings=store.findings,
+            closes=held.close,
+        )
+    except BaseException:
+        held.close()
+        raise
+
+
+def _makes_certificate(settings: ServerSettings) -> bool:
+    wanted = settings.tls.make_certificate and settings.tls.certificate is None
+    return wanted and any(url.secure for url in _urls(settings))
+
+
+def _urls(settings: ServerSettings) -> tuple[Url, ...]:
+    return (*settings.listen_client_urls, *settings.listen_client_http_urls, *settings.listen_metrics_urls)
+
+
+def _with_certificate(settings: ServerSettings, directory: Path, clock: Clock) -> ServerSettings:
+    """`settings` with a self-signed certificate in `directory`, if --auto-tls is set.
+
+    An existing certificate is used again. etcd uses the same file names.
+    """
+    if not _makes_certificate(settings):
+        return settings
+    from backstay.cluster.certificates import generate  # slow to import, and few users set --auto-tls
+    from backstay.cluster.certificates.layout import LOOPBACK_HOSTS, SERVER
+
+    certificate, key_file = directory / "cert.pem", directory / "key.pem"
+    if not (certificate.exists() and key_file.exists()):
+        with translated(directory):
+            for ancestor in (directory.parent.parent, directory.parent, directory):
+                ancestor.mkdir(exist_ok=True, mode=_DIRECTORY_MODE)
+        hosts = tuple(dict.fromkeys([*(url.host for url in _urls(settings) if url.host), *LOOPBACK_HOSTS]))
+        now = clock.now().replace(microsecond=0)
+        validity = generate.Validity(
+            now - generate.BACKDATED, now + timedelta(days=_YEAR * settings.tls.validity_years)
+        )
+        key = generate.new_key(generate.Algorithm.ECDSA_P256)
+        made = generate.issue(SERVER, key, hosts, validity, None, os.urandom)
+        for path, content in ((key_file, generate.key_pem(key)), (certificate, generate.certificate_pem(made))):
+            path.unlink(missing_ok=True)  # after an interrupted start, only one of the two files may exist
+            write_durable(LocalDisk(), path, content, mode=_KEY_MODE)
+    return replace(settings, tls=replace(settings.tls, certificate=certificate, key=key_file))

@@ -1,0 +1,185 @@
+"""Opens a SOURCE: a snapshot file, a data directory, `live`, or a backup in a repository.
+
+Used by the library, and by every command that reads keys or objects:
+
+    sources = Sources(connection, access, at="latest")
+    with sources.open(source, reporter) as opened:                  a `backstay.sources.Source`
+    with sources.open(other, reporter, at="latest") as second:      another source; this `at` replaces the `at` of `sources`
+
+A repository is given by its address, by its name in the configuration, or as a directory with a `backstay.json`. If a file or a
+directory without `backstay.json` has the same name as a repository in the configuration, the file or directory is opened.
+`REPO@POINT` also names the backup, so that a command with two sources can open a different backup for each source.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from backstay import errors
+from backstay.errors import FormatError, OtherDatabase
+from backstay.errors.suggest import suggest
+from backstay.resolve.clusters import host_root, reach_and_report
+from backstay.resolve.connection_options import ConnectionSettings, password_required
+from backstay.resolve.repositories import Access, opened_repository
+from backstay.resolve.repository_names import Named, look_up
+from backstay.runtime.quick_dataclass import dataclass
+from backstay.snapshot.opened import lacks_its_log
+from backstay.snapshot.opened.file_type import last_resort, other_copy
+from backstay.telemetry import Reporter
+
+if TYPE_CHECKING:
+    from backstay.etcd.client import Client
+    from backstay.sources import Source
+
+NO_CACHE = "none"
+
+
+@dataclass(frozen=True, slots=True)
+class Sources:
+    """The options for opening sources."""
+
+    connection: ConnectionSettings
+    access: Access
+    at: str = ""
+    cluster: str = ""
+    cache: str = ""
+    adopt_log: bool = False
+    source_wal_dir: Path | None = None
+    in_part: bool = False
+    """Whether what cannot be read is left out: keys that the user of a running etcd may not read, and the damaged part of a list
+    of backups. Otherwise, both cause an error."""
+    complete: Callable[[ConnectionSettings], ConnectionSettings] = password_required
+    """Asks the user for a missing password, if there is a terminal."""
+
+    @contextmanager
+    def open(self, source: str, reporter: Reporter, *, at: str | None = None) -> Iterator[Source]:
+        """Open `source` for the `with` block, and report the findings.
+
+        Raises the errors of `open_direct`, `reach` and of opening a repository. Errors about damage get the name of the file.
+        """
+        try:
+            with self._opened(source, reporter, self.at if at is None else at) as opened:
+                for finding in opened.findings:
+                    reporter.warn(finding.sentence, code=finding.code)
+                yield opened
+        except OtherDatabase:
+            raise
+        except FormatError as problem:
+            raise errors.FORMAT_INVALID.error(
+                problem.what,
+                where=f"{source}, {problem.where}",
+                why=problem.why,
+                next_step=f"run `{suggest('backstay snapshot verify {}', source)}` to list all damage, and {other_copy(source)}; "
+                + last_resort(source),
+            ) from problem
+
+    def connect(self, reporter: Reporter) -> Client:
+        """A client of the running etcd that the connection options name; the caller closes it. Raises the errors of `reach`."""
+        from backstay.etcd.client import Client
+
+        root = host_root(self.access.environment)
+        return Client(reach_and_report(self.complete(self.connection), reporter, root=root).options)
+
+    def _cache(self, access: Access) -> Path | None:
+        """The cache directory for remote repositories; None without a cache."""
+        if self.cache == NO_CACHE:
+            return None
+        if directory := self.cache or access.environment.get("BACKSTAY_CACHE_DIR", ""):
+            return Path(directory)
+        base = access.environment.get("XDG_CACHE_HOME", "")
+        home = access.environment.get("HOME", "")
+        if not base and not home:
+            return None
+        return (Path(base) if base else Path(home) / ".cache") / "backstay"
+
+    @contextmanager
+    def _opened(self, source: str, reporter: Reporter, at: str) -> Iterator[Source]:
+        from backstay.sources.open import open_direct
+
+        found = find_repository(source, self.access)
+        if found is None:
+            refuse_point(source, at, self.cluster)
+            if lacks_its_log(Path(source)):
+                whole = Path(source).absolute().parents[2]
+                reporter.warn(
+                    f"`{source}` is only etcd's database, and the write-ahead log may have newer writes: "
+                    f"to read both, specify the data directory `{whole}`"
+                )
+            with open_direct(
+                source,
+                connect=lambda: self.connect(reporter),
+                unpacking=self.access.unpacking(adopt_log=self.adopt_log, source_wal_dir=self.source_wal_dir),
+                in_part=self.in_part,
+            ) as opened:
+                yield opened
+            return
+        from backstay.sources.repository import open_point
+
+        location, point, access = found
+        if point and at:
+            raise errors.USAGE.error(
+                f"you named two backups: `{point}` after the @, and `{at}` with --at",
+                where="--at",
+                next_step="remove one of the two",
+            )
+        with (
+            opened_repository(location, access, reporter, read_only=True, cache=self._cache(access)) as repository,
+            open_point(
+                repository, at=point or at or "latest", cluster=self.cluster, in_part=self.in_part
+            ) as looked_into,
+        ):
+            yield looked_into
+
+
+def refuse_point(source: str, at: str, cluster: str) -> None:
+    """Raise `USAGE` if a backup is named for a source that is not a repository."""
+    if at or cluster:
+        raise errors.USAGE.error(
+            f"`{source}` is not a repository, so you cannot choose a backup in it",
+            where=source,
+            next_step="remove --at and --cluster; to read an older state of a file, specify its revision, "
+            "as in `backstay keys FILE --revision 120`",
+        )
+
+
+def find_repository(source: str, access: Access) -> tuple[str, str, Access] | None:
+    """Location, backup (or empty) and access of the repository that `source` names; None for other sources."""
+    from backstay.sources.open import LIVE
+
+    if source == LIVE:
+        return None
+    whole = _location(source, access)
+    if whole is not None:
+        return whole[0], "", whole[1]
+    before, separator, point = source.rpartition("@")
+    if not separator or not point or Path(source).exists():
+        return None
+    parted = _location(before, access)
+    return (parted[0], point, parted[1]) if parted is not None else None
+
+
+def _location(text: str, access: Access) -> tuple[str, Access] | None:
+    from backstay.sources.open import is_repository_text
+
+    _, has_scheme, rest = text.partition("://")
+    if has_scheme:
+        # Only an `@` in the path separates the name of a backup. An `@` before the host separates the name of the user.
+        path = rest.partition("/")[2]
+        return (text, access) if is_repository_text(text) and "@" not in path else None
+    is_repository = is_repository_text(text)
+    if Path(text).exists() and not is_repository:
+        return None
+    if (named := _named(text, access)) is not None:
+        return named.entry.location, replace(access, named=named)
+    return (text, access) if is_repository else None
+
+
+def _named(text: str, access: Access) -> Named | None:
+    try:
+        return look_up(text, access.config, access.environment, Path())
+    except errors.Usage:
+        return None  # `text` is neither a file nor a name in the configuration: the caller reports a missing file

@@ -1,0 +1,55 @@
+"""Reads the keys of an encrypted store from a file: the store's own key file, or an EncryptionConfiguration of kube-apiserver."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from backstay.resolve.decryption_keys import read_text
+
+if TYPE_CHECKING:  # imports the slow package `cryptography`, and most commands decrypt nothing
+    from backstay.sources import Source
+    from backstay.store.encryption import Sealing
+
+_SHARED = 0o077
+_CONFIGURATION = re.compile(r"^\s*\{|^\s*\"?(apiVersion|kind|resources)\"?\s*:", re.MULTILINE)
+
+
+def read_store_keys(path: Path) -> Sealing:
+    """The keys in `path`. Raises `ENCRYPTION_CONFIG_INVALID`, `SOURCE_UNREADABLE`, `KMS_PLUGIN_FAILED`."""
+    return keys_from(read_text(path), str(path))
+
+
+def keys_from(text: str, where: str) -> Sealing:
+    """The keys in `text`, which was read from `where`. Raises `ENCRYPTION_CONFIG_INVALID`, `KMS_PLUGIN_FAILED`."""
+    if is_configuration(text):
+        from backstay.kube.encryption.store_encryption import read_sealing
+
+        return read_sealing(text, where)
+    from backstay.store.encryption.key_file import read_key_file
+
+    return read_key_file(text, where)
+
+
+def is_configuration(text: str) -> bool:
+    """Whether a file is an EncryptionConfiguration, and not a store's own key file."""
+    return _CONFIGURATION.search(text) is not None
+
+
+def is_readable_by_others(path: Path) -> bool:
+    """Whether other users of this host can read the file."""
+    return bool(path.stat().st_mode & _SHARED)
+
+
+def decrypted(source: Source, files: Iterable[Path]) -> Source:
+    """`source` as the clients of its store see it. Each value must be sealed with a key in `files`, or not be sealed.
+
+    Raises the errors of `read_store_keys`.
+    """
+    from backstay.sources.decryption import DecryptedSource
+
+    for file in files:
+        source = DecryptedSource(source, read_store_keys(file).open)
+    return source

@@ -1,0 +1,75 @@
+"""Verifies a point up to `drilled`: restores the point, starts a real etcd on the data, and checks the answers of etcd.
+
+Called by `backstay verify --level drilled`. The point is restored to a snapshot file,
+which goes through the same drill as any other (`restore.drill`). The scratch directory is private, and deleted afterwards.
+"""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from backstay.cluster.etcd_binary import EtcdProgram
+from backstay.durable import Disk, scratch_directory
+from backstay.errors import BackstayError, findings
+from backstay.errors.findings import Finding, Severity
+from backstay.repository.points.reader import PointReader
+from backstay.repository.repository import Entropy
+from backstay.restore.drill import DrillOptions, DrillReport, drill
+from backstay.restore.restore import plan_restore, restore
+from backstay.runtime.clock import Clock
+from backstay.telemetry import Progress
+
+POINT_NOT_DRILLED = findings.declare(
+    "point-not-drilled",
+    Severity.ERROR,
+    "A test restore with a real etcd failed: etcd did not start, or its data differs from the backup.",
+    "use another backup for a restore; keep the failed one, and report the problem to the developers of backstay",
+)
+DRILL_INCOMPLETE = findings.declare(
+    "drill-incomplete",
+    Severity.WARNING,
+    "The backup was restored as a test, but not compared with a real etcd: no etcd program was found, or etcd "
+    "requires a user.",
+    "specify the etcd program with --etcd FILE; if etcd requires a user, add --user NAME:PASSWORD",
+)
+
+
+def drill_point(
+    point: PointReader,
+    program: EtcdProgram | None,
+    *,
+    scratch: Path,
+    user: str,
+    password: str,
+    disk: Disk,
+    clock: Clock,
+    entropy: Entropy,
+    progress: Progress,
+    members: int = 1,
+) -> DrillReport:
+    """Restore `point` and drill the file, as a cluster of `members`. Raises the errors of restoring and of starting etcd."""
+    with scratch_directory(scratch, in_clear=True) as directory:
+        file = directory / "point.db"
+        plan = plan_restore(point, file)
+        restore(point, plan, disk=disk, clock=clock, entropy=entropy, progress=progress)
+        options = DrillOptions(file, program, directory, user=user, password=password, members=members)
+        return drill(options, disk=disk, clock=clock, progress=progress)
+
+
+def finding_of(report: DrillReport, subject: str) -> Finding | None:
+    """The finding that explains why a point was not `drilled`; None if it was."""
+    if not report.passed:
+        differing = "; ".join(
+            f"{comparison.what}: {comparison.answered}, not {comparison.predicted}"
+            for comparison in report.comparisons
+            if not comparison.agrees
+        )
+        return POINT_NOT_DRILLED.at(subject, differing)
+    if report.level != "drilled":
+        return DRILL_INCOMPLETE.at(subject, "; ".join(report.notes) or "no etcd was started")
+    return None
+
+
+def failed(problem: BackstayError, subject: str) -> Finding:
+    """The finding for a drill that ended with an error."""
+    return POINT_NOT_DRILLED.at(subject, str(problem))

@@ -1,0 +1,174 @@
+"""Predicts a restore: the number of objects by resource and namespace, the volumes, and the duration.
+
+Called by `backstay restore --plan`. The keys come from the runs of the point. Of the values, only those of PersistentVolumes
+are decoded. Nothing is written.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+
+from backstay.kube.objects import Choice, Objects
+from backstay.kube.values import JsonObject
+from backstay.repository.lineage.manifest import Manifest, PointFacts
+from backstay.repository.notes.verification_results import LEVELS, Fact, rank
+
+READ_BYTES_PER_SECOND = 70_000_000
+"""Speed of reading and verifying, in bytes of unpacked runs. Measured with two shared cores and a local disk."""
+
+WRITE_BYTES_PER_SECOND = 85_000_000
+"""Speed of sorting, writing and reading back the file. Measured on the same machine."""
+
+NOT_IN_ETCD = (
+    "the contents of volumes",
+    "container images",
+    "logs, metrics and traces",
+    "data on the disks of nodes (emptyDir, hostPath, caches)",
+    "certificates, keys and manifests of the control plane (the companions of a backup)",
+    "resources outside the cluster: load balancers, DNS, cloud disks and identities",
+)
+"""Things that no backup of an etcd contains."""
+
+_SOURCES = {
+    "csi": ("driver", "volumeHandle"),
+    "nfs": ("server", "path"),
+    "hostPath": ("path",),
+    "local": ("path",),
+    "iscsi": ("targetPortal", "iqn"),
+    "awsElasticBlockStore": ("volumeID",),
+    "gcePersistentDisk": ("pdName",),
+    "azureDisk": ("diskURI",),
+    "azureFile": ("shareName",),
+    "cephfs": ("monitors", "path"),
+    "rbd": ("pool", "image"),
+    "fc": ("targetWWNs", "wwids", "lun"),
+    "glusterfs": ("endpoints", "path"),
+    "flexVolume": ("driver", "options"),
+    "portworxVolume": ("volumeID",),
+    "quobyte": ("registry", "volume"),
+    "scaleIO": ("gateway", "volumeName"),
+    "storageos": ("volumeNamespace", "volumeName"),
+    "photonPersistentDisk": ("pdID",),
+    "vsphereVolume": ("volumePath",),
+    "cinder": ("volumeID",),
+}
+"""The kinds of sources that a PersistentVolume's spec can have, and for each kind the fields that identify the data."""
+
+
+@dataclass(frozen=True, slots=True)
+class Volume:
+    """A PersistentVolume: `handle` identifies its data for the `driver`. `problem` explains why other fields are empty."""
+
+    name: str
+    capacity: str = ""
+    claim: str = ""
+    storage_class: str = ""
+    reclaim_policy: str = ""
+    driver: str = ""
+    handle: str = ""
+    problem: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class RestoredContent:
+    """The content of a restored cluster. `resources` and `namespaces` count objects."""
+
+    release: str
+    resources: Mapping[str, int]
+    namespaces: Mapping[str, int]
+    other_keys: int
+    """Keys that do not belong to a Kubernetes object."""
+    volumes: tuple[Volume, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Duration:
+    """How many seconds a restore takes. `measured` is the time of the verification that measured this; None for an estimate."""
+
+    seconds: float
+    measured: datetime | None = None
+    level: str = ""
+
+
+def look_ahead(objects: Objects) -> RestoredContent:
+    """Count the `objects` of a point, and describe its volumes. Raises the errors of reading."""
+    resources, namespaces, others = Counter[str](), Counter[str](), 0
+    for head in objects.heads():
+        if not head.identity.resource:
+            others += 1
+            continue
+        resources[head.identity.group_resource] += 1
+        if head.identity.namespace:
+            namespaces[head.identity.namespace] += 1
+    volumes = tuple(
+        _volume(obj.json, obj.identity.name, str(obj.problem or ""))
+        for obj in objects.objects(Choice(objects.find("persistentvolumes")))
+    )
+    return RestoredContent(
+        str(objects.release),
+        dict(sorted(resources.items())),
+        dict(sorted(namespaces.items())),
+        others,
+        volumes,
+    )
+
+
+def _volume(content: JsonObject | None, name: str, problem: str) -> Volume:
+    spec = content.get("spec") if content is not None else None
+    if not isinstance(spec, dict):
+        return Volume(name, problem=problem or "its value cannot be read")
+    driver, handle = "", ""
+    for kind, fields in _SOURCES.items():
+        source = spec.get(kind)
+        if isinstance(source, dict):
+            parts = [_one_line(source.get(field)) for field in fields]
+            driver, handle = (parts[0], parts[1]) if kind == "csi" else (kind, ":".join(filter(None, parts)))
+            break
+    claim, capacity = spec.get("claimRef"), spec.get("capacity")
+    return Volume(
+        name,
+        str(capacity.get("storage", "")) if isinstance(capacity, dict) else "",
+        f"{claim.get('namespace', '')}/{claim.get('name', '')}" if isinstance(claim, dict) else "",
+        str(spec.get("storageClassName", "")),
+        # The API server uses this default.
+        str(spec.get("persistentVolumeReclaimPolicy", "Retain")),
+        driver,
+        handle,
+        problem,
+    )
+
+
+def _one_line(value: object) -> str:
+    """The value of a field, on one line."""
+    if isinstance(value, list):
+        return ",".join(map(str, value))
+    if isinstance(value, dict):
+        return ",".join(f"{name}={element}" for name, element in value.items())
+    return "" if value is None else str(value)
+
+
+def duration(manifest: Manifest, facts: PointFacts, known: Sequence[Fact]) -> Duration:
+    """How long a restore of the point takes, from its last verification or that of the nearest point; otherwise an estimate."""
+    best: tuple[int, datetime, float, str] | None = None
+    for fact in known:
+        for point in fact.points:
+            if point.lineage != manifest.lineage or point.milliseconds is None or rank(point.level) < _REBUILT:
+                continue
+            found = (-abs(point.sequence - manifest.sequence), fact.time, point.milliseconds / 1000, point.level)
+            best = max(best, found) if best is not None else found
+    if best is not None:
+        return Duration(best[2], best[1], best[3])
+    base = next(iter(manifest.runs)).size
+    return Duration(estimated_seconds(manifest.stored_bytes, base, facts.file.size))
+
+
+def estimated_seconds(stored_bytes: int, base_bytes: int, file_bytes: int) -> float:
+    """Estimate the duration of a restore from the sizes. It assumes that the base unpacks to about the size of the file."""
+    unpacked = stored_bytes * file_bytes / max(1, base_bytes)
+    return unpacked / READ_BYTES_PER_SECOND + file_bytes / WRITE_BYTES_PER_SECOND
+
+
+_REBUILT = LEVELS.index("rebuilt")

@@ -1,0 +1,157 @@
+"""Restores single keys into a running etcd while its clients go on writing: the work of `backstay restore-keys`.
+
+    steps = plan_keys(source, selections, at, client)                compares each key with the running etcd
+    write_keys(steps, source, selections, at, client)                writes many keys in each transaction
+
+Each transaction fails if one of its keys has changed since the plan. Then it is repeated without the keys that changed. So nothing
+newer is overwritten, and a second run writes only what is still missing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
+from dataclasses import dataclass
+from enum import Enum
+
+from backstay import errors
+from backstay.errors.suggest import suggest
+from backstay.etcd.client import Client
+from backstay.etcd.messages.results import RangeResult
+from backstay.etcd.messages.transactions import Compare, Operation
+from backstay.formats.mvcc import KeyValue
+from backstay.kube.keys import COMPACTION_KEY, PREFIXES
+from backstay.sources import Selection, Source, key_text
+from backstay.sources.live import LiveSource
+from backstay.text.values import Revision
+
+_BATCH_KEYS = 64
+_BATCH_BYTES = 512 << 10
+"""By default, etcd accepts 128 operations and 1.5 MiB in a request."""
+_KUBERNETES = tuple(f"{prefix}/".encode() for prefix in PREFIXES)
+_KUBERNETES_VALUES = (b"k8s\x00", b"k8s:enc:")
+
+
+class KeyAction(Enum):
+    """What happens to a key. The values are part of the JSON output."""
+
+    CREATE = "create"
+    OVERWRITE = "overwrite"
+    CONFLICT = "conflict"
+    """The cluster has another value, which is not overwritten."""
+    KEEP = "keep"
+    """The cluster has the same value as the source."""
+    LEAVE = "leave"
+    """The key is not written, because its lease has expired: the key was a lock or a session that nobody holds any more."""
+
+
+@dataclass(slots=True)
+class KeyStep:
+    """One key. `living` is the revision of its value in the cluster at the time of the plan; 0 if it does not exist."""
+
+    key: bytes
+    action: KeyAction
+    living: Revision
+    size: int
+
+
+def plan_keys(
+    source: Source,
+    selections: Sequence[Selection],
+    at: Revision,
+    client: Client,
+    overwrite: Set[bytes] = frozenset(),
+) -> list[KeyStep]:
+    """One step for each selected key of `source`. Raises `KUBERNETES_KEY` if a key belongs to an API server."""
+    steps: dict[bytes, KeyStep] = {}
+    living, leases = LiveSource(client), frozenset(client.lease.leases())
+    for selection in selections:
+        for item, there in _pairs(source.items(selection, at), living.items(selection)):
+            _require_foreign_to_kubernetes(item)
+            if there is None:
+                action = KeyAction.LEAVE if item.lease and item.lease not in leases else KeyAction.CREATE
+            elif there.value == item.value:
+                action = KeyAction.KEEP
+            else:
+                action = KeyAction.OVERWRITE if item.key in overwrite else KeyAction.CONFLICT
+            revision = Revision(there.mod_revision if there is not None else 0)
+            steps[item.key] = KeyStep(item.key, action, revision, len(item.value))
+    return list(steps.values())
+
+
+def write_keys(
+    steps: Iterable[KeyStep],
+    source: Source,
+    selections: Sequence[Selection],
+    at: Revision,
+    client: Client,
+    report: Callable[[int], None] = lambda size: None,
+) -> int:
+    """Write the keys that are missing or to be overwritten. A step whose key has changed meanwhile becomes a conflict.
+
+    Returns how many were written.
+    """
+    planned = {step.key: step for step in steps if step.action in (KeyAction.CREATE, KeyAction.OVERWRITE)}
+    written = 0
+    for batch in _batches(
+        _once(planned, (key_value for selection in selections for key_value in source.items(selection, at)))
+    ):
+        written += _put(client, batch, planned)
+        report(sum(len(key_value.value) for key_value in batch))
+    return written
+
+
+def _put(client: Client, items: Sequence[KeyValue], planned: Mapping[bytes, KeyStep]) -> int:
+    """Write those of `items` that have not changed since the plan, in one transaction. Returns how many were written."""
+    while items:
+        unchanged = tuple(Compare.mod_revision(written.key, "=", planned[written.key].living) for written in items)
+        puts = tuple(Operation.put(written.key, written.value, lease=written.lease) for written in items)
+        reads = tuple(Operation.range(written.key, keys_only=True) for written in items)
+        answer = client.kv.txn(unchanged, puts, reads)
+        if answer.succeeded:
+            break
+        found = (current for part in answer.responses if isinstance(part, RangeResult) for current in part.items)
+        revisions = {current.key: current.mod_revision for current in found}
+        for item in items:
+            if revisions.get(item.key, 0) != planned[item.key].living:
+                planned[item.key].action = KeyAction.CONFLICT
+        items = [written for written in items if planned[written.key].action is not KeyAction.CONFLICT]
+    return len(items)
+
+
+def _pairs(wanted: Iterable[KeyValue], living: Iterator[KeyValue]) -> Iterator[tuple[KeyValue, KeyValue | None]]:
+    """Each wanted key with its value in the cluster; both are sorted by key."""
+    there = next(living, None)
+    for item in wanted:
+        while there is not None and there.key < item.key:
+            there = next(living, None)
+        yield item, there if there is not None and there.key == item.key else None
+
+
+def _once(wanted: Iterable[bytes], items: Iterable[KeyValue]) -> Iterator[KeyValue]:
+    """The wanted items, without duplicates: several selections may contain the same key."""
+    left = set(wanted)
+    for item in items:
+        if item.key in left:
+            left.remove(item.key)
+            yield item
+
+
+def _batches(items: Iterable[KeyValue]) -> Iterator[list[KeyValue]]:
+    batch: list[KeyValue] = []
+    size = 0
+    for item in items:
+        if batch and (len(batch) == _BATCH_KEYS or size + len(item.value) > _BATCH_BYTES):
+            yield batch
+            batch, size = [], 0
+        batch.append(item)
+        size += len(item.key) + len(item.value)
+    if batch:
+        yield batch
+
+
+def _require_foreign_to_kubernetes(item: KeyValue) -> None:
+    if item.key == COMPACTION_KEY or item.key.startswith(_KUBERNETES) or item.value.startswith(_KUBERNETES_VALUES):
+        raise errors.KUBERNETES_KEY.error(
+            f"the key {key_text(item.key)} belongs to Kubernetes, so nothing was written",
+            next_step=f"restore objects through the API server: `{suggest('backstay kube restore SOURCE TYPE/NAME')}`",
+        )

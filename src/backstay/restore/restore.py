@@ -1,0 +1,174 @@
+"""Restores a point to a snapshot file or to data directories.
+
+Called by `backstay restore`. The file gets its name only after it was written and read back. It ends with the SHA-256 that
+`etcdutl snapshot restore` and `backstay snapshot restore` require. Data directories are made by the same code as those of any
+snapshot, from a file without a name.
+"""
+
+from __future__ import annotations
+
+from contextlib import ExitStack
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from backstay import errors
+from backstay.crypto.object_encryption import ObjectClass
+from backstay.durable import Disk, durable_file, require_room, scratch_directory
+from backstay.repository.lineage.manifest import Manifest, PointFacts
+from backstay.repository.points.native_records import spilled_bytes
+from backstay.repository.points.reader import PointReader
+from backstay.repository.repository import Entropy
+from backstay.restore.rebuild import Rebuilt, rebuild
+from backstay.restore.temporary_snapshot import open_private
+from backstay.runtime import native
+from backstay.runtime.clock import Clock
+from backstay.snapshot import restore as restoring
+from backstay.snapshot.canonical import SnapshotFile
+from backstay.snapshot.restore import Changes, NewCluster, RestorePlan, RestoreResult, Target
+from backstay.snapshot.restore.directories import is_volume, refuse_occupied_targets
+from backstay.telemetry import Progress
+
+FILE_MODE = 0o600
+
+
+@dataclass(frozen=True, slots=True)
+class DataDirOptions:
+    """Restore data directories instead of a file: the cluster, the targets and the changes. All targets are below `parent`."""
+
+    cluster: NewCluster
+    targets: tuple[Target, ...]
+    changes: Changes = field(default_factory=Changes)
+    parent: Path | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class PointPlan:
+    """The sources, targets and sizes of a restore.
+
+    `revision` is the revision of the point, an older revision of its history, or a newer revision from the archive.
+    """
+
+    manifest: Manifest
+    facts: PointFacts
+    revision: int
+    target: Path
+    directory: DataDirOptions | None
+    read_objects: int
+    read_bytes: int
+    written_bytes: int
+
+    @property
+    def is_of_history(self) -> bool:
+        """Whether another revision than the point's own is restored."""
+        return self.revision != self.facts.revision
+
+    @property
+    def is_archived(self) -> bool:
+        """Whether the revision is newer than the point, so that the archive has it."""
+        return self.revision > self.facts.revision
+
+
+@dataclass(frozen=True, slots=True)
+class RestoredPoint:
+    """The proven result. `directory` is the result of `snapshot restore` if data directories were requested."""
+
+    plan: PointPlan
+    rebuilt: Rebuilt
+    sha256: str
+    seconds: float
+    compact_revision: int
+    """That of the restored records; above that of the backup for a moment of the archive."""
+    directory_plan: RestorePlan | None = None
+    directory: RestoreResult | None = None
+
+
+def is_directory_target(text: str) -> bool:
+    """Whether `--to` names a data directory: it ends with a slash, or is a directory."""
+    return text.endswith("/") or Path(text).is_dir()
+
+
+def plan_restore(
+    point: PointReader, target: Path, *, directory: DataDirOptions | None = None, revision: int | None = None
+) -> PointPlan:
+    """The plan. Raises `TARGET_EXISTS`, and `POINT_NOT_FOUND` for a revision that the point does not hold."""
+    manifest, facts = point.manifest, point.facts
+    at = facts.revision if revision is None else revision
+    if not max(1, facts.compact_revision) <= at <= point.newest_revision:
+        raise errors.POINT_NOT_FOUND.error(
+            f"the backup {manifest.id} does not contain revision {at}",
+            why=f"it contains the revisions {max(1, facts.compact_revision)} to {point.newest_revision}",
+        )
+    if directory is not None:
+        refuse_occupied_targets(directory.targets, directory.parent)
+    elif target.exists() or target.is_symlink():
+        raise errors.TARGET_EXISTS.error(f"`{target}` exists", where=str(target))
+    read = [run for run in manifest.runs if run.kind is not ObjectClass.COMPANIONS]
+    return PointPlan(manifest, facts, at, target, directory, len(read), sum(run.size for run in read), facts.file.size)
+
+
+def restore(
+    point: PointReader, plan: PointPlan, *, disk: Disk, clock: Clock, entropy: Entropy, progress: Progress
+) -> RestoredPoint:
+    """Carry out `plan`. Raises the errors of reading and writing, and `POINT_UNPROVEN`; after an error nothing is left behind.
+
+    Raises `TARGET_FULL` before anything is read if the disk has too little free space.
+    """
+    began = clock.monotonic()
+    point = point.to_restore(plan.revision)
+    compact = point.facts.compact_revision
+    _require_room(plan, 0 if native.absent else spilled_bytes(point))
+    if plan.directory is None:
+        rebuilt, sha256 = _write(point, plan, disk=disk, entropy=entropy, progress=progress)
+        return RestoredPoint(plan, rebuilt, sha256.hex(), clock.monotonic() - began, compact)
+    options = plan.directory
+    with ExitStack() as stack:
+        path = options.parent or plan.target
+        # Use a directory inside a volume, and not beside it: the disk with the mount point may be small or read-only.
+        beside = stack.enter_context(scratch_directory(path)) if is_volume(path) else path.absolute().parent
+        private = open_private(point, beside, entropy=entropy, progress=progress, revision=plan.revision)
+        store = stack.enter_context(private.store)
+        facts = restoring.examine(store, skip_hash_check=False, progress=progress)
+        directory_plan = restoring.make_plan(facts, options.changes, options.cluster, options.targets)
+        result = restoring.restore(
+            store, directory_plan, options.cluster, options.targets, disk=disk, progress=progress, parent=options.parent
+        )
+    seconds = clock.monotonic() - began
+    return RestoredPoint(plan, private.rebuilt, private.sha256.hex(), seconds, compact, directory_plan, result)
+
+
+def _require_room(plan: PointPlan, spilled: int) -> None:
+    """Raise `TARGET_FULL` if the disk has too little free space for the target and the temporary files beside it.
+
+    Records are sorted in a temporary file of `spilled` bytes. A data directory is made from the canonical file, so both exist for a
+    while. If the restore changes the database, only one file is counted, because the changed database may be smaller.
+    """
+    if plan.is_of_history:
+        return
+    size, options = plan.written_bytes, plan.directory
+    path = plan.target if options is None else options.parent or plan.target
+    copies = 1 if options is None or options.changes != Changes() else 1 + len(options.targets)
+    require_room(
+        path if is_volume(path) else path.absolute().parent,
+        size + max(spilled, size * (copies - 1)),
+        f"the restored backup {plan.manifest.id}",
+        largest_file_bytes=size,
+    )
+
+
+def _write(
+    point: PointReader, plan: PointPlan, *, disk: Disk, entropy: Entropy, progress: Progress
+) -> tuple[Rebuilt, bytes]:
+    """Write the file, read every byte back, and then give it its name."""
+    target = plan.target
+    with durable_file(disk, target, mode=FILE_MODE) as durable:
+        file = SnapshotFile(durable, point.facts.file.page_size)
+        rebuilt = rebuild(
+            point,
+            spill=target.parent,
+            entropy=entropy,
+            progress=progress,
+            sink=file.add,
+            revision=plan.revision,
+            is_read_back=True,
+        )
+        return rebuilt, file.finish(rebuilt.file, target)

@@ -1,0 +1,106 @@
+"""Compares the answers of a real etcd on a restored directory with the values in the restored file. Drill and recover use this."""
+
+from __future__ import annotations
+
+import contextlib
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass
+
+from backstay import errors
+from backstay.etcd import Client, HashKV
+from backstay.snapshot.restore import RestoreResult
+from backstay.sources import Entry, Selection
+from backstay.sources.live import LiveSource
+from backstay.text.values import Revision
+
+
+@dataclass(frozen=True, slots=True)
+class ServerAnswer:
+    """One comparison: the value predicted from the file, and the server's answer. `answered` is None if nobody asked the server."""
+
+    what: str
+    predicted: str
+    answered: str | None
+
+    @property
+    def agrees(self) -> bool:
+        return self.answered is None or self.answered == self.predicted
+
+
+def unasked(result: RestoreResult, resources: Mapping[str, int]) -> tuple[ServerAnswer, ...]:
+    """The comparisons without answers, for a server that requires a login."""
+    return (
+        ServerAnswer(_hash_name(result), _hash_text(result.hash, result.compact_revision), None),
+        ServerAnswer("keys", str(sum(resources.values())), None),
+    )
+
+
+def ask(client: Client, result: RestoreResult, resources: Mapping[str, int]) -> tuple[ServerAnswer, ...]:
+    """Compare HashKV, the number of keys, and the number of keys of every resource."""
+    answer = _hash_kv(client, result)
+    counted = count_by_resource(LiveSource(client).keys(Selection(), Revision(result.hash_revision), sizes=False))
+    return (
+        ServerAnswer(
+            _hash_name(result),
+            _hash_text(result.hash, result.compact_revision),
+            _hash_text(answer.hash, answer.compact_revision),
+        ),
+        ServerAnswer("keys", str(sum(resources.values())), str(sum(counted.values()))),
+        *_by_resource(resources, counted),
+    )
+
+
+def _by_resource(resources: Mapping[str, int], counted: Mapping[str, int]) -> Iterator[ServerAnswer]:
+    for name in sorted({*resources, *counted}):
+        yield ServerAnswer(f"keys of {name}", str(resources.get(name, 0)), str(counted.get(name, 0)))
+
+
+def _hash_name(result: RestoreResult) -> str:
+    return f"HashKV at revision {result.hash_revision}"
+
+
+def _hash_text(value: int, compact_revision: int) -> str:
+    return f"{value} (compact revision {compact_revision})"
+
+
+def _hash_kv(client: Client, result: RestoreResult) -> HashKV:
+    """HashKV of the server at the predicted revision.
+
+    Some releases refuse to compute HashKV at the compact revision. Then the result is HashKV at the newest revision.
+    """
+    with contextlib.suppress(errors.RevisionCompacted):
+        return client.maintenance.hash_kv(result.hash_revision)
+    return client.maintenance.hash_kv()
+
+
+# --- key counts ---
+#
+# Counts the keys of each resource, so that people can compare a restored cluster with the old one. Drill and recover use it.
+
+
+OTHER = "(other keys)"
+_PREFIX = b"/registry/"
+_GROUPED = b"."
+
+
+def resource_of(key: bytes) -> str:
+    """`pods` for /registry/pods/default/web, `cilium.io/ciliumnodes` for /registry/cilium.io/ciliumnodes/one.
+
+    A first segment with a dot is the group of a custom resource. Services are stored below `services/specs`.
+    """
+    if not key.startswith(_PREFIX):
+        return OTHER
+    first, _, rest = key[len(_PREFIX) :].partition(b"/")
+    second = rest.partition(b"/")[0]
+    if second and (_GROUPED in first or first == b"services"):
+        first += b"/" + second
+    return first.decode("utf-8", "backslashreplace")
+
+
+def count_by_resource(entries: Iterable[Entry]) -> Mapping[str, int]:
+    """The number of keys of each resource, the largest first.
+
+    Leaves out the empty key, which a restore writes to raise the revision.
+    """
+    return dict(Counter(resource_of(entry.key) for entry in entries if entry.key).most_common())

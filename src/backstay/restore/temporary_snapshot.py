@@ -1,0 +1,63 @@
+"""Rebuilds a point into a file without a name, so that other code can read it like any other store.
+
+The file never has a name while it has content, so the kernel deletes it when the process ends, even after a crash. On a disk, the
+freed blocks contain unencrypted values until they are overwritten; in a `tmpfs` nothing reaches a disk, unless the machine swaps.
+This takes as much memory as a restore; the store is never in memory as a whole.
+"""
+
+from __future__ import annotations
+
+import tempfile
+from dataclasses import dataclass
+from pathlib import Path
+
+from backstay.durable import DurableFile, Held, LocalDisk, translated
+from backstay.formats.bbolt import open_database
+from backstay.repository.points.reader import PointReader
+from backstay.repository.repository import Entropy
+from backstay.restore.rebuild import Rebuilt, rebuild
+from backstay.snapshot.canonical import SnapshotFile
+from backstay.snapshot.opened import MappedFile, OpenedStore
+from backstay.telemetry import Progress
+
+
+@dataclass(frozen=True, slots=True)
+class PrivateStore:
+    """The store, which the caller closes, and the proven facts. `sha256` belongs to the file that `snapshot save` would write."""
+
+    store: OpenedStore
+    rebuilt: Rebuilt
+    sha256: bytes
+
+
+def open_private(
+    point: PointReader, directory: Path, *, entropy: Entropy, progress: Progress, revision: int | None = None
+) -> PrivateStore:
+    """Open the store of `point`, or of a revision of its history, with the same proofs as a restore.
+
+    Raises the errors of reading, `POINT_UNPROVEN`, `TARGET_FULL`, `TARGET_UNWRITABLE`.
+    """
+    with translated(directory), tempfile.TemporaryFile(prefix="backstay-", dir=directory, buffering=0) as nameless:
+        file = SnapshotFile(DurableFile(LocalDisk(), Held(directory, nameless.fileno())), point.facts.file.page_size)
+        rebuilt = rebuild(
+            point,
+            spill=directory,
+            entropy=entropy,
+            progress=progress,
+            sink=file.add,
+            revision=revision,
+            is_read_back=True,
+        )
+        sha256 = file.finish(rebuilt.file, directory, is_scratch=True)
+        mapped = MappedFile(_nameless(nameless.fileno()), refuse_in_use=False)
+    try:
+        opened = OpenedStore(_nameless(mapped.descriptor), open_database(mapped.buffer), [mapped])
+        return PrivateStore(opened, rebuilt, sha256)
+    except BaseException:
+        mapped.close()
+        raise
+
+
+def _nameless(descriptor: int) -> Path:
+    """A path that opens the file of `descriptor` again, as long as `descriptor` is open."""
+    return Path(f"/dev/fd/{descriptor}")

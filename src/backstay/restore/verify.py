@@ -1,0 +1,106 @@
+"""Verifies the points of a repository up to a level (`verify_levels`). If there is an etcd, it also drills the points that pass."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING, TypeAlias
+
+from backstay import errors
+from backstay.errors.findings import Finding
+from backstay.repository import object_names
+from backstay.repository.archive.index import is_log
+from backstay.repository.lineage.catalogue import Catalogue
+from backstay.repository.lineage.manifest import Manifest
+from backstay.repository.points.reader import PointReader
+from backstay.repository.repository import Entropy, Repository
+from backstay.repository.retention.pins import pinned
+from backstay.restore.verify_levels import OBJECTS_UNUSED, POINT_UNAUTHENTIC, PointVerification, PointVerifier
+from backstay.runtime.clock import Clock
+from backstay.runtime.quick_dataclass import dataclass
+from backstay.snapshot.verify import Level
+from backstay.telemetry import Progress
+
+if TYPE_CHECKING:  # starting an etcd takes many modules, which only a drill needs
+    from backstay.restore.drill import DrillReport
+
+Drill: TypeAlias = "Callable[[PointReader], DrillReport]"
+
+
+@dataclass(frozen=True, slots=True)
+class RepositoryVerification:
+    """The verified points, and the findings about the repository as a whole."""
+
+    points: tuple[PointVerification, ...]
+    findings: tuple[Finding, ...]
+
+    @property
+    def all_findings(self) -> tuple[Finding, ...]:
+        """The findings about the repository, then the findings about the points, without duplicates."""
+        return tuple(dict.fromkeys([*self.findings, *(finding for point in self.points for finding in point.findings)]))
+
+
+def verify(
+    repository: Repository,
+    catalogue: Catalogue,
+    points: Sequence[Manifest],
+    level: Level,
+    *,
+    spill: Path,
+    entropy: Entropy,
+    progress: Progress,
+    drill: Drill | None = None,
+    clock: Clock | None = None,
+) -> RepositoryVerification:
+    """Verify `points` up to `level`, and drill those that pass if `drill` is given.
+
+    With a `clock`, each point is timed, and pinned while it is rebuilt. A point that a sweep has deleted since it was chosen is
+    left out. Raises the errors of the storage.
+    """
+    verifier = PointVerifier(repository, spill, entropy, progress)
+    listed = verifier.listed
+    found = [POINT_UNAUTHENTIC.at(problem.where or problem.what, str(problem)) for problem in catalogue.damage]
+    unused = [
+        name for name in listed if object_names.is_run(name) and name not in catalogue.named_runs and not is_log(name)
+    ]
+    if unused and not catalogue.damage:
+        total = sum(listed[name] for name in unused)
+        found.append(
+            OBJECTS_UNUSED.at(
+                "repository", f"number of unused files: {len(unused)}; size of these files: {total} bytes"
+            )
+        )
+    verified = []
+    for point in points:
+        with contextlib.ExitStack() as pins:
+            if clock is not None and level >= Level.REBUILT:
+                try:
+                    pins.enter_context(pinned(repository, point, clock=clock, entropy=entropy))
+                except errors.PointNotFound:
+                    continue
+            began = clock.monotonic() if clock is not None else 0.0
+            outcome = verifier.verify(point, level)
+            if outcome is None:
+                continue
+            if drill is not None:
+                outcome = _drilled(repository, outcome, drill, verifier.listed)
+            seconds = clock.monotonic() - began if clock is not None else None
+            verified.append(replace(outcome, seconds=seconds))
+    return RepositoryVerification(tuple(verified), tuple(found))
+
+
+def _drilled(
+    repository: Repository, verified: PointVerification, drill: Drill, listed: Mapping[str, int]
+) -> PointVerification:
+    if verified.reached < Level.REBUILT:
+        return verified
+    from backstay.restore.drill_backup import failed, finding_of
+
+    try:
+        report = drill(PointReader(repository, verified.manifest, listed))
+    except (errors.EtcdDoesNotStart, errors.PointUnproven, errors.SourceUnsound) as problem:
+        return replace(verified, findings=(failed(problem, verified.manifest.where),))
+    found = finding_of(report, verified.manifest.where)
+    return replace(verified, findings=() if found is None else (found,), server=report.server)

@@ -1,0 +1,41 @@
+"""Verifies the archive: all changes after each backup, as far as the next backup does not contain them."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from backstay.errors.findings import Finding, Severity, declare
+from backstay.repository.archive.batches import require_content
+from backstay.repository.archive.timeline import Timeline
+from backstay.repository.lineage.catalogue import DAMAGE
+from backstay.repository.lineage.manifest import Manifest
+from backstay.repository.repository import Repository
+
+ARCHIVE_DAMAGED = declare(
+    "archive-damaged",
+    Severity.ERROR,
+    "A file with archived changes is missing, damaged or replaced. The changes after it cannot be restored until the next backup.",
+    "run `backstay backup REPO` on the host that keeps the archive: if it still has the changes, the new backup contains them",
+)
+ARCHIVE_UNREAD = declare(
+    "archive-unread",
+    Severity.WARNING,
+    "None of the given identities can decrypt a part of the archive, so this part was not verified.",
+    "add --identity FILE with a key that opens it; if no key does, look for a missing file under `keys/` in another copy",
+)
+
+
+def archive_findings(repository: Repository, points: Sequence[Manifest]) -> Sequence[Finding]:
+    """Read every batch that follows one of `points`."""
+    timeline = Timeline(repository, points)
+    batches = [batch for window in timeline.windows for batch in window.batches]
+    problems = list(timeline.problems)
+    for batch in batches:
+        try:
+            require_content(batch)
+        except DAMAGE as problem:
+            problems.append(problem)
+    found = [ARCHIVE_DAMAGED.at(problem.where or "archive", str(problem)) for problem in problems]
+    if timeline.missing_key is not None:
+        found.append(ARCHIVE_UNREAD.at(timeline.missing_key.where or "archive", str(timeline.missing_key)))
+    return found

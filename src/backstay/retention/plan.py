@@ -1,0 +1,236 @@
+"""A retention plan: the points of a repository that can be deleted, why the others stay, and the runs that a deletion would free.
+
+A plan changes nothing. Its hash covers the points to delete, the policy and the repository, so that `retention apply` does exactly
+what a person has read. A new backup changes the hash only if other points or objects can be deleted because of this backup.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from collections.abc import Callable, Collection, Mapping, Sequence
+from dataclasses import field
+from datetime import datetime, timedelta
+
+from backstay.blobs.interface import Blob
+from backstay.crypto.object_encryption import ObjectClass
+from backstay.policy.retention.decide import Decision, Kept, decide, fading_points, only_oldest
+from backstay.policy.retention.guards import LARGEST_SHARE, Guard, Reach, guards_of, refusing
+from backstay.policy.retention.merge_candidates import merges
+from backstay.policy.retention.points import Point
+from backstay.policy.retention.policy import Policy
+from backstay.repository import object_names
+from backstay.repository.lineage.catalogue import Catalogue
+from backstay.repository.lineage.maintenance_changes import Expiry, Fade
+from backstay.repository.lineage.manifest import Manifest, PointFacts, RunReference
+from backstay.repository.lineage.point_states import without_history
+from backstay.repository.notes.verification_results import Fact, newest_by_point, rank
+from backstay.repository.repository import Repository
+from backstay.repository.retention.holds import Hold
+from backstay.runtime.quick_dataclass import dataclass
+
+HEAD_LEVEL = "coherent"
+"""The newest point must be verified to this level before older points can be deleted."""
+
+FADING_TOGETHER = timedelta(days=1)
+"""Scheduled plans wait this long before they drop expired history, so that one commit drops the history of a whole day."""
+
+
+@dataclass(frozen=True, slots=True)
+class Plan:
+    """The points to delete, and the reasons why all other points stay (`decision`).
+
+    `frees` are the runs that no remaining point needs. `refused` are the guards that forbid the plan. `fading` are points that stay
+    and lose their history: they are older than the window in which every revision is kept.
+
+    `links` are state runs that stay only because remaining points need them; merging could replace them by `merges` runs.
+    `heads` has the newest sequence of each lineage.
+    """
+
+    repository: str
+    policy: Policy
+    decision: Decision
+    frees: tuple[RunReference, ...]
+    links: tuple[RunReference, ...]
+    merges: int
+    guards: tuple[Guard, ...]
+    refused: tuple[Guard, ...]
+    heads: Mapping[str, int] = field(default_factory=dict)
+    fading: tuple[Point, ...] = ()
+
+    @property
+    def freed_bytes(self) -> int:
+        """The size of all runs that would be freed."""
+        return sum(run.size for run in self.frees)
+
+    @property
+    def link_bytes(self) -> int:
+        """The size of all `links`."""
+        return sum(run.size for run in self.links)
+
+    @property
+    def hash(self) -> str:
+        """The hash of the plan, as 64 hex digits."""
+        content = {
+            "repository": self.repository,
+            "policy": policy_text(self.policy),
+            "drop": sorted(point.id for point in self.decision.drop),
+            "fade": sorted(point.id for point in self.fading),
+            "frees": sorted(run.name for run in self.frees),
+        }
+        return hashlib.sha256(json.dumps(content, sort_keys=True).encode()).hexdigest()
+
+
+def make_plan(
+    repository: Repository,
+    catalogue: Catalogue,
+    facts: Sequence[Fact],
+    holds: Sequence[Hold],
+    policy: Policy,
+    *,
+    now: datetime,
+    readable: Callable[[Manifest], PointFacts | None],
+    cluster: str = "",
+    allowed: Collection[Guard] = (),
+    pinned: Collection[str] = (),
+    copied: Collection[str] | None = None,
+    head_level: str = HEAD_LEVEL,
+    gradual: bool = False,
+) -> Plan:
+    """Make the plan at `now`, for all clusters or for one.
+
+    `readable` returns the facts of a point, or None without an identity. `pinned` points are in use. `copied` are the points that
+    another repository holds, or None if no copy is required. The newest point must have reached `head_level`.
+
+    If a `gradual` plan would be refused only because it drops too many points, it drops just the oldest, up to a fifth of all
+    points. It drops history only when a whole day of history has expired, so that most scheduled runs need no commit.
+
+    Raises the first damage of the catalogue, because a plan needs all points.
+    """
+    manifests = catalogue.require_sound().points
+    stored = {blob.name: blob for blob in repository.store.list(object_names.MANIFESTS)}
+    verified = newest_by_point(facts)
+    levels = {name: rank(point.level) for name, (_, point) in verified.items()}
+    heads = _two_newest(manifests)
+    points = [
+        point_of(
+            manifest,
+            stored.get(manifest.where),
+            levels.get(manifest.id, -1),
+            readable(manifest) if manifest.id in heads else None,
+        )
+        for manifest in manifests
+        if cluster in ("", manifest.cluster)
+    ]
+    held = {point for hold in holds if hold.is_active(now) for point in hold.points}
+    decision = decide(points, now, policy, Kept(held, pinned, copied))
+    before = promised_before(catalogue, cluster)
+    fading = _fading(manifests, decision, copied, FADING_TOGETHER if gradual else timedelta(0), policy)
+
+    def judged(decision: Decision) -> tuple[Guard, ...]:
+        promise = Reach(policy.window, policy.all_within)
+        return guards_of(decision, now, promise=promise, before=before, verified_enough=rank(head_level), fading=fading)
+
+    guards = judged(decision)
+    if gradual and refusing(guards, allowed) == (Guard.MANY_POINTS,):
+        decision = only_oldest(decision, int(LARGEST_SHARE * len(decision.points)))
+        guards = judged(decision)
+    merging = merges(tuple(run.name for run in _chain(manifest)) for manifest in _remaining(manifests, decision))
+    linking = {name for run_names in merging for name in run_names}
+    links = {run.name: run for manifest in manifests for run in _chain(manifest) if run.name in linking}
+    return Plan(
+        repository.id,
+        policy,
+        decision,
+        _freed(manifests, decision, fading),
+        tuple(links[name] for name in sorted(links)),
+        len(merging),
+        guards,
+        refusing(guards, allowed),
+        {lineage.id: lineage.last for lineage in catalogue.lineages},
+        fading,
+    )
+
+
+def promised_before(catalogue: Catalogue, cluster: str = "") -> Reach:
+    """The window in the newest `Expiry` and the window in the newest `Fade`. Each is zero if there is no such commit."""
+
+    def newest(kind: type[Expiry | Fade]) -> timedelta:
+        marks = [
+            (manifest.time, manifest.change.window)
+            for lineage in catalogue.lineages
+            for manifest in lineage.manifests
+            if isinstance(manifest.change, kind) and cluster in ("", manifest.cluster)
+        ]
+        return timedelta(seconds=max(marks)[1]) if marks else timedelta(0)
+
+    return Reach(newest(Expiry), newest(Fade))
+
+
+def policy_text(policy: Policy) -> str:
+    """A policy as one line of text. Equal policies have equal texts."""
+    return (
+        f"rules {','.join(map(str, policy.rules))}; all within {policy.all_within}; points {policy.minimum_points}; "
+        f"span {policy.minimum_span}; lineages {policy.lineage_grace}; zone {policy.zone}"
+    )
+
+
+def point_of(manifest: Manifest, stored: Blob | None, level: int, facts: PointFacts | None = None) -> Point:
+    """Convert a point for policies. `stored` is the object of its manifest, and `level` is the rank of its best verification."""
+    return Point(
+        manifest.lineage,
+        manifest.sequence,
+        manifest.cluster,
+        manifest.time,
+        None if stored is None else stored.modified,
+        level,
+        None if facts is None else facts.keys,
+        "" if manifest.parent is None else manifest.parent.lineage,
+    )
+
+
+def _two_newest(manifests: Sequence[Manifest]) -> set[str]:
+    """The ids of the last two points of each cluster. Only these are decrypted, to compare their numbers of keys."""
+    clusters: dict[str, list[Manifest]] = {}
+    for manifest in manifests:
+        clusters.setdefault(manifest.cluster, []).append(manifest)
+    return {point.id for own in clusters.values() for point in own[-2:]}
+
+
+def _remaining(manifests: Sequence[Manifest], decision: Decision) -> tuple[Manifest, ...]:
+    """The points that stay, including those that the decision does not cover."""
+    gone = {point.id for point in decision.drop}
+    return tuple(manifest for manifest in manifests if manifest.id not in gone)
+
+
+def _chain(manifest: Manifest) -> tuple[RunReference, ...]:
+    return manifest.of_kind(ObjectClass.BASE, ObjectClass.STATE, ObjectClass.MERGED)
+
+
+def _fading(
+    manifests: Sequence[Manifest],
+    decision: Decision,
+    copied: Collection[str] | None,
+    together: timedelta,
+    policy: Policy,
+) -> tuple[Point, ...]:
+    """The points whose history can be dropped. A cluster is left out until its oldest history has been expired for `together`."""
+    having = {manifest.id: manifest for manifest in manifests if manifest.of_kind(ObjectClass.HISTORY)}
+    found = [point for point in fading_points(decision) if point.id in having]
+    if copied is not None:
+        found = [point for point in found if point.id in copied]
+    newest = {point.cluster: decision.times[point.id] for point in decision.points}
+    waited = {
+        point.cluster: newest[point.cluster] - policy.all_within - decision.times[point.id] for point in reversed(found)
+    }
+    return tuple(point for point in found if waited[point.cluster] >= together)
+
+
+def _freed(manifests: Sequence[Manifest], decision: Decision, fading: Sequence[Point]) -> tuple[RunReference, ...]:
+    bare = {point.id for point in fading}
+    kept = (
+        without_history(manifest) if manifest.id in bare else manifest for manifest in _remaining(manifests, decision)
+    )
+    needed = {run.name for manifest in kept for run in manifest.runs}
+    freed = {run.name: run for manifest in manifests for run in manifest.runs if run.name not in needed}
+    return tuple(freed[name] for name in sorted(freed))

@@ -1,0 +1,124 @@
+"""Applies a policy to every point that is still stored, including those that a commit has marked or listed as deleted.
+
+every_point      points that stay, marked points, and points that a sweep has named but not deleted
+leaving          only marked points, and points that a sweep has named but not deleted; they can be recalled
+judge            finds the points that the policy keeps, and those that keep their history
+notice           a warning for commands that list points
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+
+from backstay.blobs.interface import Blob
+from backstay.policy.retention.decide import Kept, decide, fading_points
+from backstay.policy.retention.guards import LARGEST_SHARE
+from backstay.policy.retention.policy import Policy
+from backstay.repository import object_names
+from backstay.repository.lineage.catalogue import Catalogue
+from backstay.repository.lineage.maintenance_changes import Sweep
+from backstay.repository.lineage.manifest import Manifest
+from backstay.repository.lineage.point_states import still_readable
+from backstay.repository.notes.verification_results import Fact, newest_by_point, rank
+from backstay.repository.repository import Repository
+from backstay.retention.plan import point_of
+
+
+@dataclass(frozen=True, slots=True)
+class Judgement:
+    """`wanted` has a reason for each point that must stay. `with_history` has the ids of points that keep their history."""
+
+    wanted: Mapping[str, str]
+    with_history: Collection[str]
+
+
+def every_point(catalogue: Catalogue, sizes: Mapping[str, int]) -> tuple[Manifest, ...]:
+    """All points that can be restored, some only after a recall. `sizes` has the size of each stored run."""
+    return (*catalogue.points, *leaving(catalogue, sizes))
+
+
+def leaving(catalogue: Catalogue, sizes: Mapping[str, int]) -> tuple[Manifest, ...]:
+    """The marked points, and those that a sweep has named but not deleted."""
+    undeleted = (
+        manifest
+        for lineage in catalogue.lineages
+        if lineage.states.swept
+        for manifest in still_readable(lineage.states, sizes)
+    )
+    return (*catalogue.expired, *undeleted)
+
+
+def leaving_points(repository: Repository, catalogue: Catalogue) -> tuple[Manifest, ...]:
+    """The same points as `leaving`. If necessary, this function lists the stored runs itself."""
+    return leaving(catalogue, stored_runs(repository) if catalogue.swept else {})
+
+
+def judge(
+    every: Sequence[Manifest],
+    stored: Mapping[str, Blob],
+    facts: Sequence[Fact],
+    policy: Policy,
+    now: datetime,
+    *,
+    cluster: str = "",
+    kept: Kept | None = None,
+) -> Judgement:
+    """Apply `policy` to the points of `cluster` (empty for all). Points of other clusters stay."""
+    levels = {name: rank(point.level) for name, (_, point) in newest_by_point(facts).items()}
+    points = [
+        point_of(manifest, stored.get(manifest.where), levels.get(manifest.id, -1))
+        for manifest in every
+        if cluster in ("", manifest.cluster)
+    ]
+    decision = decide(points, now, policy, kept)
+    faded = {point.id for point in fading_points(decision)}
+    reasons = decision.reasons
+    wanted = {
+        manifest.id: f"the policy keeps it: {reasons[manifest.id][0]}"
+        if manifest.id in reasons
+        else "it belongs to another cluster"
+        for manifest in every
+        if reasons.get(manifest.id, ("",))
+    }
+    return Judgement(wanted, {manifest.id for manifest in every if manifest.id not in faded})
+
+
+def disputed_points(
+    repository: Repository, catalogue: Catalogue, facts: Sequence[Fact], policy: Policy, now: datetime, *, cluster: str
+) -> tuple[Manifest, ...]:
+    """The points of `cluster` that are marked, or that a sweep has named, although `policy` keeps them."""
+    going = [point for point in leaving_points(repository, catalogue) if point.cluster == cluster]
+    if not going:
+        return ()
+    stored = {blob.name: blob for blob in repository.store.list(object_names.MANIFESTS)}
+    judged = judge((*catalogue.points, *going), stored, facts, policy, now, cluster=cluster)
+    return tuple(manifest for manifest in going if manifest.id in judged.wanted)
+
+
+def notice(repository: Repository, catalogue: Catalogue) -> str:
+    """A warning if the marked points, or those that a sweep has named, look like a mistake or an attack; else an empty string.
+
+    Regular maintenance marks few points at a time. A regular sweep names only marked points, and deletes them at once. The warning
+    prevents no deletion, but each sweep judges the points again.
+    """
+    if not catalogue.expired and not catalogue.swept:
+        return ""
+    going = leaving_points(repository, catalogue)
+    total = len(catalogue.points) + len(going)
+    marks = {lineage.id: lineage.states.marks for lineage in catalogue.lineages}
+    unmarked = [manifest for manifest in going if isinstance(marks[manifest.lineage][manifest.sequence].change, Sweep)]
+    if len(going) <= LARGEST_SHARE * total and not unmarked:
+        return ""
+    last = max((marks[manifest.lineage][manifest.sequence] for manifest in going), key=lambda mark: mark.time)
+    writer = repository.trust.writer(last.writer)
+    return (
+        f"{len(going)} of {total} backups are marked for deletion, or listed as deleted although they still exist; "
+        f"the last such change is {last.id}, by {writer.label if writer is not None else last.writer} at {last.time:%Y-%m-%d %H:%M}"
+    )
+
+
+def stored_runs(repository: Repository) -> Mapping[str, int]:
+    """The size of each stored run, by its name."""
+    return {blob.name: blob.size for blob in repository.store.list(object_names.RUNS)}

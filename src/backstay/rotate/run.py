@@ -1,0 +1,114 @@
+"""Makes one plain backup: saves and verifies a snapshot, packs it, copies it to every place, and removes old backups.
+
+Called by `backstay snapshot rotate`. A place that fails does not stop the others; its error is in the report.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from pathlib import Path
+
+from backstay import errors
+from backstay.durable import Disk, scratch_directory
+from backstay.policy.plain_retention import Retention
+from backstay.rotate.cleanup import Cleanup, clean
+from backstay.rotate.compress_encrypt import Sealing
+from backstay.rotate.destination import Destination
+from backstay.rotate.file_names import PREFIX, free_time
+from backstay.rotate.metadata_file import BackupRecord
+from backstay.rotate.upload import Parcel, bring, pack
+from backstay.runtime.clock import Clock
+from backstay.snapshot.save import SaveReport, SnapshotSource, saved_without_name
+from backstay.telemetry import Progress
+
+
+@dataclass(frozen=True, slots=True)
+class RotateOptions:
+    """The options of `rotate`. A snapshot with fewer than `min_size` bytes is refused."""
+
+    retention: Retention
+    sealing: Sealing
+    min_size: int = 0
+    verify_copies: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Arrival:
+    """The result at one place.
+
+    `failure` is the error if the backup could not be stored. `cleanup_failure` is the error if old backups could not be removed.
+    """
+
+    location: str
+    failure: errors.BackstayError | None = None
+    cleanup: Cleanup | None = None
+    cleanup_failure: errors.BackstayError | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Rotation:
+    """The new backup, and the result at each place, in the order of the places."""
+
+    record: BackupRecord
+    saved: SaveReport
+    arrivals: tuple[Arrival, ...]
+
+
+def rotate(
+    destinations: tuple[Destination, ...],
+    source: SnapshotSource,
+    options: RotateOptions,
+    *,
+    staging_parent: Path,
+    disk: Disk,
+    clock: Clock,
+    progress: Progress,
+) -> Rotation:
+    """Make one backup.
+
+    Failures of single places are in the report. Raises the errors of saving and sealing before anything is sent,
+    `SNAPSHOT_INVALID` for a snapshot smaller than `min_size`, and the first error if no place can be listed.
+    """
+    unreachable: dict[int, errors.BackstayError] = {}
+    taken: list[str] = []
+    for number, destination in enumerate(destinations):
+        try:
+            taken += [blob.name for blob in destination.store.list(PREFIX)]
+        except errors.BackstayError as problem:
+            unreachable[number] = problem
+    if len(unreachable) == len(destinations):
+        raise unreachable[0]
+    saved_at = free_time(clock.now(), taken)
+    with (
+        scratch_directory(staging_parent) as directory,
+        saved_without_name(directory, source, disk=disk, clock=clock, progress=progress) as report,
+    ):
+        if report.size < options.min_size:
+            why = f"the snapshot has {report.size} bytes, and --min-size requires {options.min_size} bytes"
+            raise errors.SNAPSHOT_INVALID.error(
+                "the snapshot is too small, so backstay did not keep it",
+                where=report.endpoint,
+                why=why,
+                next_step="check that --endpoints names the right cluster; if the cluster has so little data, lower --min-size",
+            )
+        parcel = pack(report, directory / "sealed", saved_at, options.sealing, disk=disk, progress=progress)
+        arrivals = tuple(
+            Arrival(storage.store.location, failure=unreachable[number])
+            if number in unreachable
+            else _brought(storage, parcel, options, clock)
+            for number, storage in enumerate(destinations)
+        )
+    return Rotation(parcel.record, report, arrivals)
+
+
+def _brought(destination: Destination, parcel: Parcel, options: RotateOptions, clock: Clock) -> Arrival:
+    location = destination.store.location
+    try:
+        bring(destination, parcel, clock.now(), options.retention, verify_copy=options.verify_copies)
+    except errors.BackstayError as problem:
+        return Arrival(location, failure=problem)
+    try:
+        cleanup = clean(destination, clock.now(), options.retention, parcel.cluster, arrived=parcel.record.file)
+    except errors.BackstayError as problem:
+        return Arrival(location, cleanup_failure=problem)
+    return Arrival(location, cleanup=cleanup, cleanup_failure=cleanup.failure)

@@ -1,0 +1,52 @@
+"""A helper process that cleans up after its parent has ended, even if the parent was killed. It uses only the standard library.
+
+    python runtime/child_cleanup.py run PROGRAM ARGUMENT...    runs a program, and stops it when the parent ends
+    python runtime/child_cleanup.py remove DIRECTORY           removes the directory when the parent ends
+
+The parent holds the other end of this process's standard input. The kernel closes that end when the parent ends for any reason.
+`runtime.child_processes` builds the commands.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import shutil
+import subprocess
+import sys
+import threading
+import time
+
+STOP_SECONDS = 30.0
+
+
+def _run(command: list[str]) -> int:
+    """Run the program and return its status. When the standard input is closed, the program gets SIGTERM, and later SIGKILL."""
+    program = subprocess.Popen(command, stdin=subprocess.DEVNULL)
+
+    def end_with_parent() -> None:
+        sys.stdin.buffer.read()
+        program.terminate()
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            program.wait(STOP_SECONDS)
+            return
+        program.kill()
+
+    threading.Thread(target=end_with_parent, daemon=True).start()
+    return program.wait()
+
+
+def _remove(directory: str) -> None:
+    """Remove the directory. This is repeated, because a server that ends at the same time may still write into it."""
+    until = time.monotonic() + 2 * STOP_SECONDS
+    while os.path.lexists(directory) and time.monotonic() < until:
+        shutil.rmtree(directory, ignore_errors=True)
+        time.sleep(0.05)
+
+
+if __name__ == "__main__":
+    action, *arguments = sys.argv[1:]
+    if action == "run":
+        sys.exit(0 if _run(arguments) == 0 else 1)
+    sys.stdin.buffer.read()
+    _remove(arguments[0])

@@ -1,0 +1,223 @@
+"""Certificates of a TLS listener: reads and checks them, reads them again when the files change, and identifies clients.
+
+Every handshake first checks the times of the files. So a renewed certificate is used at once, as in etcd. If certificate and key do
+not match, for example in the middle of a renewal, the old certificate and key stay in use, and the log has a warning.
+
+The handshake verifies the chain of a client's certificate. Afterwards, this module checks its names and whether it is revoked. As
+in etcd, a certificate is revoked if the revocation list has its serial number, even if another authority has signed the list.
+"""
+
+from __future__ import annotations
+
+import logging
+import os
+from collections.abc import Callable
+from datetime import UTC, datetime
+from functools import lru_cache
+from pathlib import Path
+from typing import Generic, TypeVar
+
+from cryptography import x509
+from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat, load_pem_private_key
+from cryptography.x509.oid import NameOID
+
+from backstay import errors
+from backstay.errors import BackstayError
+from backstay.server.calls.contract import Peer
+from backstay.server.listeners.frontend import Unservable
+from backstay.server.listeners.listener import TlsFiles
+
+SIZE_LIMIT_BYTES = 4 << 20
+
+Made = TypeVar("Made")
+"""The TLS configuration of a transport, which is made from the files."""
+Stamp = tuple[tuple[int, int, int], ...]
+"""Inode, modification time and size of every file, to notice changes."""
+
+_log = logging.getLogger(__name__)
+
+
+class ListenerCertificates(Generic[Made]):
+    """The certificates of one listener, and the rules for its clients' certificates.
+
+    `make` creates the TLS configuration. It is called again after each change of the files. It may raise
+    `SERVER_CERTIFICATE_UNUSABLE`.
+    """
+
+    def __init__(self, files: TlsFiles, make: Callable[[TlsFiles], Made]) -> None:
+        self.files = files
+        self._make = make
+        self._stamp = self._look()
+        self.current = self._read()
+        """The TLS configuration for the next handshake."""
+        self._revoked, self._revoked_stamp = _read_revoked(files.revoked), _look_at(files.revoked)
+
+    def reload(self) -> None:
+        """Read the files now. If this raises `SERVER_CERTIFICATE_UNUSABLE`, the old certificates stay in use."""
+        stamp, revoked_stamp = self._look(), _look_at(self.files.revoked)
+        current, revoked = self._renewed(), _read_revoked(self.files.revoked)
+        self.current, self._stamp = current, stamp
+        self._revoked, self._revoked_stamp = revoked, revoked_stamp
+
+    def reload_if_changed(self) -> None:
+        """Read the files again if they have changed. Call this before every handshake."""
+        stamp = self._look()
+        if stamp == self._stamp:
+            return
+        try:
+            self.reload()
+            _log.info("read the server's certificate again: %s", self.files.certificate)
+        except BackstayError as problem:
+            self._stamp = stamp  # log this once for each change of the files, not for each handshake
+            _log.warning(
+                "the server keeps its old certificate, because the new certificate cannot be loaded: %s (%s)",
+                problem.what,
+                problem.why,
+            )
+
+    def peer(self, address: str, certificate: bytes | None) -> Peer | None:
+        """The client with this certificate (DER), which the handshake has verified; None if the client must be refused."""
+        if certificate is None:
+            return Peer(address)
+        try:
+            name, alternatives, serial, (begins, ends) = _identify(certificate)
+        except (ValueError, x509.DuplicateExtension, x509.UnsupportedGeneralNameType) as problem:
+            _log.warning(
+                "the server rejected a client, because the client's certificate cannot be decoded (%s)", _words(problem)
+            )
+            return None
+        if (
+            not begins <= datetime.now(UTC) <= ends
+        ):  # TLS does not check this if the client uses the authority's own certificate
+            return None
+        files = self.files
+        if files.allowed_common_names and name not in files.allowed_common_names:
+            return None
+        if files.allowed_hostnames and not any(covers(alternatives, host) for host in files.allowed_hostnames):
+            return None
+        if files.revoked is not None and serial in self._revoked_now(files.revoked):
+            return None
+        return Peer(address, name, alternatives)
+
+    def _revoked_now(self, path: Path) -> frozenset[int]:
+        stamp = _look_at(path)
+        if stamp != self._revoked_stamp:
+            self._revoked_stamp = stamp
+            try:
+                self._revoked = _read_revoked(path)
+            except BackstayError as problem:
+                _log.warning(
+                    "the server keeps the old certificate revocation list, because the new list cannot be loaded: %s (%s)",
+                    problem.what,
+                    problem.why,
+                )
+        return self._revoked
+
+    def _look(self) -> Stamp:
+        files = self.files
+        return (*_look_at(files.certificate), *_look_at(files.key), *_look_at(files.trusted_authority))
+
+    def _read(self) -> Made:
+        _check_pair(self.files)
+        return self._make(self.files)
+
+    def _renewed(self) -> Made:
+        try:
+            return self._read()
+        except Unservable as problem:
+            why = f"{problem}; restart the server to use the new certificate"
+            raise unusable(self.files.certificate, why) from problem
+
+
+def wants_client_certificate(files: TlsFiles) -> bool:
+    """Whether clients need a certificate: with --client-cert-auth or, as in etcd, with --trusted-ca-file alone."""
+    return files.requires_client_certificate or files.trusted_authority is not None
+
+
+def covers(names: tuple[str, ...], host: str) -> bool:
+    """Whether a certificate with these alternative names is valid for `host`. A name may begin with `*.`."""
+    wanted = host.rstrip(".").lower()
+    for name in names:
+        offered = name.rstrip(".").lower()
+        if offered == wanted or (offered.startswith("*.") and wanted.partition(".")[2] == offered[2:]):
+            return True
+    return False
+
+
+@lru_cache(maxsize=1024)
+def _identify(certificate: bytes) -> tuple[str | None, tuple[str, ...], int, tuple[datetime, datetime]]:
+    leaf = x509.load_der_x509_certificate(certificate)
+    lifetime = leaf.not_valid_before_utc, leaf.not_valid_after_utc
+    names = leaf.subject.get_attributes_for_oid(NameOID.COMMON_NAME)
+    name = str(names[-1].value) if names else None
+    try:
+        alternatives = leaf.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
+    except x509.ExtensionNotFound:
+        return name, (), leaf.serial_number, lifetime
+    hosts = alternatives.get_values_for_type(x509.DNSName)
+    addresses = alternatives.get_values_for_type(x509.IPAddress)
+    return name, (*hosts, *map(str, addresses)), leaf.serial_number, lifetime
+
+
+def _look_at(path: Path | None) -> Stamp:
+    if path is None:
+        return ()
+    try:
+        found = os.stat(path)
+    except OSError:
+        return ((0, 0, 0),)
+    return ((found.st_ino, found.st_mtime_ns, found.st_size),)
+
+
+def read_file(path: Path) -> bytes:
+    """Read a certificate or key file. Raises `SERVER_CERTIFICATE_UNUSABLE`, also if it is too large."""
+    try:
+        with path.open("rb") as file:
+            data = file.read(SIZE_LIMIT_BYTES + 1)
+    except OSError as problem:
+        raise unusable(path, problem.strerror or str(problem)) from problem
+    if len(data) > SIZE_LIMIT_BYTES:
+        raise unusable(path, f"it is larger than {SIZE_LIMIT_BYTES} bytes")
+    return data
+
+
+def read_certificates(path: Path, data: bytes) -> list[x509.Certificate]:
+    """The certificates in `data`, the content of `path`. Raises `SERVER_CERTIFICATE_UNUSABLE`."""
+    try:
+        return x509.load_pem_x509_certificates(data)
+    except ValueError as problem:
+        raise unusable(path, f"it is not a certificate in PEM format: {_words(problem)}") from problem
+
+
+def _words(problem: Exception) -> str:
+    return str(problem).partition(". See http")[0]  # without the link to the library's FAQ
+
+
+def _check_pair(files: TlsFiles) -> None:
+    leaf = read_certificates(files.certificate, read_file(files.certificate))[0]
+    try:
+        private = load_pem_private_key(read_file(files.key), password=None)
+    except (ValueError, TypeError) as problem:
+        raise unusable(
+            files.key, f"it must be a private key in PEM format, without a password: {_words(problem)}"
+        ) from problem
+    form = Encoding.DER, PublicFormat.SubjectPublicKeyInfo
+    if private.public_key().public_bytes(*form) != leaf.public_key().public_bytes(*form):
+        raise unusable(files.key, f"it does not match the certificate {files.certificate}")
+
+
+def _read_revoked(path: Path | None) -> frozenset[int]:
+    if path is None:
+        return frozenset()
+    data = read_file(path)
+    try:
+        pem = b"-----BEGIN" in data
+        revoked = x509.load_pem_x509_crl(data) if pem else x509.load_der_x509_crl(data)
+        return frozenset(certificate.serial_number for certificate in revoked)
+    except ValueError as problem:
+        raise unusable(path, f"it is not a certificate revocation list: {_words(problem)}") from problem
+
+
+def unusable(path: Path, why: str) -> BackstayError:
+    """The error for a certificate or key file that the server cannot use."""
+    return errors.SERVER_CERTIFICATE_UNUSABLE.error(f"the server cannot use `{path}` for TLS", where=str(path), why=why)

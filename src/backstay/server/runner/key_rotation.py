@@ -1,0 +1,142 @@
+"""Changes the keys of an encrypted store while it serves clients: turns encryption on or off, or changes the key.
+
+    begin -> note both keys -> seal with the new key, in a new log segment -> rewrite the base -> note the new key
+
+The steps are those of `store/durable/reencryption.py`. If a step fails, all values stay readable, and the next start or the next
+key change begins again. Everything runs on the store's thread. Only the wait for the log is on another thread.
+"""
+
+from __future__ import annotations
+
+import logging
+import threading
+from collections.abc import Callable
+from contextlib import suppress
+
+from backstay.errors import BackstayError
+from backstay.formats import schema
+from backstay.formats.encryption_metadata import decode_sealing_note
+from backstay.server.handler import StoreHandler
+from backstay.server.runner.checkpoint_scheduler import Checkpointing
+from backstay.store.durable import DurableStore
+from backstay.store.durable.open import check_keys
+from backstay.store.durable.reencryption import NOTHING, both_keys, is_sealed
+from backstay.store.encryption import Sealing
+from backstay.telemetry.log import fields
+
+_log = logging.getLogger(__name__)
+
+
+class KeyChange:
+    """The key changes of one store. `start_checkpoint` starts a checkpoint that was requested."""
+
+    def __init__(
+        self,
+        store: DurableStore,
+        checkpointing: Checkpointing,
+        handler: StoreHandler,
+        start_checkpoint: Callable[[], None],
+    ) -> None:
+        self._store = store
+        self._checkpointing = checkpointing
+        self._handler = handler
+        self._context = handler.context
+        self._start_checkpoint = start_checkpoint
+        self._wanted: Sealing | None = None
+        self._next: Sealing | None = None
+        """The keys for the next change, if `begin` was called while a change was running."""
+
+    def begin(self, sealing: Sealing) -> None:
+        """Change the encryption of all values to `sealing`. If this raises `STORE_KEY_MISSING`, nothing has changed."""
+        state = self._store.state
+        check_keys(self._store.directory, state, sealing, state.sealing.lost_names if state.sealing is not None else ())
+        if self._wanted is not None:
+            self._next = sealing
+            return
+        if is_sealed(self._store, sealing):
+            state.sealing = sealing
+            return
+        self._wanted = sealing
+        state.sealing_note = both_keys(state, sealing)
+        self._checkpoint(self._use, defragments=False)
+
+    def _checkpoint(self, then: Callable[[Sealing], None], *, defragments: bool) -> None:
+        """Make a checkpoint, and continue with `then`."""
+
+        def made(failure: BackstayError | None) -> None:
+            sealing = self._wanted
+            assert sealing is not None
+            if failure is None and self._is_noted():
+                then(sealing)
+            elif failure is None:
+                # A checkpoint after a failure rewrites the base with the old note, so make another checkpoint.
+                self._checkpoint(then, defragments=False)
+            else:
+                self._end()
+                _log.error(
+                    "the server could not encrypt all values with the new key; it tries again after the next reload or restart",
+                    extra=fields(error=str(failure)),
+                )
+
+        self._checkpointing.request(made, defragments=defragments)
+        self._context.post(self._start_checkpoint)
+
+    def _is_noted(self) -> bool:
+        """Whether the base already has the current note about the keys."""
+        note, stored = (
+            self._store.state.sealing_note,
+            dict(self._store.state.base.items(schema.META)).get(schema.SEALING),
+        )
+        return (decode_sealing_note(stored).probes if stored is not None else ()) == (
+            note.probes if note is not None else ()
+        )
+
+    def _use(self, sealing: Sealing) -> None:
+        """Both keys are noted durably: use the new key, and continue in a new segment of the log."""
+        self._store.state.sealing = sealing
+
+        def cut() -> None:
+            with suppress(BackstayError):  # the log has failed, which ends the server
+                self._store.journal.begin_segment()  # waits for the disk
+                self._context.post(lambda: self._context.entries.append(NOTHING))
+                self._context.post(self._rewrite)
+
+        threading.Thread(target=cut, name="new segment", daemon=True).start()
+
+    def _rewrite(self) -> None:
+        self._checkpointing.seal_again(self._wanted)
+        self._checkpoint(self._note, defragments=True)
+
+    def _note(self, sealing: Sealing) -> None:
+        """Note only the new key, because no value in the base or in the log is encrypted with an old key any more."""
+        self._checkpointing.seal_again(None)
+        self._handler.forget_hashes()
+        self._store.state.sealing_note = sealing.note()
+        self._checkpoint(self._finish, defragments=False)
+
+    def _finish(self, sealing: Sealing) -> None:
+        if sealing.writers:
+            message = (
+                "all values are encrypted with the new key; "
+                "you may remove older keys from the file, but keep a copy of them for older backups"
+            )
+            _log.info(message, extra=fields(keys=sealing.writer_names))
+        else:
+            _log.info(
+                "all values are stored as plain text; "
+                "you may remove the keys from the file, but keep a copy of them for older backups"
+            )
+        self._end()
+
+    def _end(self) -> None:
+        self._checkpointing.seal_again(None)
+        self._wanted = None
+        if self._next is not None:
+            following, self._next = self._next, None
+            try:
+                self.begin(following)
+            except BackstayError as problem:
+                _log.error(
+                    "the server cannot use the newest version of the --encryption-config file, and keeps its present keys",
+                    extra=fields(error=str(problem)),
+                )

@@ -1,0 +1,49 @@
+"""Warns when a KMS plugin stops answering. A running store does not need the plugin, but its next start does."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable
+from contextlib import suppress
+
+from backstay.errors import BackstayError
+from backstay.store.encryption import Sealing
+from backstay.store.request_errors import Refused
+from backstay.telemetry.log import fields
+
+PAUSE_SECONDS = 60.0
+
+_log = logging.getLogger(__name__)
+
+
+class PluginWatch:
+    """Asks the plugins of an encrypted store once a minute. `in_background` runs a function on another thread."""
+
+    def __init__(self, in_background: Callable[[Callable[[], None]], None]) -> None:
+        self._in_background = in_background
+        self._asked_at = float("-inf")
+        self.is_failing = False
+        """Whether a plugin did not answer the last time."""
+
+    def tick(self, now: float, sealing: Sealing | None) -> None:
+        """Ask the plugins if a minute has passed. Stores without a KMS plugin cost nothing."""
+        if sealing is None or sealing.ask_plugins is None or now - self._asked_at < PAUSE_SECONDS:
+            return
+        self._asked_at, ask = now, sealing.ask_plugins
+        with suppress(Refused):  # too much other work is waiting
+            self._in_background(lambda: self._ask(ask))
+
+    def _ask(self, ask: Callable[[], None]) -> None:
+        try:
+            ask()
+        except BackstayError as problem:
+            if not self.is_failing:
+                _log.warning(
+                    "the KMS plugin does not answer; this server continues without it, but could not start again",
+                    extra=fields(error=str(problem)),
+                )
+            self.is_failing = True
+        else:
+            if self.is_failing:
+                _log.info("the KMS plugin answers again")
+            self.is_failing = False

@@ -1,0 +1,389 @@
+"""Runs a store: connects its files, the engine and the handler, and starts checkpoints, compactions and other background work.
+
+    DurableStore --state--> Engine --> StoreHandler --> transport
+         ^                                  |
+         '---- submit(entries) ---- journal of the transport
+
+A transport submits its entries to the runner, which passes them to the log and counts them, for the quota and for checkpoints.
+Everything runs on the store's thread, except for checkpoints, snapshots and hashes.
+"""
+
+from __future__ import annotations
+
+import logging
+import threading
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from random import Random
+from time import perf_counter
+from typing import TYPE_CHECKING, BinaryIO, NamedTuple
+
+from backstay.errors import BackstayError, FormatError
+from backstay.formats.data_directory import DATABASE, SNAP
+from backstay.formats.mvcc import KeyValue
+from backstay.runtime.clock import Clock
+from backstay.runtime.malloc import give_memory_back
+from backstay.server.calls.methods import Op
+from backstay.server.handler import ServedMember, Sizes, StoreHandler
+from backstay.server.handler.host_interface import Snapshot
+from backstay.server.runner.auto_compaction import AutoCompaction
+from backstay.server.runner.checkpoint_scheduler import Checkpointing
+from backstay.server.runner.etcd34_passwords import has_passwords_only_in_log, hash_plain_passwords
+from backstay.server.runner.key_rotation import KeyChange
+from backstay.server.runner.kms_health import PluginWatch
+from backstay.store import request_errors
+from backstay.store.apply.permissions import ROOT, Login
+from backstay.store.durable import DurableStore, StoreOptions, checkpoint, open_store
+from backstay.store.durable.disk import StoreDisk
+from backstay.store.durable.reencryption import seal_at_start
+from backstay.store.durable.snapshot_stream import BaseFile, plan_whole_file
+from backstay.store.durable.wal_writer import Done
+from backstay.store.encryption import Sealing
+from backstay.store.engine import Engine, EngineOptions
+from backstay.store.engine.engine import NOBODY
+from backstay.store.limits import SNAPSHOT_COUNT
+from backstay.store.request_errors import Refused
+from backstay.store.state import StoreState
+from backstay.store.tokens import PasswordHashes, TokenProvider
+from backstay.text.values import ClusterId, MemberId, Revision
+
+if TYPE_CHECKING:
+    from backstay.runtime.native import extension
+
+NO_IDENTITY = (MemberId(0), ClusterId(0))
+"""Stands for the ids of member and cluster until they have been read from the data directory."""
+
+_WORKERS = 2
+_WAITING_WORK = 1_000
+"""How many logins and hashes may wait. Each takes about 50 ms, so the last in the queue waits for almost half a minute."""
+_READ_BYTES = 1 << 20
+_MOST_APPENDED = 100_000
+"""If more records than this are not in the base yet, making a snapshot takes long, so a child process makes the snapshot."""
+_MIN_BYTES_TO_RETURN = 16 << 20
+"""Freed memory is returned to the system only from this size on, because returning it blocks allocations for milliseconds."""
+_RECORDS_PER_STEP = 2_000
+"""Records to free in one step, which takes less than a millisecond."""
+
+_log = logging.getLogger(__name__)
+
+
+@dataclass(frozen=True, slots=True)
+class RunningOptions:
+    """How a store is served. The ids in `engine` are replaced by those in the data directory."""
+
+    store: StoreOptions = field(default_factory=StoreOptions)
+    client_urls: tuple[str, ...] = ("http://localhost:2379",)
+    engine: EngineOptions = field(default_factory=lambda: EngineOptions(*NO_IDENTITY))
+    snapshot_count: int = SNAPSHOT_COUNT
+    """The number of log entries after which a checkpoint is made."""
+
+
+@dataclass(frozen=True, slots=True)
+class RunnerTools:
+    """The objects that a running store needs. `compaction` is only for stores that accept writes."""
+
+    clock: Clock
+    random: Random
+    tokens: TokenProvider | None = None
+    passwords: PasswordHashes | None = None
+    compaction: AutoCompaction | None = None
+
+
+class Numbers(NamedTuple):
+    """The numbers for metrics at one moment. Sizes are bytes."""
+
+    revision: int
+    compact_revision: int
+    consistent_index: int
+    keys: int
+    records_above_base: int
+    leases: int
+    watchers: int
+    watch_streams: int
+    slow_watchers: int
+    database_size: int
+    database_size_in_use: int
+    quota: int
+    is_read_only: bool
+
+
+class StoreRunner:
+    """A running store. `open_runner` and `view_runner` create it."""
+
+    def __init__(
+        self,
+        state: StoreState,
+        store: DurableStore | None,
+        options: RunningOptions,
+        engine_options: EngineOptions,
+        member: ServedMember,
+        tools: RunnerTools,
+        *,
+        file: Path,
+        contents: Callable[[], Snapshot] | None = None,
+        require_unchanged: Callable[[], None] = lambda: None,
+    ) -> None:
+        self.store = store
+        """The data directory; None if a backup is served read-only."""
+        self.engine = Engine(
+            state, tools.clock, tools.random, engine_options, tokens=tools.tokens, passwords=tools.passwords
+        )
+        term = store.journal.term if store is not None else state.term
+        self.require_unchanged = require_unchanged
+        """See `Hosting`."""
+        self.handler = StoreHandler(self.engine, self, member, term)
+        self._clock = tools.clock
+        self._file = file
+        self._contents = contents
+        self._compaction = tools.compaction
+        self.plugins = PluginWatch(self.in_background)
+        self._places = threading.BoundedSemaphore(_WAITING_WORK)
+        self._workers = ThreadPoolExecutor(_WORKERS, thread_name_prefix="worker")
+        self._checkpointing: Checkpointing | None = None
+        self._key_change: KeyChange | None = None
+        if store is not None:
+            self._checkpointing = Checkpointing(store, tools.clock, options.snapshot_count, self.engine.quota)
+            self._key_change = KeyChange(store, self._checkpointing, self.handler, self._start_checkpoint)
+        self._base_size = file.stat().st_size
+        self._freed_bytes = 0
+        self._base_file = BaseFile(file)
+        self.engine.size = self.sizes.total
+
+    @property
+    def identity(self) -> tuple[ClusterId, MemberId, int]:
+        """Cluster, member and term, for the headers of responses."""
+        return self.handler.context.answerer
+
+    @property
+    def numbers(self) -> Numbers:
+        """The numbers for metrics. Read them on the store's thread."""
+        state, hub, sizes = self.engine.state, self.engine.hub, self.sizes
+        return Numbers(
+            revision=state.revision,
+            compact_revision=state.compact_revision,
+            consistent_index=state.consistent_index,
+            keys=state.index.count(b"", None),
+            records_above_base=state.record_count,
+            leases=len(state.leases.granted),
+            watchers=hub.watcher_count,
+            watch_streams=len(hub.streams),
+            slow_watchers=hub.slow_count,
+            database_size=sizes.total,
+            database_size_in_use=sizes.in_use,
+            quota=self.engine.quota,
+            is_read_only=self.store is None,
+        )
+
+    # --- `Journal`, for the transport ---
+
+    @property
+    def gate(self) -> extension.Gate | None:
+        """See `Journal.gate`."""
+        return self.store.journal.gate if self.store is not None else None
+
+    def submit(self, entries: Sequence[bytes], done: Done | None) -> None:
+        """See `Journal.submit`. Raises `JOURNAL_STOPPED`."""
+        if self.store is None:  # a read-only store has no entries
+            if done is not None:
+                done(None)
+            return
+        self.store.submit(entries, self._timed(entries, done) if done is not None else None)
+        assert self._checkpointing is not None
+        self._checkpointing.wrote(len(entries), sum(map(len, entries)))
+        self.engine.size = self._base_size + self._checkpointing.bytes_above_base
+
+    def _timed(self, entries: Sequence[bytes], done: Done) -> Done:
+        begun, times = perf_counter(), self.handler.times
+
+        def journalled(failure: BackstayError | None) -> None:
+            done(failure)
+            times.journalled(entries, perf_counter() - begun)
+
+        return journalled
+
+    def waited(self, op: Op, counts: Sequence[int], seconds: float) -> None:
+        """See `Journal.waited`."""
+        self.handler.times.waited(op, counts, seconds)
+
+    # --- `Hosting`, for the handler ---
+
+    @property
+    def sizes(self) -> Sizes:
+        """The size of the base and of the newer records."""
+        above = self._checkpointing.bytes_above_base if self._checkpointing is not None else 0
+        total = self._base_size + above
+        return Sizes(total, max(total - self.engine.state.superseded.total, 0))
+
+    def in_background(self, work: Callable[[], None]) -> None:
+        """Run `work` on another thread. Raises `Refused` if too much work is waiting."""
+        if not self._places.acquire(blocking=False):
+            raise Refused(request_errors.TOO_MANY_REQUESTS)
+        self._workers.submit(self._work, work)
+
+    def _work(self, work: Callable[[], None]) -> None:
+        try:
+            work()
+        except Exception:
+            _log.exception("background work of the store failed")
+        finally:
+            self._places.release()
+
+    def defragment(self, done: Callable[[BackstayError | None], None]) -> None:
+        """Make a checkpoint now."""
+        if self._checkpointing is None:
+            raise Refused(request_errors.READ_ONLY)
+        self._checkpointing.request(done)
+        self.handler.context.post(self._start_checkpoint)
+
+    def change_keys(self, sealing: Sealing) -> None:
+        """Change the encryption of all values to `sealing`, while clients are served. See `KeyChange.begin`."""
+        if self._key_change is None:
+            self.engine.state.sealing = sealing
+        else:
+            self._key_change.begin(sealing)
+
+    def snapshot(self) -> Callable[[], Snapshot]:
+        """See `Hosting.snapshot`."""
+        checkpointing = self._checkpointing
+        if checkpointing is None:
+            return self._contents or (lambda: _read(self._file.open("rb")))
+        assert self.store is not None
+        if self.engine.state.record_count > _MOST_APPENDED:
+            return lambda: _read(checkpointing.make_snapshot())
+        make = plan_whole_file(self.store, self._base_file)
+        return lambda: Snapshot(*make())
+
+    def tick(self) -> None:
+        """Start a compaction or a checkpoint if one is due, and ask a KMS plugin once a minute whether it still answers."""
+        now = self._clock.monotonic()
+        self.plugins.tick(now, self.engine.state.sealing)
+        if self._compaction is not None:
+            at = self._compaction.due(now, self.engine.state.revision)
+            if at is not None:
+                self._compact(at)
+                self._compaction.compacted(now, at)
+        if self._checkpointing is not None and self._checkpointing.is_due:
+            # Start it between two batches: then all applied entries are submitted, so state and log agree.
+            self.handler.context.post(self._start_checkpoint)
+
+    def _compact(self, at: Revision) -> None:
+        enabled = self.engine.state.access.enabled
+        identity = Login(ROOT, self.engine.state.access.revision) if enabled else NOBODY
+        try:
+            self.handler.auto_compact(at, identity)
+        except Refused as refused:  # for example, a client has compacted at a newer revision
+            _log.info("no automatic compaction at revision %d: %s", at, refused)
+
+    # --- checkpoints ---
+
+    def _start_checkpoint(self) -> None:
+        assert self._checkpointing is not None
+        self._checkpointing.start(lambda: self.handler.context.post(self._adopt))
+
+    def _adopt(self) -> None:
+        assert self._checkpointing is not None
+        held = self._checkpointing.finish()
+        self._base_size = self._file.stat().st_size
+        self._base_file = BaseFile(self._file)
+        self.engine.size = self.sizes.total
+        self._free(held)
+
+    def _free(self, held: dict[int, KeyValue]) -> None:
+        """Free some of the records that are now in the base. Later steps free the rest, so that clients' calls do not wait long."""
+        for _ in range(min(len(held), _RECORDS_PER_STEP)):
+            self._freed_bytes += len(held.popitem()[1].value)
+        if held:
+            self.handler.context.post(lambda: self._free(held))
+        elif self._freed_bytes >= _MIN_BYTES_TO_RETURN:
+            self._freed_bytes = 0
+            self._workers.submit(give_memory_back)
+
+    def close(self) -> None:
+        """Stop background work, write all submitted entries to disk, and release the directory."""
+        if self._checkpointing is not None:
+            self._checkpointing.close()
+        self._workers.shutdown(wait=True, cancel_futures=True)
+        if self.store is not None:
+            self._move_passwords(self.store)
+            self.store.close()
+
+    def _move_passwords(self, store: DurableStore) -> None:
+        """Write new passwords into the database file, where etcd 3.4 can read them (`etcd34_passwords`)."""
+        try:
+            if has_passwords_only_in_log(store):
+                checkpoint(store)
+        except (BackstayError, FormatError) as problem:
+            _log.warning(
+                "if you start etcd 3.4 on this data directory, it rejects the newest passwords: the server could not update "
+                "the database file (%s)",
+                problem,
+            )
+
+
+def open_runner(
+    directory: Path,
+    options: RunningOptions,
+    tools: RunnerTools,
+    *,
+    disk: StoreDisk | None = None,
+) -> StoreRunner:
+    """Open the store in `directory` to serve it, or create a store there. Raises the same errors as `open_store`."""
+    store = open_store(directory, disk=disk, options=options.store)
+    try:
+        if options.store.sealing is not None:
+            seal_at_start(store, options.store.sealing)
+        if tools.passwords is not None:
+            hash_plain_passwords(store, tools.passwords)
+        identifier = MemberId(store.metadata.node_id)
+        known = store.state.cluster.members[identifier]
+        member = ServedMember(options.store.founder.name, options.client_urls, known.peer_urls)
+        engine_options = replace(options.engine, member_id=identifier, cluster_id=ClusterId(store.metadata.cluster_id))
+        file = store.member_directory / SNAP / DATABASE
+        return StoreRunner(store.state, store, options, engine_options, member, tools, file=file)
+    except BaseException:
+        store.close()
+        raise
+
+
+def view_runner(
+    state: StoreState,
+    file: Path,
+    options: RunningOptions,
+    tools: RunnerTools,
+    *,
+    contents: Callable[[], Snapshot] | None = None,
+    require_unchanged: Callable[[], None] = lambda: None,
+) -> StoreRunner:
+    """Serve a state that was read from `file`, read-only. The caller must close the state afterwards.
+
+    `contents` makes the snapshot for clients, if it differs from the file. `require_unchanged` raises `SOURCE_CHANGED` if another
+    process has changed the file. From then on, no client is answered.
+    """
+    founder = options.store.founder
+    member = ServedMember(founder.name, options.client_urls, founder.peer_urls)
+    engine_options = replace(options.engine, member_id=founder.member.id, cluster_id=founder.cluster_id, read_only=True)
+    return StoreRunner(
+        state,
+        None,
+        options,
+        engine_options,
+        member,
+        tools,
+        file=file,
+        contents=contents,
+        require_unchanged=require_unchanged,
+    )
+
+
+def _read(file: BinaryIO) -> Snapshot:
+    size = file.seek(0, 2)
+    file.seek(0)
+
+    def pieces() -> Iterator[bytes]:
+        with file:
+            while piece := file.read(_READ_BYTES):
+                yield piece
+
+    return Snapshot(size, pieces())

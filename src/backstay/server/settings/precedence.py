@@ -1,0 +1,76 @@
+"""Chooses the source of each setting, by etcd's rules.
+
+with a configuration file      only the file counts; flags and environment variables are ignored
+without a configuration file   flags and ETCD_* variables count; the same setting in both is an error
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+
+from backstay import errors
+from backstay.server.settings.flag_table import FLAGS, RENAMED
+from backstay.server.settings.flag_types import Given, Notice, variable_of
+
+CONFIG_FILE = "config-file"
+_PREFIX = "ETCD_"
+_NOT_SETTINGS = ("ETCD_UNSUPPORTED_ARCH", "ETCD_VERSION")
+"""Variables that etcd uses for other purposes."""
+
+ReadFile = Callable[[str], bytes]
+
+
+def gather(
+    flags: Mapping[str, str], environment: Mapping[str, str], read_file: ReadFile
+) -> tuple[dict[str, Given], list[Notice]]:
+    """The text of each setting, by the name of its flag without dashes. Raises `SETTING_INVALID`, and errors of `read_file`."""
+    path = flags.get(CONFIG_FILE) or environment.get(variable_of(CONFIG_FILE), "")
+    if path:
+        from backstay.server.settings.config_file import read_settings
+
+        found, notices = read_settings(read_file(path), path)
+        text = "loaded server configuration, other configuration command line flags and environment variables will be ignored"
+        return found, [Notice(f"{text} if provided", warns=False, fields={"path": path}), *notices]
+    given = {name: Given(text, f"--{name}") for name, text in flags.items()}
+    notices = _add_environment(given, environment)
+    return _present_names(given, notices), notices
+
+
+def _add_environment(given: dict[str, Given], environment: Mapping[str, str]) -> list[Notice]:
+    by_variable = {variable_of(name): name for name in (*FLAGS, *RENAMED)}
+    notices: list[Notice] = []
+    for variable, text in sorted(environment.items()):
+        if not variable.startswith(_PREFIX) or variable in _NOT_SETTINGS or variable == variable_of(CONFIG_FILE):
+            continue
+        name = by_variable.get(variable)
+        if name is None:
+            notices.append(Notice("unrecognized environment variable", fields={"environment-variable": variable}))
+        elif name in given:
+            raise errors.SETTING_INVALID.error(
+                f"`{variable}` and `--{name}` are both set",
+                where=variable,
+                why="etcd does not accept an environment variable and a flag for the same setting",
+                next_step="unset the variable, or omit the flag",
+            )
+        elif text:
+            given[name] = Given(text, variable)
+            fields = {"variable-name": variable, "variable-value": text}
+            notices.append(Notice("recognized and used environment variable", warns=False, fields=fields))
+    return notices
+
+
+def _present_names(given: Mapping[str, Given], notices: list[Notice]) -> dict[str, Given]:
+    present: dict[str, Given] = {}
+    for name, setting in given.items():
+        now = RENAMED.get(name, name)
+        if now != name:
+            notices.append(Notice(f"--{name} is now called --{now}", fields={"flag": name}))
+            if now in given:
+                raise errors.SETTING_INVALID.error(
+                    f"`--{name}` and `--{now}` are both set",
+                    where=setting.origin,
+                    why=f"`--{name}` is the old name of `--{now}`",
+                    next_step=f"omit `--{name}`",
+                )
+        present[now] = setting
+    return present

@@ -1,0 +1,81 @@
+"""Converts the texts of settings to values. The error for an invalid text contains its source, such as `--name`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from pathlib import Path
+from typing import TypeVar
+
+from backstay import errors
+from backstay.errors import BackstayError
+from backstay.server.settings import go_syntax
+from backstay.server.settings.flag_table import FLAGS
+from backstay.server.settings.flag_types import FlagType, Given
+from backstay.server.settings.go_syntax import Url
+
+Value = TypeVar("Value")
+
+
+class Texts:
+    """The text of every setting, or its default. All methods raise `SETTING_INVALID`."""
+
+    def __init__(self, given: Mapping[str, Given]) -> None:
+        self._given = given
+
+    def origin(self, name: str) -> str:
+        """The source of a setting, such as an environment variable. If nobody has set it, this is the name of its flag."""
+        return self._given[name].origin if name in self._given else f"--{name}"
+
+    def has(self, name: str) -> bool:
+        """Whether a setting was set."""
+        return name in self._given
+
+    def text(self, name: str) -> str:
+        """The text of a setting, or its default."""
+        return self._given[name].text if name in self._given else FLAGS[name].default
+
+    def switch(self, name: str) -> bool:
+        """A boolean."""
+        return self._read(name, go_syntax.switch)
+
+    def number(self, name: str) -> int:
+        """A whole number."""
+        return self._read(name, go_syntax.signed if FLAGS[name].kind is FlagType.SIGNED else go_syntax.number)
+
+    def seconds(self, name: str) -> float:
+        """A duration."""
+        return self._read(name, go_syntax.duration)
+
+    def words(self, name: str) -> tuple[str, ...]:
+        """Words with commas between them."""
+        return go_syntax.words(self.text(name))
+
+    def urls(self, name: str) -> tuple[Url, ...]:
+        """Addresses."""
+        return self._read(name, go_syntax.urls) if self.text(name) or self.has(name) else ()
+
+    def path(self, name: str) -> Path | None:
+        """The path of a file; None if the text is empty."""
+        return Path(text) if (text := self.text(name)) else None
+
+    def listening(self, name: str) -> tuple[Url, ...]:
+        """Addresses to listen on."""
+        found = self.urls(name)
+        for url in found:
+            try:
+                go_syntax.binding(url)
+            except ValueError as problem:
+                raise self.invalid(name, str(problem)) from None
+        return found
+
+    def invalid(self, name: str, why: str, next_step: str = "") -> BackstayError:
+        """The error for an invalid setting."""
+        return errors.SETTING_INVALID.error(
+            f"the setting `{name}` is invalid", where=self.origin(name), why=why, next_step=next_step
+        )
+
+    def _read(self, name: str, read: Callable[[str], Value]) -> Value:
+        try:
+            return read(self.text(name))
+        except ValueError as problem:
+            raise self.invalid(name, str(problem), f"write {FLAGS[name].kind.value}") from None

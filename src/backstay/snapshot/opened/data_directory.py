@@ -1,0 +1,271 @@
+"""Opens a data directory as etcd would: the database, and the newer entries in the log.
+
+If a server was killed, its database lacks at least the last 100 ms of writes, but the log has them (etcd-files section 12). So the
+entries after the database's consistent_index are applied in memory. In a cluster of one member, all entries are committed. In a
+larger cluster, only the entries up to the commit index in the log are used. The entries after the commit index may also be
+acknowledged writes, because a follower learns of a commit later than the client. `adopt_log` applies these entries too, as a new
+leader would. The files are not changed, and the directory of a running etcd is refused.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import takewhile
+from pathlib import Path
+
+from backstay import errors
+from backstay.errors import FormatError, findings
+from backstay.errors.findings import Finding, Severity
+from backstay.formats import bbolt, schema, wal
+from backstay.formats.bbolt import Database
+from backstay.formats.raft import EntryType, LogEntry
+from backstay.formats.requests import Message, decode_request
+from backstay.formats.wal import Log, Segment
+from backstay.snapshot.opened.mapped_files import MappedFile, source_error
+from backstay.snapshot.opened.store import LOG_BEYOND_COMMIT, OpenedStore
+from backstay.store import request_errors
+from backstay.store.apply import apply_entry
+from backstay.store.loader import load_state
+from backstay.store.state import StoreState
+from backstay.store.touched_keys import Interest
+
+DATABASE_MISSING = findings.declare(
+    "database-missing",
+    Severity.WARNING,
+    "The data directory has no database. Its log is complete, so backstay rebuilt all data from the log. etcd does the "
+    "same, but refuses to start if the directory has raft snapshots.",
+    "create a directory with a database: `backstay snapshot restore OLD --data-dir NEW`; and find out why `member/snap/db` "
+    "was deleted",
+)
+LOG_ENTRY_UNUSABLE = findings.declare(
+    "log-entry-unusable",
+    Severity.ERROR,
+    "backstay cannot apply an entry of the log: the entry cannot be decoded, has an unknown request, or needs a record "
+    "that the database does not have. etcd panics on such an entry. Later entries were not read.",
+    "do not delete the directory; restore the newest snapshot that passes `backstay snapshot verify FILE` into a new "
+    "directory",
+)
+PASSWORD_LOST = findings.declare(
+    "password-lost",
+    Severity.WARNING,
+    "A user cannot log in: etcd 3.4 wrote the user's new password into the log as plain text, without the hash that a "
+    "server needs.",
+    "set the password again with `etcdctl user passwd USER`",
+)
+
+
+def open_directory(
+    path: Path, *, wal_directory: Path | None = None, database_alone: bool = False, adopt_log: bool = False
+) -> OpenedStore:
+    """Open the data directory that contains `member/`; its log may be in another directory (`wal_directory`).
+
+    `findings` has the damage in the log. Entries after the damage are not used. With `adopt_log`, uncommitted entries are used too.
+
+    Raises the errors of `open_file`, `DIRECTORY_IN_USE`, `SOURCE_UNKNOWN` for a directory of another kind, and
+    `DIRECTORY_INCONSISTENT` if database and log do not match. With `database_alone`, such a log is ignored instead.
+    """
+    member = member_directory(path)
+    with contextlib.ExitStack() as opened:
+        file, database = _database_of(opened, member / "snap" / "db")
+        store = OpenedStore(path, database, [file] if file is not None else [])
+        consistent_index = _consistent_index(store)
+        segments = list(map_segments(opened, wal_directory or member / "wal"))
+        log = wal.read_log(
+            [Segment(mapped_file.path.name, mapped_file.buffer) for mapped_file in segments],
+            from_index=consistent_index,
+        )
+        found = list(log.findings)
+        tail = None
+        mismatch = _mismatch(log, consistent_index, has_database=file is not None)
+        if mismatch is None:
+            tail = _apply(database, log, found, adopt_log=adopt_log)
+        elif file is None or not database_alone:
+            raise errors.DIRECTORY_INCONSISTENT.error(
+                f"the database and the log of `{path}` do not match"
+                if file is not None
+                else f"`{path}` has no database, and its log does not have all the data",
+                where=str(path),
+                why=mismatch,
+                next_step=""
+                if file is not None
+                else "restore the newest snapshot that passes `backstay snapshot verify FILE` into a new directory",
+            )
+        if file is None:
+            found.append(
+                DATABASE_MISSING.at(
+                    "member/snap/db",
+                    f"the file does not exist or is empty; its data was rebuilt from the log up to entry {log.last_index}",
+                )
+            )
+        for segment in (file, *segments):
+            if segment is not None:
+                segment.release()
+        store = OpenedStore(
+            path, database, [file, *segments] if file is not None else segments, tail=tail, findings=found
+        )
+        opened.pop_all()
+        return store
+
+
+def is_data_directory(path: Path) -> bool:
+    """Whether a directory has the layout of a data directory. Raises the errors of `source_error` if it cannot be read."""
+    return _member_of(path) is not None
+
+
+def member_directory(path: Path) -> Path:
+    """The directory `member` of the data directory `path`. Raises `SOURCE_UNKNOWN` and the errors of `source_error`."""
+    member = _member_of(path)
+    if member is None:
+        raise errors.SOURCE_UNKNOWN.error(f"`{path}` is not etcd's data directory", where=str(path))
+    return member
+
+
+def _member_of(path: Path) -> Path | None:
+    try:
+        names = {child.name for child in path.iterdir()}
+    except OSError as problem:
+        raise source_error(problem, path) from problem
+    if "member" in names:
+        return path / "member"
+    if "db" in names and path.name == "snap" and (path.absolute().parent / "wal").is_dir():
+        return path.absolute().parent
+    return path if {"snap", "wal"} <= names else None
+
+
+def _map(opened: contextlib.ExitStack, path: Path, *, missing_ok: bool = False) -> MappedFile | None:
+    if missing_ok and not path.exists():
+        return None
+    file = MappedFile(path, refuse_in_use=True)
+    opened.callback(file.close)
+    return file
+
+
+def map_segments(opened: contextlib.ExitStack, directory: Path) -> Iterator[MappedFile]:
+    """Map and lock the segments of the log in `directory` until `opened` closes. Yields nothing if there is no such directory."""
+    try:
+        names = sorted(path.name for path in directory.iterdir() if wal.parse_segment_name(path.name) is not None)
+    except FileNotFoundError:
+        return  # `read_log` reports the missing segments
+    except OSError as problem:
+        raise source_error(problem, directory) from problem
+    for name in names:
+        if (file := _map(opened, directory / name)) is not None:
+            yield file
+
+
+def _database_of(opened: contextlib.ExitStack, path: Path) -> tuple[MappedFile | None, Database]:
+    """The mapped file and its database. If there is no database, no file and an empty database.
+
+    If the file is missing, etcd creates an empty one, also if it then refuses to start. Such a file counts as missing.
+    """
+    file = _map(opened, path, missing_ok=True)
+    if file is None:
+        return None, empty_database()
+    try:
+        database = bbolt.open_database(file.buffer)
+    except FormatError as problem:
+        raise FormatError(problem.what, offset=problem.offset, where=str(file.path), why=problem.why) from problem
+    return (None, empty_database()) if _is_unused(database) else (file, database)
+
+
+def _is_unused(database: Database) -> bool:
+    """Whether etcd has only created the database, and has not applied any entry to it."""
+    if set(database.buckets()) - {schema.META}:
+        return False
+    meta = database.bucket(schema.META)
+    return meta is None or meta.get(schema.CONSISTENT_INDEX) is None
+
+
+def empty_database() -> Database:
+    """An empty store, in memory."""
+    pages: list[bytes] = []
+    built = bbolt.build(((name, ()) for name in schema.BUCKETS), pages.extend)
+    return bbolt.open_database(built.meta_pages + b"".join(pages))
+
+
+def _consistent_index(store: OpenedStore) -> int:
+    value = store.item(schema.META, schema.CONSISTENT_INDEX)
+    return schema.decode_u64(value, "consistent_index") if value is not None else 0
+
+
+def _mismatch(log: Log, consistent_index: int, *, has_database: bool) -> str | None:
+    """Why the log does not continue the database; None if the log continues the database."""
+    if log.last_index < consistent_index:
+        return f"the database includes entry {consistent_index}, but the log ends at entry {log.last_index}"
+    if log.entries and log.entries[0].index != consistent_index + 1:
+        if not has_database:
+            return f"`member/snap/db` does not exist, and the log begins only with entry {log.entries[0].index}"
+        return f"the database ends at entry {consistent_index}, but the log continues with entry {log.entries[0].index}"
+    if not has_database and not log.entries:
+        return "`member/snap/db` does not exist, and the log has no entries"
+    if (
+        not has_database
+        and (received := max((snapshot.index for snapshot in log.snapshots), default=0)) > log.last_index
+    ):
+        return (
+            f"the entries from {log.last_index + 1} to {received} were only in `member/snap/db`, which does not exist"
+        )
+    founding = len(list(takewhile(lambda entry: entry.kind is not EntryType.NORMAL, log.entries)))
+    if not has_database and wal.follows_a_restore(founding, log.snapshots):
+        return "a restore created this directory, and the restored keys were only in `member/snap/db`, which does not exist"
+    return None
+
+
+def _apply(database: Database, log: Log, found: list[Finding], *, adopt_log: bool) -> StoreState | None:
+    """The state after applying the log's entries; None if the log has no entries. Adds findings to `found`."""
+    if not log.entries:
+        return None
+    state = load_state(database, Interest(_bodies(log.entries)))
+    commit = log.hard_state.commit if log.hard_state is not None else 0
+    for number, entry in enumerate(log.entries):
+        if entry.index > commit and not adopt_log and not _counts_without_commit(state, entry):
+            # Do not count empty entries, because they are not writes: every new leader begins with an empty entry.
+            if left_out := sum(bool(log_entry.data) for log_entry in log.entries[number:]):
+                found.append(
+                    LOG_BEYOND_COMMIT.at(
+                        "log",
+                        f"writes at the end of the log that were left out: {left_out}; `--adopt-log` includes them",
+                    )
+                )
+            break
+        try:
+            applied = apply_entry(state, entry)
+        except FormatError as problem:
+            found.append(LOG_ENTRY_UNUSABLE.at(f"entry {entry.index}", str(problem)))
+            break
+        if applied.refused is request_errors.UNKNOWN_REQUEST:
+            found.append(
+                LOG_ENTRY_UNUSABLE.at(
+                    f"entry {entry.index}", "this release of backstay does not support the request in this entry"
+                )
+            )
+            break
+    found.extend(
+        PASSWORD_LOST.at(f"user {name}", "cannot log in, because the log has the new password without its hash")
+        for name in _lost(state)
+    )
+    return state
+
+
+def _counts_without_commit(state: StoreState, entry: LogEntry) -> bool:
+    """Whether an entry above the commit index counts as committed.
+
+    In a cluster with one member, every entry is committed, but 3.6 and 3.7 often store a commit index that is one less than the
+    last acknowledged entry. Before the first member is known, all entries belong to the creation of the cluster.
+    """
+    return state.cluster.is_single or (not state.cluster.is_founded and entry.kind is EntryType.CONF_CHANGE)
+
+
+def _bodies(entries: Sequence[LogEntry]) -> Iterator[Message]:
+    for entry in entries:
+        if entry.kind is EntryType.NORMAL and entry.data:
+            with contextlib.suppress(FormatError):  # reported when the entry is applied
+                body = decode_request(entry.data).body
+                if body is not None:
+                    yield body
+
+
+def _lost(state: StoreState) -> Iterable[str]:
+    users = state.access.users
+    return (name for name in dict.fromkeys(state.access.unhashed) if name in users and not users[name].password)

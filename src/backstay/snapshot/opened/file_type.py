@@ -1,0 +1,159 @@
+"""Recognises a file by its first bytes: as a database, as compressed or encrypted, or as something that is not a snapshot.
+
+    00 .. 00 04 00 .. ed da 0c ed       page 0 of bbolt: probably a snapshot
+    1f 8b .. / 28 b5 2f fd .. / PK ..   compressed: `unpack` opens it
+    age-encryption.org/v1               encrypted
+    everything else                     `described` recognises files that users often specify by mistake
+
+The file name is used only if the bytes are not enough: for OpenPGP, increments of etcd-backup-restore, and unfinished files.
+"""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+from backstay.errors.suggest import Word, suggest
+
+HEAD_BYTES = 512
+"""How many bytes of a file are needed to recognise it. The signature of a tar archive begins at byte 257."""
+
+AGE, GPG = "age", "gpg"
+ZIP, TAR = "zip", "tar"
+ENCRYPTED = (AGE, GPG)
+ARCHIVES = (ZIP, TAR)
+
+_DATABASE_MAGIC = b"\xed\xda\x0c\xed"
+_DATABASE_MAGIC_AT = 16
+_TAR_MAGIC_AT = 257
+_MAGIC = (
+    (b"\x1f\x8b", "gzip"),
+    (b"\x28\xb5\x2f\xfd", "zstd"),
+    (b"\xfd7zXZ\x00", "xz"),
+    (b"\x5d\x00\x00", "xz"),  # the older format `.lzma`, which the same library reads
+    (b"BZh", "bzip2"),
+    (b"\x78\x01", "zlib"),
+    (b"\x78\x5e", "zlib"),
+    (b"\x78\x9c", "zlib"),
+    (b"\x78\xda", "zlib"),
+    (b"PK\x03\x04", ZIP),
+    (b"PK\x05\x06", ZIP),  # an empty archive
+)
+_SKIPPABLE_FRAME = re.compile(rb"[\x50-\x5f]\x2a\x4d\x18")
+"""Parallel and seekable zstd files may begin with such a frame."""
+
+_SEALED_PACKET = re.compile(rb"\x84.\x03|\x85..\x03|\x8c.[\x04\x05]", re.DOTALL)
+"""The first bytes of an OpenPGP message, encrypted for keys or with a passphrase."""
+_GPG_SUFFIXES = (".gpg", ".pgp", ".asc")
+UNFINISHED = (".part", ".partial", ".filepart", ".crdownload", ".download", ".tmp", ".temp")
+"""The suffixes of incomplete files. etcdctl and backstay use `.part`; tools for copying and downloading use the other suffixes."""
+
+_INCREMENT = re.compile(r"Incr-\d+-\d+-\d+")
+
+_OTHERS: tuple[tuple[re.Pattern[bytes], str, str], ...] = tuple(
+    (re.compile(pattern, re.DOTALL), what, step)
+    for pattern, what, step in (
+        (rb"7z\xbc\xaf\x27\x1c", "a 7-Zip archive", "unpack it with `7z x FILE`, and specify the unpacked file"),
+        (rb"Rar!\x1a\x07", "a RAR archive", "unpack it with `unrar x FILE`, and specify the unpacked file"),
+        (rb"\x04\x22\x4d\x18", "compressed with lz4", "unpack it with `lz4 -d FILE`, and specify the unpacked file"),
+        (rb"\x89LZO\x00", "compressed with lzop", "unpack it with `lzop -d FILE`, and specify the unpacked file"),
+        (rb"LZIP", "compressed with lzip", "unpack it with `lzip -d FILE`, and specify the unpacked file"),
+        (rb"\x1f\x9d", "compressed with compress", "unpack it with `uncompress FILE`, and specify the unpacked file"),
+        (rb"\xff\x06\x00\x00sNaPpY", "compressed with snappy", "unpack it, and specify the unpacked file"),
+        (rb"Salted__", "encrypted with openssl", "decrypt it with `openssl enc -d`, and specify the decrypted file"),
+        (rb"\$ANSIBLE_VAULT;", "encrypted with ansible-vault", "decrypt it with `ansible-vault decrypt`"),
+        (
+            rb"SQLite format 3\x00", "an SQLite database, which k3s uses if it runs without etcd",
+            "follow the instructions of k3s: stop k3s, and restore `server/db/state.db` and the token",
+        ),
+        (rb"-----BEGIN [A-Z ]*(CERTIFICATE|KEY)", "a certificate or a key", ""),
+        (rb"\s*<(!DOCTYPE|html|\?xml|Error)", "a web page or an error message from a server",
+         "download the snapshot again; the text in the file may explain the error"),
+        (rb"\s*[{\[]\s*[\"\]}\[{]", "JSON", ""),
+        (rb"\x7fELF", "a program", ""),
+        (rb"(---|apiVersion:|kind:)", "YAML", ""),
+    )
+)  # fmt: skip
+
+
+def is_database(head: bytes) -> bool:
+    """Whether a file that begins with `head` is a bbolt database, like every snapshot. False if the first page is damaged."""
+    return head[_DATABASE_MAGIC_AT : _DATABASE_MAGIC_AT + 4] == _DATABASE_MAGIC
+
+
+def packing(head: bytes, name: str) -> str:
+    """The compression or encryption of a file; empty if it has neither."""
+    if head.startswith((b"age-encryption.org/v1\n", b"-----BEGIN AGE ENCRYPTED FILE-----")):
+        return AGE
+    for magic, kind in _MAGIC:
+        if head.startswith(magic):
+            return kind
+    if _SKIPPABLE_FRAME.match(head):
+        return "zstd"
+    if head[_TAR_MAGIC_AT : _TAR_MAGIC_AT + 5] == b"ustar":
+        return TAR
+    # The first byte of an OpenPGP packet has its highest bit set. Other files may begin with such a byte too, so the name decides.
+    if (
+        head.startswith(b"-----BEGIN PGP MESSAGE-----")
+        or _SEALED_PACKET.match(head)
+        or (name.lower().endswith(_GPG_SUFFIXES) and head[:1] >= b"\x80")
+    ):
+        return GPG
+    return ""
+
+
+def is_unfinished(name: str) -> bool:
+    """Whether a file of this name was never completed."""
+    from backstay.durable import (
+        is_temporary,
+    )  # imported here, because commands that only read need nothing else from it
+
+    return name.lower().endswith(UNFINISHED) or is_temporary(Path(name))
+
+
+def other_copy(name: str) -> str:
+    """The next step for a damaged file. Another copy does not help if the file was never finished."""
+    if is_unfinished(name):
+        return "use the newest complete backup: the program that wrote this one was interrupted"
+    return "use another copy of the file"
+
+
+def last_resort(path: Word) -> str:
+    """The next step for a damaged store if there is no other copy or backup."""
+    command = suggest("backstay snapshot salvage {} --to NEW", path)
+    return f"if you have no good backup, save the readable part of the file with `{command}`"
+
+
+def is_increment(name: str) -> bool:
+    """Whether this is the name of an incremental backup of etcd-backup-restore, which has only the events since a full snapshot."""
+    return _INCREMENT.match(name) is not None
+
+
+def described(head: bytes, name: str) -> tuple[str, str]:
+    """The kind of a file that is not a database, and the next step for the user; both are empty if the kind is unknown."""
+    if is_increment(name):
+        return (
+            "an incremental backup of etcd-backup-restore, which contains only the events since a full snapshot",
+            "specify the newest `Full-...` file before it; only etcd-backup-restore can apply incremental backups",
+        )
+    if name.lower().endswith(".lzw"):
+        return (
+            "compressed with LZW, which backstay does not support",
+            "unpack it with the tool that wrote it, and specify the unpacked file",
+        )
+    for pattern, what, step in _OTHERS:
+        if pattern.match(head):
+            return what, step
+    if head and _is_text(head):
+        return "text", ""
+    return "", ""
+
+
+def _is_text(head: bytes) -> bool:
+    try:
+        text = head.decode("utf-8")
+    except UnicodeDecodeError as problem:
+        if problem.start < len(head) - 3:  # otherwise only the last character is incomplete
+            return False
+        text = head[: problem.start].decode("utf-8")
+    return all(char.isprintable() or char in "\r\n\t" for char in text)

@@ -1,0 +1,186 @@
+"""Decrypts and decompresses a file, layer by layer, until it reaches the database.
+
+`open_file` uses this module, so every command that reads a snapshot accepts compressed and encrypted files. The result is written
+to a file without a name. No other process can open this file, and the file disappears when this process ends for any reason. Limits
+prevent a small compressed file from filling the disk, because an etcd may be running on the same disk.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager
+from dataclasses import field
+from functools import cached_property
+from pathlib import Path
+from typing import IO, Any, BinaryIO, cast
+
+from backstay import errors
+from backstay.durable import scratch_place, translated
+from backstay.runtime.quick_dataclass import dataclass
+from backstay.snapshot.opened.file_type import AGE, ARCHIVES, GPG, HEAD_BYTES, packing
+from backstay.telemetry import Progress, SilentProgress
+from backstay.text.values import size_text
+
+LARGEST_BYTES = 16 << 30
+"""The largest unpacked size of one file, all layers together."""
+MOST_LAYERS = 4
+KEPT_FREE_BYTES = 1 << 30
+"""How many bytes of the disk must stay free. On a disk smaller than ten times this size, a tenth of the disk must stay free."""
+_BYTES_PER_DISK_CHECK = 16 << 20
+
+
+def _no_identities() -> Sequence[Any]:
+    return ()
+
+
+def _log_inside(directory: Path) -> Path | None:
+    return None
+
+
+@dataclass(frozen=True, slots=True)
+class Unpacking:
+    """How encrypted files are opened, and where the results are written. `environment` is passed to gpg.
+
+    The last two fields are for data directories: with `adopt_log`, uncommitted entries of the log are used too, and `log_of`
+    returns the directory of a log outside the data directory.
+    """
+
+    identities: Callable[[], Sequence[Any]] = _no_identities
+    """Returns the age identities. It is called only if a file needs one."""
+    environment: Mapping[str, str] = field(default_factory=dict)
+    scratch: Path | None = None
+    largest_bytes: int = LARGEST_BYTES
+    progress: Progress = field(default_factory=SilentProgress)
+    adopt_log: bool = False
+    log_of: Callable[[Path], Path | None] = _log_inside
+
+    @property
+    def directory(self) -> Path:
+        """The directory for unpacked files."""
+        return self.scratch or scratch_place(self.environment)
+
+
+@contextmanager
+def unpacked(source: BinaryIO, path: Path, unpacking: Unpacking) -> Iterator[BinaryIO]:
+    """The innermost content of `source`, the open file at `path`; `source` itself if it is not compressed or encrypted.
+
+    Raises `DECRYPTION_FAILED`, `GPG_MISSING`, `BACKUP_UNPACKABLE`, `TARGET_FULL`.
+    """
+    with ExitStack() as files:
+        current, name, room = source, path.name, _Room(unpacking, path)
+        for _ in range(MOST_LAYERS):
+            kind = packing(_peek(current), name)
+            if not kind:
+                break
+            import tempfile  # most files are not packed
+
+            scratch = unpacking.directory
+            with translated(scratch):
+                target = tempfile.TemporaryFile(prefix="backstay-", dir=scratch)  # noqa: SIM115 - `files` closes it
+            files.push(target)
+            unpacking.progress.begin(f"opening {path.name}", None)
+            _unwrap(kind, current, _Bounded(target, unpacking.progress, room), unpacking, path)
+            with translated(scratch):
+                target.flush()
+            if current is not source:
+                current.close()  # this frees the disk space of the outer layer
+            current = cast(BinaryIO, target)
+            name = name.rpartition(".")[0] or name
+        if packing(_peek(current), name):
+            raise errors.BACKUP_UNPACKABLE.error(
+                f"the file is compressed or encrypted more than {MOST_LAYERS} times",
+                where=str(path),
+                next_step="unpack the file with the tools that packed it, and specify the unpacked file",
+            )
+        yield current
+
+
+def _peek(file: IO[bytes]) -> bytes:
+    file.seek(0)
+    head = file.read(HEAD_BYTES)
+    file.seek(0)
+    return head
+
+
+def _unwrap(kind: str, source: BinaryIO, target: _Bounded, unpacking: Unpacking, path: Path) -> None:
+    sink = cast(BinaryIO, target)
+    if kind == AGE:
+        from backstay.crypto.age_gpg_decryption import open_age
+
+        open_age(source, sink, unpacking.identities(), str(path))
+        return
+    if kind == GPG:
+        from backstay.crypto.age_gpg_decryption import open_gpg
+
+        open_gpg(source, sink, unpacking.environment, str(path))
+        return
+    from backstay.snapshot.opened import compression, zip_tar
+
+    pieces = zip_tar.snapshot_pieces if kind in ARCHIVES else compression.pieces
+    try:
+        for piece in pieces(kind, source, str(path)):
+            target.write(piece)
+    except compression.DAMAGE as problem:
+        raise errors.BACKUP_UNPACKABLE.error(
+            f"the file cannot be unpacked as {kind}", where=str(path), why=str(problem)
+        ) from problem
+
+
+class _Room:
+    """Counts the bytes that are written for one file, and checks the limits."""
+
+    def __init__(self, unpacking: Unpacking, path: Path) -> None:
+        self._unpacking = unpacking
+        self._left, self._path, self._unchecked = unpacking.largest_bytes, path, _BYTES_PER_DISK_CHECK
+
+    @cached_property
+    def scratch(self) -> Path:
+        """The directory for temporary files."""
+        return self._unpacking.directory
+
+    def take(self, size: int) -> None:
+        """Count `size` bytes. Raises `BACKUP_UNPACKABLE`, and `TARGET_FULL` before the disk is full."""
+        self._left -= size
+        if self._left < 0:
+            raise errors.BACKUP_UNPACKABLE.error(
+                f"the unpacked file would be larger than {size_text(self._unpacking.largest_bytes)}",
+                where=str(self._path),
+                next_step="if the snapshot is really so large, unpack it yourself, and specify the unpacked file",
+            )
+        self._unchecked += size
+        if self._unchecked >= _BYTES_PER_DISK_CHECK:
+            self._unchecked = 0
+            import shutil
+
+            found = shutil.disk_usage(self.scratch)
+            kept = min(KEPT_FREE_BYTES, found.total // 10)
+            if found.total and found.free < kept:
+                raise errors.TARGET_FULL.error(
+                    f"unpacking `{self._path}` would fill the disk",
+                    where=str(self.scratch),
+                    why=f"{size_text(found.free)} are free, and {size_text(kept)} must stay free",
+                    next_step=_ELSEWHERE,
+                )
+
+
+_ELSEWHERE = "set TMPDIR to a directory with enough room for the unpacked file"
+
+
+class _Bounded:
+    """A file that checks the limits before each write."""
+
+    def __init__(self, file: IO[bytes], progress: Progress, room: _Room) -> None:
+        self._file, self._progress, self._room = file, progress, room
+
+    def write(self, data: bytes, /) -> int:
+        self._room.take(len(data))
+        self._progress.advance(len(data))
+        try:
+            with translated(self._room.scratch):
+                return self._file.write(data)
+        except errors.TargetFull as problem:
+            problem.next_step = _ELSEWHERE
+            raise
+
+    def flush(self) -> None:
+        self._file.flush()

@@ -1,0 +1,115 @@
+"""Reads the snapshot in a zip or tar archive.
+
+The module `unpack` uses this module. All files except the snapshot are ignored, because RKE1 and many scripts add files such as
+certificates. An archive with two snapshots is refused.
+"""
+
+from __future__ import annotations
+
+import tarfile
+import zipfile
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
+from typing import IO, BinaryIO, NamedTuple
+
+from backstay import errors
+from backstay.snapshot.opened.compression import PIECE_BYTES
+from backstay.snapshot.opened.file_type import HEAD_BYTES, ZIP, is_database, packing
+
+DATABASE, LOG = "member/snap/db", "member/wal/"
+MOST_ENTRIES = 10_000
+_MOST_NAMED = 5
+_ENCRYPTED = 0x1
+"""The flag of a zip entry that is protected by a password."""
+
+
+class _Entry(NamedTuple):
+    name: str
+    open: Callable[[], IO[bytes]]
+
+
+def snapshot_pieces(kind: str, source: BinaryIO, where: str) -> Iterator[bytes]:
+    """The bytes of the only snapshot in an archive.
+
+    Raises `NoSnapshot` if the archive has no snapshot or several, `DECRYPTION_FAILED` for a zip with a password, and one of
+    `compression.DAMAGE`.
+    """
+    if kind == ZIP:
+        with zipfile.ZipFile(source) as archive:
+            yield from _chosen(_zip_entries(archive, where), where)
+        return
+    with tarfile.open(fileobj=source, mode="r:") as archive_of_files:
+        yield from _chosen(_tar_entries(archive_of_files), where)
+
+
+def _zip_entries(archive: zipfile.ZipFile, where: str) -> Iterator[_Entry]:
+    for member in archive.infolist():
+        if member.is_dir():
+            continue
+        if member.flag_bits & _ENCRYPTED:
+            raise errors.DECRYPTION_FAILED.error(
+                "the archive has a password",
+                where=where,
+                next_step=f"unpack it with `unzip {where}`, which asks for the password, and specify the unpacked file",
+            )
+        if member.compress_type == zipfile.ZIP_LZMA:  # Python's zipfile cannot limit the memory that this needs
+            raise errors.FORMAT_INVALID.error(
+                "the archive is compressed with LZMA, which backstay does not support in zip files",
+                where=where,
+                next_step=f"unpack it with `7z x {where}`, and specify the unpacked file",
+            )
+        yield _Entry(member.filename, partial(archive.open, member))
+
+
+def _tar_entries(archive: tarfile.TarFile) -> Iterator[_Entry]:
+    def opened(member: tarfile.TarInfo) -> IO[bytes]:
+        file = archive.extractfile(member)
+        assert file is not None  # a regular file has content
+        return file
+
+    for entry in archive:
+        if entry.isfile():
+            yield _Entry(entry.name, partial(opened, entry))
+
+
+def _chosen(entries: Iterator[_Entry], where: str) -> Iterator[bytes]:
+    """The content of the snapshot. If an archive has only one file, this file is always used, so that its damage is reported."""
+    every = [entry for entry, _ in zip(entries, range(MOST_ENTRIES), strict=False)]
+    heads = [_head(entry) for entry in every]
+    databases = [entry for entry, head in zip(every, heads, strict=True) if is_database(head)]
+    packed = [entry for entry, head in zip(every, heads, strict=True) if packing(head, entry.name)]
+    if any(database.name.endswith(DATABASE) for database in databases) and any(LOG in entry.name for entry in every):
+        raise errors.NoSnapshot(
+            "the archive contains a data directory, whose newest writes may be only in its log",
+            where=where,
+            next_step="unpack the archive, and specify the directory that contains `member`",
+        )
+    found = databases or packed or (every if len(every) == 1 else [])
+    if len(found) != 1:
+        raise _unclear(found, every, where)
+    with found[0].open() as reader:
+        while piece := reader.read(PIECE_BYTES):
+            yield piece
+
+
+def _head(entry: _Entry) -> bytes:
+    with entry.open() as reader:
+        return reader.read(HEAD_BYTES)
+
+
+def _unclear(found: Sequence[_Entry], every: Sequence[_Entry], where: str) -> errors.BackstayError:
+    if found:
+        return errors.NoSnapshot(
+            f"the archive contains {len(found)} snapshots",
+            where=where,
+            why=_named(found),
+            next_step="unpack the archive, and specify one of the snapshots",
+        )
+    return errors.NoSnapshot(
+        "the archive contains no snapshot", where=where, why=_named(every) if every else "the archive is empty"
+    )
+
+
+def _named(entries: Sequence[_Entry]) -> str:
+    more = f" and {len(entries) - _MOST_NAMED} more" if len(entries) > _MOST_NAMED else ""
+    return "the archive contains " + ", ".join(entry.name for entry in entries[:_MOST_NAMED]) + more

@@ -1,0 +1,242 @@
+"""Examines the source of a restore before anything is planned, and refuses it if it is damaged.
+
+A source is a snapshot file, a bare `member/snap/db`, or a whole data directory. A snapshot ends with its SHA-256. A bare `db` has
+none, so the user must add `--skip-hash-check` to restore it. The content is always verified, because etcd starts with nearly
+any damage, and users would notice the loss only weeks later.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import replace
+from pathlib import Path
+from types import TracebackType
+
+from backstay import errors
+from backstay.errors.findings import Finding, Severity
+from backstay.errors.suggest import suggest
+from backstay.formats import schema
+from backstay.formats.hashkv import RecordPage, user_key
+from backstay.formats.kubernetes_storage import KUBERNETES_PREFIXES
+from backstay.formats.membership import Member
+from backstay.runtime.quick_dataclass import dataclass
+from backstay.snapshot.contents import Contents
+from backstay.snapshot.hash import BackgroundDigest
+from backstay.snapshot.inspect import Trailer, inspect
+from backstay.snapshot.opened import OpenedStore, Unpacking, open_store
+from backstay.snapshot.opened.file_type import is_unfinished, last_resort, other_copy
+from backstay.snapshot.verify import Level, judge
+from backstay.telemetry import Progress
+from backstay.text.values import Revision
+
+_HARMLESS = frozenset(("bbolt-freelist-damaged", "bbolt-page-lost"))
+"""Errors in the list of free pages. They do not matter, because a restore never reads that list."""
+
+_MAX_LISTED = 5
+
+
+@dataclass(frozen=True, slots=True)
+class SourceFacts:
+    """The facts about a source. Sizes are bytes; ids are numbers."""
+
+    description: str
+    is_directory: bool
+    trailer: Trailer
+    file_size: int
+    revision: Revision
+    compact_revision: Revision
+    storage_version: str
+    cluster_version: str
+    kubernetes_prefix: str
+    lease_count: int
+    attached_lease_count: int
+    missing_leases: tuple[int, ...]
+    """Leases that do not exist in the source, although existing keys are attached to them."""
+    alarms: tuple[str, ...]
+    auth_enabled: bool
+    user_count: int
+    member_names: tuple[str, ...]
+    has_downgrade: bool
+    findings: tuple[Finding, ...]
+    members: tuple[Member, ...] = ()
+    """The members of the original cluster."""
+    needed_bytes: int = 0
+    """The minimum size of a file with the same content."""
+    state: tuple[tuple[int, ...], ...] = ()
+    """`OpenedStore.state` of the examined store. The facts apply to every store with the same state."""
+    encrypted_with: tuple[str, ...] = ()
+    """The names of the keys with which `backstay serve` has encrypted the values."""
+
+
+def open_source(
+    path: Path, *, skip_hash_check: bool, wal_directory: Path | None = None, unpacking: Unpacking | None = None
+) -> OpenedStore:
+    """Open a source for a restore; the caller must close it. `wal_directory` is for a log outside the data directory.
+
+    Raises the errors of `open_store`, and `TRAILER_MISSING` for a file without a SHA-256 unless `skip_hash_check` is set.
+    """
+    store = open_store(path, wal_directory=wal_directory, unpacking=unpacking)
+    try:
+        if store.trailer is None and not skip_hash_check and not store.path.is_dir():
+            raise _missing_trailer(store.path, store.database.missing_bytes)
+    except BaseException:
+        store.close()
+        raise
+    return store
+
+
+def _missing_trailer(path: Path, missing_bytes: int) -> errors.BackstayError:
+    what = "snapshot missing hash but --skip-hash-check=false"
+    if missing_bytes:
+        return errors.TRAILER_MISSING.error(
+            what,
+            where=str(path),
+            why=f"{missing_bytes} bytes are missing at the end: the file is incomplete",
+            next_step="copy the file again, or use another backup",
+        )
+    directory = data_directory_of(path)
+    if directory is None:
+        return errors.TRAILER_MISSING.error(what, where=str(path))
+    return errors.TRAILER_MISSING.error(
+        what,
+        where=str(path),
+        why=f"this is the database inside the data directory `{directory}`; the newest writes may be only in the log there",
+        next_step=f"restore the whole directory: specify `{directory}` instead; or add --skip-hash-check to restore the database "
+        "without its log",
+    )
+
+
+def data_directory_of(path: Path) -> Path | None:
+    """The data directory that contains the database `path` (`DIR/member/snap/db`); None if `path` is not in a data directory."""
+    whole = path.absolute()
+    if whole.name != "db" or whole.parent.name != "snap" or whole.parent.parent.name != "member":
+        return None
+    return whole.parents[2] if (whole.parents[1] / "wal").is_dir() else None
+
+
+class SourceDigest:
+    """The SHA-256 of a source, computed while the source is examined and restored. Use as a context manager.
+
+    A caller that passes this object to `examine` must call `require` before it publishes anything made from the source.
+    """
+
+    def __init__(self, store: OpenedStore) -> None:
+        self._store = store
+        self._digest = BackgroundDigest(store.database.buffer, store.content_size)
+
+    def __enter__(self) -> SourceDigest:
+        self._digest.__enter__()
+        return self
+
+    def __exit__(
+        self, kind: type[BaseException] | None, problem: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        self._digest.__exit__(kind, problem, trace)
+
+    def require(self) -> None:
+        """Wait for the digest. Raises `TRAILER_MISMATCH` if it differs from the SHA-256 at the end of the file."""
+        found = self._digest.result()
+        if self._store.trailer is not None and found != self._store.trailer:
+            raise _wrong_trailer(self._store, found)
+
+
+def examine(
+    store: OpenedStore, *, skip_hash_check: bool, progress: Progress, digest: SourceDigest | None = None
+) -> SourceFacts:
+    """Read the whole source once. Raises `TRAILER_MISMATCH` if its SHA-256 is wrong, and `SNAPSHOT_INVALID` if it is damaged.
+
+    With a `digest`, this function assumes that the SHA-256 is correct, and the caller must check it later with `digest.require`.
+    """
+    is_directory = store.path.is_dir()
+    with_trailer = not skip_hash_check and digest is None
+    inspection = inspect(store, with_trailer=with_trailer, with_hash=False, progress=progress)
+    if inspection.trailer is Trailer.WRONG:
+        with SourceDigest(store) as second:
+            second.require()  # computes the SHA-256 again, to raise the error with both values
+    if digest is not None and inspection.trailer is Trailer.NOT_COMPARED:
+        inspection = replace(inspection, trailer=Trailer.RIGHT)
+    checks = judge(inspection, Level.COHERENT, opening=store.findings)
+    found = tuple(finding for check in checks if check.level != Level.AUTHENTIC for finding in check.findings)
+    try:
+        _refuse_damaged(store.path, found)
+    except errors.BackstayError:
+        if digest is not None:
+            digest.require()  # a wrong SHA-256 explains all other damage
+        raise
+    contents = _contents(store)
+    return SourceFacts(
+        description=store.describe(),
+        is_directory=is_directory,
+        trailer=inspection.trailer,
+        file_size=store.file_size,
+        needed_bytes=inspection.element_bytes,
+        revision=store.revision,
+        compact_revision=store.compact_revision,
+        storage_version=contents.storage_version,
+        cluster_version=contents.cluster_version,
+        kubernetes_prefix=find_kubernetes_prefix(store.pages()),
+        lease_count=len(contents.leases),
+        attached_lease_count=len(inspection.attached_leases),
+        missing_leases=tuple(sorted(inspection.attached_leases - contents.leases.keys())),
+        alarms=tuple(_alarm_name(alarm.kind) for alarm in contents.alarms),
+        auth_enabled=contents.auth_enabled,
+        user_count=contents.user_count,
+        member_names=tuple(member.name or f"{member.id:x}" for member in contents.members),
+        has_downgrade=bool(contents.downgrade_target),
+        findings=found,
+        members=tuple(contents.members),
+        state=store.state,
+        encrypted_with=contents.sealed_with,
+    )
+
+
+def _wrong_trailer(store: OpenedStore, digest: bytes) -> errors.BackstayError:
+    expected, found = list(store.trailer or b""), list(digest)
+    # Decimal numbers in brackets, as in the message of etcd's tools.
+    what = f"expected sha256 {expected}, got {found}".replace(", ", " ").replace("] got", "], got")
+    return errors.TRAILER_MISMATCH.error(what, where=str(store.path))
+
+
+def _refuse_damaged(path: Path, found: Iterable[Finding]) -> None:
+    damage = [finding for finding in found if finding.severity is Severity.ERROR and finding.code not in _HARMLESS]
+    if not damage:
+        return
+    listed = "\n".join(str(finding) for finding in damage[:_MAX_LISTED])
+    more = f"\nand {len(damage) - _MAX_LISTED} more" if len(damage) > _MAX_LISTED else ""
+    raise errors.SNAPSHOT_INVALID.error(
+        "the source is damaged, so it was not restored",
+        where=str(path),
+        why=listed + more,
+        next_step=f"`{suggest('backstay snapshot verify {}', path)}` lists all damage; "
+        + (other_copy(path.name) if is_unfinished(path.name) else damage[0].remedy)
+        + f"; {last_resort(path)}",
+    )
+
+
+def _contents(store: OpenedStore) -> Contents:
+    """Decode the small buckets, including changes in the log if the source is a directory."""
+    contents = Contents()
+    for name in store.bucket_names():
+        if name != schema.KEY:
+            for key, value in store.bucket_items(name):
+                contents.take(name, key, value)
+    return contents
+
+
+def find_kubernetes_prefix(pages: Iterable[RecordPage]) -> str:
+    """The prefix of the keys of Kubernetes objects in `pages`; empty if `pages` has no such objects."""
+    for data, spans in pages:
+        # Most pages without Kubernetes keys contain none of the prefixes, so their records need not be read one by one.
+        present = [prefix for prefix in KUBERNETES_PREFIXES if data.find(prefix) >= 0]
+        if not present:
+            continue
+        for _, _, value, end in spans:
+            key = user_key(data, value, end)
+            for prefix in present:
+                if key.startswith(prefix):
+                    return prefix.decode()
+    return ""
+
+
+def _alarm_name(kind: int) -> str:
+    return schema.AlarmType(kind).name if kind in schema.AlarmType.__members__.values() else f"number {kind}"

@@ -1,0 +1,172 @@
+"""Applies the writes in the log as a server would, even if the database has lost records that they depend on.
+
+    the log still has entry 1        all entries are applied to an empty store, which gives the whole history
+    its first entries are deleted    the entries that the database lacks are applied to the records that were found
+
+Kubernetes writes "if KEY still has revision 4711, then ...". If the record of 4711 is lost, the write would be refused now,
+although it was acknowledged. So a condition counts as met if its revision is later than all known revisions of its key. Such a
+condition also shows which key was written at that revision.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, field, replace
+
+from backstay.errors import FormatError
+from backstay.formats import bbolt, mvcc, requests, schema
+from backstay.formats.mvcc import Record, RevisionKey
+from backstay.formats.raft import EntryType, LogEntry
+from backstay.formats.requests import CompareResult, CompareTarget, Message, decode_request
+from backstay.formats.wal.damaged_log import LogRemains
+from backstay.snapshot.opened.data_directory import empty_database
+from backstay.snapshot.salvage.pages import Item, Origin
+from backstay.store.apply import apply_entry, apply_request
+from backstay.store.loader import load_state
+from backstay.store.state import StoreState
+from backstay.store.touched_keys import Interest
+from backstay.text.values import Revision
+
+Buckets = Mapping[bytes, Mapping[bytes, bytes]]
+
+
+@dataclass(slots=True)
+class Replayed:
+    """The store after the log was applied. `lost` has the revisions and keys of records that are known only from conditions.
+
+    With `is_estimated`, revisions are approximate, so a condition may expect a revision that `state` has not reached yet.
+    """
+
+    state: StoreState
+    entry_count: int = 0
+    unusable: int = 0
+    lost: dict[int, bytes] = field(default_factory=dict)
+    is_estimated: bool = False
+
+    def records(self) -> Iterator[Record]:
+        """The records from the log, in order."""
+        return self.state.records()
+
+
+def replay_everything(log: LogRemains) -> Replayed:
+    """Apply `log`, which must have the whole history, to an empty store."""
+    replayed = Replayed(load_state(empty_database()))
+    for entry in log.entries(1):
+        _apply(replayed, entry)
+    return replayed
+
+
+def replay_tail(
+    log: LogRemains,
+    start: int,
+    found: Iterable[Item],
+    buckets: Buckets,
+    revision: Revision,
+    *,
+    is_estimated: bool = False,
+) -> Replayed:
+    """Apply the entries of `log` from index `start` on to a store with the records `found`, other `buckets`, and this `revision`.
+
+    A missing entry counts as one revision, because nearly all entries are writes.
+    """
+    interest = Interest(_bodies(log.entries(start)))
+    newest: dict[bytes, Item] = {}
+    for item in found:
+        if item.user_key in newest or item.lease in interest.leases or interest.holds(item.user_key):
+            newest[item.user_key] = item
+    replayed = Replayed(_state_of(newest, buckets), is_estimated=is_estimated)
+    state, expected = replayed.state, start
+    state.revision = Revision(max(revision, state.revision))
+    for entry in log.entries(start):
+        state.revision = Revision(state.revision + entry.index - expected)
+        expected = entry.index + 1
+        _apply(replayed, entry, is_lenient=True)
+    return replayed
+
+
+def expected_revision(log: LogRemains) -> int:
+    """The lowest possible revision of the store at the beginning of `log`, computed from the conditions of writes."""
+    newest, written = 1, 0
+    for body in _bodies(log.entries(log.first_index)):
+        if isinstance(body, requests.Txn):
+            expected = (
+                comparison.mod_revision or 0 for comparison in body.compare if comparison.target == CompareTarget.MOD
+            )
+            newest = max(newest, max(expected, default=0) - written)
+        written += isinstance(body, requests.Put | requests.DeleteRange | requests.Txn | requests.LeaseRevoke)
+    return newest
+
+
+def _state_of(newest: Mapping[bytes, Item], buckets: Buckets) -> StoreState:
+    """A store with the newest records of only the keys that the log needs. So it is small even for a large database."""
+    whole: dict[bytes, Mapping[bytes, bytes]] = {name: {} for name in schema.BUCKETS}
+    whole |= buckets
+    whole[schema.KEY] = {item.key: item.value for item in newest.values()}
+    pages: list[bytes] = []
+    built = bbolt.build(((name, sorted(whole[name].items())) for name in sorted(whole)), pages.extend)
+    return load_state(bbolt.open_database(built.meta_pages + b"".join(pages)))
+
+
+def _apply(replayed: Replayed, entry: LogEntry, *, is_lenient: bool = False) -> None:
+    replayed.entry_count += 1
+    state = replayed.state
+    try:
+        if is_lenient and entry.kind is EntryType.NORMAL and entry.data:
+            request = decode_request(entry.data)
+            if isinstance(request.body, requests.Txn):
+                apply_request(state, replace(request, body=_without_lost(replayed, request.body)))
+                state.consistent_index, state.term = entry.index, entry.term
+                return
+        apply_entry(state, entry)
+    except FormatError:
+        replayed.unusable += 1
+
+
+def _without_lost(replayed: Replayed, body: requests.Txn) -> requests.Txn:
+    """`body` without the conditions about records that are lost."""
+    state, kept = replayed.state, []
+    # An estimated revision of the store is too low by at most one revision for each applied entry.
+    reach = state.revision + (replayed.entry_count if replayed.is_estimated else 0)
+    changed = {part.key for operation in body.success if (part := operation.put or operation.delete_range) is not None}
+    for comparison in body.compare:
+        expected = comparison.mod_revision or 0
+        is_plain = (
+            comparison.target == CompareTarget.MOD
+            and comparison.result == CompareResult.EQUAL
+            and not comparison.range_end
+        )
+        if is_plain and 1 < expected <= reach:
+            there = state.read(comparison.key)
+            if there is None or there.mod_revision < expected:
+                state.revision = Revision(max(state.revision, expected))
+                if comparison.key not in changed:
+                    replayed.lost[expected] = comparison.key
+                continue
+        kept.append(comparison)
+    return replace(body, compare=tuple(kept))
+
+
+def _bodies(entries: Iterable[LogEntry]) -> Iterator[Message]:
+    for entry in entries:
+        if entry.kind is EntryType.NORMAL and entry.data:
+            try:
+                body = decode_request(entry.data).body
+            except FormatError:
+                continue  # counted when it is applied
+            if body is not None:
+                yield body
+
+
+def survivors(replayed: Replayed, compact: Revision) -> Iterator[Item]:
+    """The records from the log, without those that the compaction has deleted since."""
+    newest: dict[bytes, RevisionKey] = {}
+    for revision, item in replayed.records():
+        if revision.main > compact:
+            break
+        newest[item.key] = revision
+    for record in replayed.records():
+        revision, item = record
+        if revision.main <= compact and (newest[item.key] != revision or revision.tombstone):
+            continue
+        key, value = mvcc.encode_record(record)
+        yield Item(key, value, Origin.LOG, item.key, 0 if revision.tombstone else item.create_revision, item.lease)

@@ -1,0 +1,86 @@
+"""Writes the snapshot of a salvage under a temporary name, and renames the file only if it passes the verification."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+
+from backstay import errors
+from backstay.durable import Disk, durable_file
+from backstay.errors.findings import Severity
+from backstay.formats import mvcc, schema
+from backstay.formats.mvcc import RevisionKey
+from backstay.formats.schema import Lease
+from backstay.snapshot.canonical import BucketElement, Element, SnapshotFile, build_canonical
+from backstay.snapshot.opened import open_file
+from backstay.snapshot.restore.plan import MISSING_LEASE_SECONDS
+from backstay.snapshot.salvage.salvage import Salvage
+from backstay.snapshot.verify import Level, verify
+from backstay.telemetry import Progress
+from backstay.text.values import NO_COMPACTION, LeaseId
+
+
+def write(salvage: Salvage, target: Path, *, disk: Disk, progress: Progress) -> str:
+    """Write the snapshot `target`; returns its SHA-256. Raises the errors of `durable_file`, and `RESTORE_UNPROVEN`."""
+    try:
+        return _write(salvage, target, disk, progress)
+    except errors.RestoreUnproven:
+        if not salvage.keeps_history:
+            raise
+    # The records contradict each other, so only the newest record of each key can be used.
+    salvage.keeps_history = False
+    return _write(salvage, target, disk, progress)
+
+
+def _write(salvage: Salvage, target: Path, disk: Disk, progress: Progress) -> str:
+    page_size = salvage.damaged.database.page_size
+    progress.begin("writing", None)
+    with durable_file(disk, target) as durable:
+        file = SnapshotFile(durable, page_size)
+        built = build_canonical(_elements(salvage), _records(salvage), page_size=page_size, sink=file.add)
+        sha256 = file.finish(built, target)
+        _refuse_unsound(durable.path, target, progress)
+        salvage.damaged.require_unchanged()
+    return sha256.hex()
+
+
+def _records(salvage: Salvage) -> Iterator[Element]:
+    return ((item.key, item.value) for item in salvage.items())
+
+
+def _elements(salvage: Salvage) -> Iterator[BucketElement]:
+    """All buckets except `key`. Buckets that are lost become empty buckets, as in a new store."""
+    entries = {name: dict(salvage.entries.get(name, {})) for name in {*schema.BUCKETS, *salvage.entries} - {schema.KEY}}
+    leases = entries[schema.LEASE]
+    for lease in set(salvage.tally.leases.values()) - {0}:
+        key, value = schema.encode_lease(Lease(LeaseId(lease), MISSING_LEASE_SECONDS))
+        leases.setdefault(key, value)
+    entries[schema.META] = _meta(salvage, entries[schema.META])
+    for name in sorted(entries):
+        yield name, b"", b""
+        for key, value in sorted(entries[name].items()):
+            yield name, key, value
+
+
+def _meta(salvage: Salvage, found: Mapping[bytes, bytes]) -> dict[bytes, bytes]:
+    meta = dict(found)
+    if not salvage.keeps_history:
+        meta[schema.SCHEDULED_COMPACT] = mvcc.encode_revision(RevisionKey(salvage.revision, 0))
+    elif salvage.compact_revision != NO_COMPACTION:
+        meta[schema.SCHEDULED_COMPACT] = mvcc.encode_revision(RevisionKey(salvage.compact_revision, 0))
+    meta[schema.SALVAGED] = str(salvage.revision).encode()
+    return meta
+
+
+def _refuse_unsound(written: Path, target: Path, progress: Progress) -> None:
+    """Raise `RESTORE_UNPROVEN` if the new file fails the verification, because a server would not notice the damage."""
+    with open_file(written) as store:
+        verification = verify(store, Level.COHERENT, progress=progress)
+    wrong = [str(finding) for finding in verification.findings if finding.severity is Severity.ERROR]
+    if wrong:
+        raise errors.RESTORE_UNPROVEN.error(
+            "backstay deleted the salvaged file, because it failed the verification",
+            where=str(target),
+            why="\n".join(wrong[:5]),
+            next_step="salvage another copy of the damaged file, or restore an older snapshot",
+        )

@@ -1,0 +1,108 @@
+"""Chooses the member of a running cluster for a snapshot, and the members to compare it with.
+
+The command line and jobs use this module. It changes nothing in the cluster, and closes all connections at the end of the
+`with` block.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+
+from backstay import errors
+from backstay.errors import BackstayError
+from backstay.etcd import Client
+from backstay.etcd.connection_options import ConnectionOptions, Endpoint
+from backstay.etcd.health import EndpointHealth, choose_snapshot_member, health_of
+from backstay.etcd.messages.results import MemberStatus
+from backstay.runtime.clock import Clock
+from backstay.snapshot.save.hash_check import HashSource, answers_only_of
+from backstay.snapshot.save.save import SnapshotSource
+from backstay.text.values import MemberId
+
+
+@dataclass(frozen=True, slots=True)
+class ChosenMember:
+    """The member to copy, its status, and a sentence that explains the choice (`why`)."""
+
+    source: SnapshotSource
+    endpoint: Endpoint
+    why: str
+    status: MemberStatus
+    healths: tuple[EndpointHealth, ...]
+    members_unknown: BackstayError | None = None
+    """The error if the list of the other members could not be read."""
+
+
+class _Clients:
+    """One client per member, opened when it is first needed and closed together."""
+
+    def __init__(self, options: ConnectionOptions, clock: Clock) -> None:
+        self._options = options
+        self._clock = clock
+        self._clients: dict[Endpoint, Client] = {}
+
+    def of(self, endpoint: Endpoint) -> Client:
+        if endpoint not in self._clients:
+            self._clients[endpoint] = Client(self._options.only(endpoint), clock=self._clock)
+        return self._clients[endpoint]
+
+    def hashes(self, endpoint: Endpoint, member_id: MemberId) -> HashSource:
+        return HashSource(str(endpoint), member_id, self.of(endpoint).maintenance.hash_kv)
+
+    def close(self) -> None:
+        for client in self._clients.values():
+            client.close()
+
+
+@contextmanager
+def running_source(options: ConnectionOptions, *, clock: Clock, with_others: bool = True) -> Iterator[ChosenMember]:
+    """Choose a member among the endpoints of `options`. The snapshot can then be compared with all other members.
+
+    Raises `NO_HEALTHY_ENDPOINT`, or the error of the only endpoint.
+    """
+    with contextlib.closing(_Clients(options, clock)) as clients:
+        healths = health_of([clients.of(endpoint) for endpoint in dict.fromkeys(options.endpoints)])
+        choice = choose_snapshot_member(healths)
+        status = choice.health.status
+        if status is None:
+            raise choice.health.problem or errors.NO_HEALTHY_ENDPOINT.error(
+                f"the etcd at {choice.endpoint} did not return its status",
+                next_step="try again; if the error remains, specify another member with --endpoints",
+            )
+        client = clients.of(choice.endpoint)
+        others: tuple[HashSource, ...] = ()
+        unknown: BackstayError | None = None
+        if with_others:
+            others, unknown = _others(client, healths, status.header.member_id, clients)
+        own = clients.hashes(choice.endpoint, status.header.member_id)
+        cluster_id = status.header.cluster_id
+        source = SnapshotSource(client.maintenance.snapshot, own, status.version, others, cluster_id)
+        yield ChosenMember(source, choice.endpoint, choice.why, status, healths, unknown)
+
+
+def _others(
+    client: Client, healths: Sequence[EndpointHealth], own: MemberId, clients: _Clients
+) -> tuple[tuple[HashSource, ...], BackstayError | None]:
+    """The other voting members that have an address, and the error if the list of members could not be read.
+
+    Each member is asked at the endpoint that the user specified, or else at the first client URL that the member publishes.
+    """
+    statuses = {health.endpoint: health.status for health in healths if health.status is not None}
+    passed_over = {own} | {status.header.member_id for status in statuses.values() if status.is_learner}
+    endpoints: dict[MemberId, Endpoint] = {}
+    for endpoint, status in statuses.items():
+        if status.header.member_id not in passed_over:
+            endpoints.setdefault(status.header.member_id, endpoint)
+    unknown: BackstayError | None = None
+    try:
+        # A serializable read, because a cluster without a quorum needs its snapshot most.
+        for member in client.cluster.members(linearizable=False).members:
+            if member.member_id not in passed_over and not member.is_learner and member.client_urls:
+                endpoints.setdefault(member.member_id, Endpoint.parse(member.client_urls[0]))
+    except BackstayError as problem:
+        unknown = problem
+    asked = (clients.hashes(endpoint, member_id) for member_id, endpoint in endpoints.items())
+    return tuple(replace(source, ask=answers_only_of(source.member_id, source.ask)) for source in asked), unknown

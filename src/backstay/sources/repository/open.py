@@ -1,0 +1,41 @@
+"""Opens a point of an open repository as a source."""
+
+from __future__ import annotations
+
+import os
+import tempfile
+from collections.abc import Callable
+from pathlib import Path
+
+from backstay.repository.archive.moments import open_chosen
+from backstay.repository.points.candidates import read_candidates
+from backstay.repository.points.key_reader import PointView
+from backstay.repository.points.selection import LATEST, choose
+from backstay.repository.repository import Repository
+from backstay.sources.repository.source import RepositorySource
+
+
+def open_point(
+    repository: Repository,
+    *,
+    at: str = LATEST,
+    cluster: str = "",
+    close: Callable[[], None] | None = None,
+    in_part: bool = False,
+) -> RepositorySource:
+    """The point for `at` in an open repository. Raises the errors of `choose` and of reading.
+
+    With `in_part`, the complete id of a listed point opens it despite damage elsewhere in the list, as in a restore.
+    """
+    catalogue = read_candidates(repository, at, cluster)
+    if not (in_part and catalogue.is_named(at)):
+        catalogue.require_sound()
+    chosen = choose(repository, catalogue.of_cluster(cluster), at)
+    return RepositorySource(
+        PointView(open_chosen(repository, chosen)),
+        chosen.revision,
+        location=repository.store.location,
+        spill=Path(tempfile.gettempdir()),
+        entropy=os.urandom,
+        close=close,
+    )

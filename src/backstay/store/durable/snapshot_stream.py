@@ -1,0 +1,68 @@
+"""Streams the content of a running store as one database file: the file of the base, then pages with the newer records.
+
+    new meta pages | unchanged pages of the base | leaves with newer records | branches over all leaves | the other buckets
+
+A file that bbolt writes grows in the same way, so every etcd can read the result. Pages that nothing refers to are free pages.
+The file may still contain compacted history, with etcd's marker of an unfinished compaction. The next server that opens the file
+finishes the compaction.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import NamedTuple
+
+from backstay.store.durable.base_extension import plan_addition
+from backstay.store.durable.open import DurableStore
+
+_READ_BYTES = 1 << 20
+
+
+class BaseFile:
+    """The open file of a base. It can be read even after a checkpoint has replaced the file at its path."""
+
+    def __init__(self, path: Path) -> None:
+        self._descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
+
+    def __del__(self) -> None:
+        os.close(self._descriptor)
+
+    def pieces(self, start: int, end: int) -> Iterator[bytes]:
+        """The bytes from `start` to `end`. They are read, not mapped, because a page fault on a slow disk would block Python."""
+        while start < end and (piece := os.pread(self._descriptor, min(_READ_BYTES, end - start), start)):
+            yield piece
+            start += len(piece)
+
+
+class WholeFile(NamedTuple):
+    """A database file to send: its size in bytes, and its content in pieces."""
+
+    size: int
+    pieces: Iterator[bytes]
+
+
+def plan_whole_file(store: DurableStore, base: BaseFile) -> Callable[[], WholeFile]:
+    """Plan a file with the present content of the store; `base` is the file of `store.database`.
+
+    Call it on the store's thread, between two batches. The returned function makes the file, on any thread; it raises
+    `JOURNAL_STOPPED` and `FormatError`.
+    """
+    state, database = store.state, store.database
+    addition = plan_addition(state, database)
+
+    def make() -> WholeFile:
+        # Wait until everything in the file is durable: a power cut must not undo writes that are in a client's snapshot.
+        store.journal.append([])
+        new_pages: list[bytes] = []
+        grown = addition.write(database, new_pages.extend)
+
+        def pieces() -> Iterator[bytes]:
+            yield grown.meta_pages
+            yield from base.pieces(len(grown.meta_pages), database.data_size)
+            yield from new_pages
+
+        return WholeFile(grown.size, pieces())
+
+    return make

@@ -1,0 +1,165 @@
+"""Reads the base and the log of a store on disk, for the store's own process and for the process that builds checkpoints."""
+
+from __future__ import annotations
+
+import contextlib
+import mmap
+import os
+from collections.abc import Callable, Iterable, Iterator
+from pathlib import Path
+
+from backstay import errors
+from backstay.errors import FormatError
+from backstay.formats import bbolt, schema, wal
+from backstay.formats.bbolt import Buffer, Database
+from backstay.formats.raft import EntryType, LogEntry
+from backstay.formats.requests import Message, decode_plain_put, decode_request
+from backstay.formats.wal import Log, Segment
+from backstay.formats.wal.layout import FRAME_ALIGNMENT
+from backstay.runtime import native
+from backstay.store import request_errors
+from backstay.store.apply import apply_entry
+from backstay.store.state import StoreState
+
+_BLOCK_BYTES = 1 << 20
+
+
+def map_file(path: Path) -> Buffer:
+    """Map a file into memory. The mapping stays readable after the file is replaced or deleted."""
+    with path.open("rb") as file:
+        if not os.fstat(file.fileno()).st_size:
+            return b""
+        return mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ)
+
+
+def unmap(buffer: Buffer) -> None:
+    """Close a mapping."""
+    if isinstance(buffer, mmap.mmap):
+        buffer.close()
+
+
+def release_pages(buffer: Buffer) -> None:
+    """Call this after reading a whole file: its pages stay in the page cache, but no longer count as memory of this process."""
+    if isinstance(buffer, mmap.mmap) and hasattr(mmap, "MADV_DONTNEED"):
+        buffer.madvise(mmap.MADV_DONTNEED)
+
+
+def open_base(path: Path) -> Database:
+    """Open the database file at `path`. Raises `FormatError` with the path."""
+    buffer = map_file(path)
+    try:
+        return bbolt.open_database(buffer)
+    except FormatError as problem:
+        unmap(buffer)
+        raise FormatError(problem.what, offset=problem.offset, where=str(path), why=problem.why) from problem
+
+
+def consistent_index(database: Database) -> int:
+    """The index of the last log entry whose effect is in the database."""
+    meta = database.bucket(schema.META)
+    value = meta.get(schema.CONSISTENT_INDEX) if meta is not None else None
+    return schema.decode_u64(value, "consistent_index") if value is not None else 0
+
+
+def read_segments(directory: Path, from_index: int, *, newest: Callable[[Path], Buffer] = map_file) -> Log:
+    """The entries after `from_index` of the log in `directory`, and the problems that were found in it.
+
+    `newest` opens the last segment, which another process may truncate at any time: use `map_written` for a log that our own server
+    writes, and `copied` for the log of any other server. Raises `SOURCE_CHANGED` if an older segment is cut short while it is read.
+    """
+    names = sorted(path.name for path in directory.iterdir() if wal.parse_segment_name(path.name) is not None)
+    segments: list[Segment] = []
+    guards: list[native.extension.MappedPages] = []
+    try:
+        for name in names:
+            segment = Segment(name, (newest if name == names[-1] else map_file)(directory / name))
+            segments.append(segment)
+            if native.absent is None and segment.data:
+                guards.append(native.extension.MappedPages(segment.data))
+        log = wal.read_log(segments, from_index=from_index)
+        if any(pages.lacks_pages for pages in guards):
+            raise errors.SOURCE_CHANGED.error(
+                f"another process changed `{directory}` while backstay read the files", where=str(directory)
+            )
+        return log
+    finally:
+        for guard in guards:
+            guard.release()
+        for segment in segments:
+            unmap(segment.data)
+
+
+def copied(path: Path) -> Buffer:
+    """A copy of a segment, for a log that another server may change: when etcd starts, it truncates its last segment."""
+    with path.open("rb") as file:
+        size, zeros = os.fstat(file.fileno()).st_size, bytes(_BLOCK_BYTES)
+        if not size:
+            return b""
+        # Pages that are not written take no memory.
+        copy = mmap.mmap(-1, size, flags=mmap.MAP_PRIVATE | mmap.MAP_ANONYMOUS)
+        for start in range(0, size, _BLOCK_BYTES):
+            block = os.pread(file.fileno(), min(_BLOCK_BYTES, size - start), start)
+            if block != zeros[: len(block)]:
+                copy[start : start + len(block)] = block
+        return copy
+
+
+def map_written(path: Path) -> Buffer:
+    """Map a segment without the zeros that were allocated at its end.
+
+    Every group of records ends with a raft state, whose only zeros at the end are padding. So no durable record is cut.
+    """
+    with path.open("rb") as file:
+        end, zeros = os.fstat(file.fileno()).st_size, bytes(_BLOCK_BYTES)
+        while end > 0:
+            start = max(0, end - _BLOCK_BYTES)
+            block = os.pread(file.fileno(), end - start, start)
+            if block != zeros[: len(block)]:  # a hundred times faster than `rstrip`
+                written = len(block.rstrip(b"\0"))
+                size = -(-(start + written) // FRAME_ALIGNMENT) * FRAME_ALIGNMENT
+                return mmap.mmap(file.fileno(), size, access=mmap.ACCESS_READ)
+            end = start
+    return b""
+
+
+def bodies(entries: Iterable[LogEntry]) -> Iterator[Message]:
+    """The requests in `entries`. Entries that cannot be decoded are skipped; `replay` reports them."""
+    for entry in entries:
+        if entry.kind is EntryType.NORMAL and entry.data:
+            with contextlib.suppress(FormatError):
+                if (body := decode_request(entry.data).body) is not None:
+                    yield body
+
+
+def replay(state: StoreState, entries: Iterable[LogEntry], where: Path) -> None:
+    """Apply `entries`. Raises `LOG_INVALID` with the index of an entry that cannot be applied."""
+    for entry in entries:
+        if entry.kind is EntryType.NORMAL and _put_plainly(state, entry):
+            continue
+        try:
+            applied = apply_entry(state, entry)
+        except FormatError as problem:
+            raise _unusable(entry, where, str(problem)) from problem
+        if applied.refused is request_errors.UNKNOWN_REQUEST:
+            raise _unusable(
+                entry,
+                where,
+                "this release of backstay does not support the request in this entry",
+                "start a newer release of backstay, or real etcd, on this data directory",
+            )
+
+
+def _put_plainly(state: StoreState, entry: LogEntry) -> bool:
+    """Apply a put that needs no checks, faster than `apply_entry`. For any other entry, do nothing and return False."""
+    plain = decode_plain_put(entry.data)
+    if plain is None or state.access.enabled or state.alarms or state.leases.is_attached(plain[0]):
+        return False
+    state.put_plain(*plain)
+    state.consistent_index, state.term = entry.index, entry.term
+    return True
+
+
+def _unusable(entry: LogEntry, where: Path, why: str, next_step: str = "") -> errors.BackstayError:
+    return errors.LOG_INVALID.error(
+        f"the store cannot apply entry {entry.index} of its log", where=str(where), why=why, next_step=next_step
+    )

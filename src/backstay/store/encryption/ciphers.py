@@ -1,0 +1,91 @@
+"""Seals one value with AES-GCM. The extension does the same faster (`native/src/value_cipher.rs`).
+
+    aesgcm    LABEL | nonce 12 | ciphertext | tag 16
+    KMS v2    LABEL | 0a LENGTH {info 32 | nonce 12 | ciphertext | tag 16} | TAIL      TAIL: the other fields of EncryptedObject
+
+The associated data is the etcd key of the value, so a sealed value cannot be moved to another etcd key. A nonce is 8 random bytes
+and a counter of 4 bytes: it never repeats in a process, and two processes have different random bytes.
+"""
+
+from __future__ import annotations
+
+import os
+from typing import Protocol
+
+from backstay.formats import protowire
+from backstay.runtime import native
+
+_NONCE, _TAG = 12, 16
+_RANDOM = 8
+_LAST_NUMBER = 0xFFFFFFFF
+_NATIVE_SIZES = (16, 32)
+_DATA = b"\x0a"
+_LONGEST_FRAME = 6
+
+
+class ValueCipher(Protocol):
+    """Seals and opens values with one key. Every value that it has sealed begins with `label`."""
+
+    @property
+    def label(self) -> bytes: ...
+
+    def seal(self, key: bytes, value: bytes) -> bytes:
+        """Encrypt the value of `key`."""
+        ...
+
+    def open(self, key: bytes, sealed: bytes) -> bytes:
+        """The plain value. Raises `ValueError` if it was changed, moved to another key, or sealed with another secret."""
+        ...
+
+
+def new_cipher(label: bytes, secret: bytes, info: bytes = b"", tail: bytes = b"") -> ValueCipher:
+    """Create a cipher in the extension if possible, otherwise a `PythonCipher`. `info` and `tail` are for KMS."""
+    if native.absent is None and len(secret) in _NATIVE_SIZES:
+        return native.extension.ValueCipher(label, secret, info, tail)
+    return PythonCipher(label, secret, info, tail)
+
+
+class PythonCipher:
+    """The `ValueCipher` in Python, for hosts without the extension."""
+
+    def __init__(self, label: bytes, secret: bytes, info: bytes = b"", tail: bytes = b"") -> None:
+        from cryptography.exceptions import InvalidTag  # slow to import, and few stores are encrypted
+        from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+
+        self.label = label
+        self._cipher = AESGCM(secret)
+        self._invalid = InvalidTag
+        self._info = info
+        self._tail = tail
+        self._random = b""
+        self._count = _LAST_NUMBER
+
+    def seal(self, key: bytes, value: bytes) -> bytes:
+        self._count += 1
+        if self._count > _LAST_NUMBER:
+            self._random, self._count = os.urandom(_RANDOM), 0
+        nonce = self._random + self._count.to_bytes(_NONCE - _RANDOM)
+        frame = b""
+        if self._tail:
+            frame = _DATA + protowire.varint(len(self._info) + _NONCE + len(value) + _TAG)
+        return b"".join((self.label, frame, self._info, nonce, self._cipher.encrypt(nonce, value, key), self._tail))
+
+    def open(self, key: bytes, sealed: bytes) -> bytes:
+        body = self._body(sealed)
+        if body.startswith(self._info) and len(body) >= len(self._info) + _NONCE + _TAG:
+            body = body[len(self._info) :]
+            try:
+                return self._cipher.decrypt(body[:_NONCE], body[_NONCE:], key)
+            except self._invalid:
+                pass
+        raise ValueError("the key does not open the value")
+
+    def _body(self, sealed: bytes) -> bytes:
+        """The info, nonce, ciphertext and tag of a sealed value; empty if another key has sealed the value."""
+        if not sealed.startswith(self.label) or not sealed.endswith(self._tail):
+            return b""
+        body = sealed[len(self.label) : len(sealed) - len(self._tail)]
+        if not self._tail:
+            return body
+        frames = ((body[:size], body[size:]) for size in range(2, _LONGEST_FRAME + 1))
+        return next((rest for frame, rest in frames if frame == _DATA + protowire.varint(len(rest))), b"")

@@ -1,0 +1,86 @@
+"""Reads and creates key files in backstay's own format.
+
+    # comment
+    HzDNhrsW2Kq6cNFAmDvUeeLuHmbpfBm9wVsLQoPT8e4=       32 bytes in base64; the first line seals new values
+    4zgN0ZJv2Xk4Wb3mW1sdZkzVtMNAfyS2D3gmYBb3Q8k=       the other keys only open older values
+    plain                                              as the first line: nothing is sealed any more
+
+The name of a key comes from its SHA-256, so the same key always has the same name, for example store-630dcd29.
+"""
+
+from __future__ import annotations
+
+import base64
+import binascii
+from hashlib import sha256
+from typing import NoReturn
+
+from backstay import errors
+from backstay.formats.encryption_metadata import KEY_PREFIX
+from backstay.store.encryption.ciphers import new_cipher
+from backstay.store.encryption.keyring import Sealing
+
+PLAIN = "plain"
+KEY_SIZE = 32
+_HEAD = "# The keys of a backstay store. Anyone with this file and the data can read all values.\n"
+
+
+def label_for(secret: bytes) -> bytes:
+    """The beginning of all values that a key seals."""
+    return f"k8s:enc:aesgcm:v1:{KEY_PREFIX}{sha256(secret).hexdigest()[:8]}:".encode()
+
+
+def new_key_file(secret: bytes, older: str = "") -> str:
+    """The text of a key file with a new key, followed by the keys in `older`, the text of the previous key file."""
+    lines = [line for line in older.splitlines() if line.strip() and not line.startswith("#") and line.strip() != PLAIN]
+    return _HEAD + "\n".join((base64.b64encode(secret).decode(), *lines)) + "\n"
+
+
+def read_keys(text: str, where: str) -> list[bytes | None]:
+    """The keys in `text`, in order; None for `plain`. Raises `ENCRYPTION_CONFIG_INVALID`, without quoting any key."""
+    keys = list[bytes | None]()
+    for number, line in enumerate(text.splitlines(), 1):
+        content = line.partition("#")[0].strip()
+        if not content:
+            continue
+        if content == PLAIN:
+            keys.append(None)
+            continue
+        try:
+            key = base64.b64decode(content, validate=True)
+        except (binascii.Error, ValueError):
+            _refuse("the line is not a key in base64", f"{where}:{number}")
+        if len(key) != KEY_SIZE:
+            _refuse(f"the key has {len(key)} bytes instead of {KEY_SIZE}", f"{where}:{number}")
+        if key in keys:
+            _refuse("the key is listed twice", f"{where}:{number}")
+        keys.append(key)
+    if not keys:
+        _refuse("the file contains no key", where)
+    return keys
+
+
+def read_key_file(text: str, where: str) -> Sealing:
+    """The keys of a store. Raises `ENCRYPTION_CONFIG_INVALID`."""
+    keys = read_keys(text, where)
+    ciphers = [new_cipher(label_for(key), key) for key in keys if key is not None]
+    writer = ciphers[0] if keys[0] is not None else None
+    return Sealing(
+        ciphers,
+        [writer] if writer is not None else [],
+        lambda _: writer,
+        rule=writer.label.decode() if writer is not None else PLAIN,
+        wraps=True,
+        seals_all=writer is not None,
+        source=text,
+        reader=f"{__name__}:read_key_file",
+    )
+
+
+def _refuse(why: str, where: str) -> NoReturn:
+    raise errors.ENCRYPTION_CONFIG_INVALID.error(
+        "the key file cannot be used",
+        where=where,
+        why=why,
+        next_step="write each key once, on its own line, as 32 bytes in base64; `backstay encryption new-key FILE` adds a new key",
+    )

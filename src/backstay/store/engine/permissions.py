@@ -1,0 +1,43 @@
+"""Checks permissions for calls that have no log entry, and for requests that etcd does not check when it applies them.
+
+The rules are those of the newest releases. `apply.permissions` checks all other requests when they are applied.
+"""
+
+from __future__ import annotations
+
+from backstay.formats import requests
+from backstay.formats.requests import AlarmAction, Message
+from backstay.store import request_errors
+from backstay.store.apply.permissions import Login, check_permission, require_admin
+from backstay.store.request_errors import Refused
+from backstay.store.state import StoreState
+from backstay.text.values import LeaseId
+
+
+def check_rights(state: StoreState, identity: Login, body: Message) -> None:
+    """Check the requests that `apply.permissions` does not check. Raises `Refused` if `identity` has no permission for `body`."""
+    if not state.access.enabled:
+        return
+    if isinstance(body, requests.Compaction) or (isinstance(body, requests.Alarm) and body.action != AlarmAction.GET):
+        require_admin(state.access, identity)
+    elif isinstance(body, requests.LeaseGrant | requests.LeaseRevoke | requests.Alarm):
+        require_identity(state, identity)
+
+
+def require_identity(state: StoreState, identity: Login) -> None:
+    """Raise `Refused` if access control is on and the caller has not logged in."""
+    if state.access.enabled and not identity.username:
+        raise Refused(request_errors.USER_EMPTY)
+
+
+def require_administrator(state: StoreState, identity: Login) -> None:
+    """Raise `Refused` if access control is on and the caller does not have the role root."""
+    if state.access.enabled:
+        require_admin(state.access, identity)
+
+
+def check_attached(state: StoreState, identity: Login, lease: LeaseId, *, writes: bool) -> None:
+    """Raise `Refused` unless the caller may write every key attached to `lease`. Without `writes`, read permission is enough."""
+    require_identity(state, identity)
+    for key in state.leases.keys(lease) if state.access.enabled else ():
+        check_permission(state, identity, requests.Put(key) if writes else requests.Range(key))

@@ -1,0 +1,69 @@
+"""Computes HashKV of a running store on another thread, for clients that ask for it and after every compaction.
+
+The extension reads the base without Python's global lock. It needs the lock for the records in memory, so it reads them in small
+pieces, with pauses in which the store serves its clients. `formats/hashkv.py` does the same in Python, and is also used for
+unusual records.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Sequence
+from functools import partial
+
+from backstay.formats import hashkv
+from backstay.formats.bbolt import Buffer, Database
+from backstay.formats.hashkv import CURRENT_RULE, HashKV
+from backstay.runtime import native
+from backstay.store.record_leaves import Row
+from backstay.store.state import StoreState, record_pages
+from backstay.text.values import Revision
+
+_BASE_BYTES = 32 << 20
+"""The number of bytes that one call of the extension reads from the base. Between two calls, Python can handle signals."""
+_MEMORY_BYTES = 64 << 10
+"""The number of bytes that one call reads from the records in memory. Each call takes less than a tenth of a millisecond."""
+
+
+def plan_hash_kv(state: StoreState, at: Revision, compacted: Revision) -> Callable[[], HashKV]:
+    """A function that computes HashKV of the present store at revision `at`, as if it was compacted at `compacted`.
+
+    Call the function on any thread. It raises `FormatError` if the base is damaged.
+    """
+    base, newer = state.base, state.frozen_rows()
+
+    def compute() -> HashKV:
+        found = _native_hash(base.database, newer, at, compacted) if native.absent is None else None
+        return found or hashkv.hash_kv(partial(record_pages, base, newer), at, compacted)
+
+    return compute
+
+
+def _native_hash(database: Database, rows: Sequence[Row], at: Revision, compacted: Revision) -> HashKV | None:
+    """The hash, computed by the extension; None if the Python version must do it."""
+    buffer, meta = database.buffer, database.meta
+    kernel = native.extension.StorePass.begin(
+        buffer, database.page_size, meta.high_water, meta.root, compacted, at, True
+    )
+    if kernel is None or not _read_all(kernel.read, buffer):
+        return None
+    done = 0
+    while done < len(rows):
+        begun = time.perf_counter()
+        added = kernel.add_rows(buffer, rows, done, _MEMORY_BYTES)
+        if added is None:
+            return None
+        done = added
+        time.sleep(time.perf_counter() - begun)
+    if not kernel.begin_hash(buffer, at, compacted, CURRENT_RULE.skips_tombstone_at_compaction, False):
+        return None
+    if not _read_all(kernel.read_hash, buffer) or kernel.hash_kv is None:
+        return None
+    return HashKV(kernel.hash_kv, at, compacted)
+
+
+def _read_all(read: Callable[[Buffer, int], int | None], buffer: Buffer) -> bool:
+    """Call `read` until everything is read. False if the extension met a record that only the Python version can read."""
+    while size := read(buffer, _BASE_BYTES):
+        pass
+    return size is not None

@@ -1,0 +1,119 @@
+"""Signed tokens (JWT): header.claims.signature, each in base64url. The server does not store them.
+
+    claims   {"username": "alice", "revision": 17, "exp": 1764000000}
+
+The claim `revision` is the auth revision when the token was issued. After any change of users or roles, clients need a new token.
+PyJWT signs and verifies. Only the configured signing method is accepted, whatever the token's header contains.
+"""
+
+from __future__ import annotations
+
+import json
+from typing import Any
+
+from cryptography import x509
+from cryptography.hazmat.primitives import serialization
+from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
+from jwt import PyJWS, PyJWTError
+from jwt.algorithms import HMACAlgorithm
+
+from backstay.runtime.clock import Clock
+from backstay.store import request_errors
+from backstay.store.apply.permissions import Login
+from backstay.store.request_errors import Refused
+
+DEFAULT_TTL_SECONDS = 300.0
+
+METHODS = (*(family + size for family in ("HS", "RS", "PS", "ES") for size in ("256", "384", "512")), "EdDSA")
+_DIGESTS = {"HS256": HMACAlgorithm.SHA256, "HS384": HMACAlgorithm.SHA384, "HS512": HMACAlgorithm.SHA512}
+
+
+class _AnySecret(HMACAlgorithm):
+    """The HS methods with a secret of any length and content, as in etcd. PyJWT itself refuses some secrets."""
+
+    def prepare_key(self, key: str | bytes) -> bytes:
+        return key.encode() if isinstance(key, str) else key
+
+    def check_key_length(self, key: bytes) -> str | None:
+        return None
+
+
+class SignedTokens:
+    """JWT with one signing method. Raises `ValueError` if the method is unknown, or if the keys do not match it.
+
+    Keys are PEM, but the HS methods take the shared secret itself. As in etcd, `public_key` may be a certificate. Without
+    `private_key`, tokens can be verified but not issued.
+    """
+
+    def __init__(
+        self,
+        clock: Clock,
+        method: str,
+        *,
+        private_key: bytes | None = None,
+        public_key: bytes | None = None,
+        ttl_seconds: float = DEFAULT_TTL_SECONDS,
+    ) -> None:
+        if method not in METHODS:
+            raise ValueError(f"unknown signing method `{method}`: use one of {', '.join(METHODS)}")
+        self._clock = clock
+        self._method = method
+        self._tokens = PyJWS(algorithms=[method])
+        self._ttl = ttl_seconds
+        self._private: Any = None
+        self._public: Any = None
+        if method in _DIGESTS:
+            self._tokens.unregister_algorithm(method)
+            self._tokens.register_algorithm(method, _AnySecret(_DIGESTS[method]))
+            self._private = self._public = private_key or public_key
+        else:
+            if private_key is not None:
+                self._private = _private_key(private_key)
+                self._public = self._private.public_key()
+            if public_key is not None:
+                self._public = _public_key(public_key)
+            kinds = {"RS": rsa.RSAPublicKey, "PS": rsa.RSAPublicKey, "ES": ec.EllipticCurvePublicKey}
+            if self._public is not None and not isinstance(
+                self._public, kinds.get(method[:2], ed25519.Ed25519PublicKey)
+            ):
+                raise ValueError(f"the key cannot be used with signing method `{method}`")
+        if self._public is None:
+            raise ValueError("jwt needs a key: add `priv-key=FILE` or `pub-key=FILE` to --auth-token")
+
+    def issue(self, username: str, auth_revision: int, index: int) -> str:
+        """A token of the user. Raises `Refused` when there is only a public key."""
+        if self._private is None:
+            raise Refused(request_errors.INVALID_TOKEN)
+        expiry = int(self._clock.now().timestamp() + self._ttl)
+        claims = {"exp": expiry, "revision": auth_revision, "username": username}
+        return self._tokens.encode(json.dumps(claims, separators=(",", ":")).encode(), self._private, self._method)
+
+    def identify(self, token: str, auth_revision: int) -> Login | None:
+        """The user of a token, and the auth revision when it was issued."""
+        try:
+            claims = json.loads(self._tokens.decode(token, self._public, algorithms=[self._method]))
+            if not float(claims["exp"]) > self._clock.now().timestamp():
+                return None
+            username, revision = claims["username"], int(claims["revision"])
+        except (PyJWTError, ValueError, TypeError, KeyError, OverflowError, RecursionError):
+            return None
+        return Login(username, revision) if isinstance(username, str) else None
+
+    def forget_user(self, username: str) -> None:
+        """Do nothing: the auth revision has increased, which invalidates the tokens."""
+
+    def forget_all(self) -> None:
+        """Do nothing: the auth revision has increased, which invalidates the tokens."""
+
+
+def _private_key(pem: bytes) -> Any:
+    try:
+        return serialization.load_pem_private_key(pem, None)
+    except TypeError as problem:  # it is encrypted
+        raise ValueError(str(problem)) from problem
+
+
+def _public_key(pem: bytes) -> Any:
+    if b"-----BEGIN CERTIFICATE-----" in pem:
+        return x509.load_pem_x509_certificate(pem).public_key()
+    return serialization.load_pem_public_key(pem)

@@ -1,0 +1,434 @@
+"""The watchers of a store. The engine passes the records of each revision to the hub. The server collects the events to send.
+
+A watcher is in one of these states:
+
+    synced       it has got all events so far, and gets those of each new revision
+    behind       it gets older events from history, at most 1,000 revisions per batch, until it is synced
+    future       its start revision does not exist yet
+    resting      it has got all events so far, and gets new ones from history, because it wants them as stored (`WatchSpec.sealed`)
+    ended        the events that it needs next have been compacted, or the keys of the store changed while it was resting
+
+A revision is never split into two batches, and never sent twice to a watcher.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from itertools import chain, islice
+from typing import NamedTuple
+
+from backstay.errors import FormatError
+from backstay.formats.mvcc import KeyValue, Record, RevisionKey
+from backstay.store.key_index import MAIN_SHIFT, unpack
+from backstay.store.key_ranges import KeyRange
+from backstay.store.request_errors import Refused
+from backstay.store.state import StoreState
+from backstay.store.watch.events import Created, WatchBatch, WatchEvent, WatchSpec
+from backstay.store.watch.streams import Watcher, WatchStream
+from backstay.store.watch.watcher_index import RangeWatchers, WatcherIndex
+from backstay.text.values import Revision
+
+REVISIONS_PER_BATCH = 1_000
+CATCHING_UP_AT_ONCE = 16
+"""How many watchers get events from history in one call of `collect`."""
+EMPTY_RANGE = "mvcc: watcher range is empty"
+DUPLICATE_ID = "mvcc: duplicate watch ID provided on the WatchStream"
+
+_new_event = tuple.__new__
+"""Creates a named tuple in half the time that a call of its class takes."""
+
+
+class WatchHub:
+    """All watchers of a store."""
+
+    def __init__(self, state: StoreState) -> None:
+        self._state = state
+        self._streams: set[WatchStream] = set()
+        self._index = WatcherIndex()
+        self._behind: dict[Watcher, None] = {}
+        self._future: dict[Watcher, None] = {}
+        """Watchers that start at a future revision."""
+        self._resting: dict[Watcher, object] = {}
+        """Resting watchers, each with the keys that the store had when it began to rest."""
+        self._count = 0
+        """The number of the last event. It shows which watchers got no event since the last round of progress notifications."""
+        self._ready: list[Delivery] = []
+        self._puts: list[Put] = []
+        """The puts whose batches are not in `_ready` yet."""
+
+    def open_stream(self) -> WatchStream:
+        """Open a stream, which has no watchers yet."""
+        stream = WatchStream()
+        self._streams.add(stream)
+        return stream
+
+    def close_stream(self, stream: WatchStream) -> None:
+        """End all watchers of a stream, and drop their undelivered events."""
+        for watch_id in list(stream.watchers):
+            self.cancel(stream, watch_id)
+        self._streams.discard(stream)
+
+    def create(self, stream: WatchStream, spec: WatchSpec) -> Created:
+        """Create a watcher. The caller has checked permissions, and sends the answer before any event of this watcher."""
+        self._prepare_puts()
+        current = self._state.revision
+        within = spec.within
+        if within.is_empty:
+            return Created(-1, current, EMPTY_RANGE)
+        if spec.watch_id and spec.watch_id in stream.watchers:
+            return Created(-1, current, DUPLICATE_ID)
+        watch_id = spec.watch_id or stream.free_id()
+        watcher = Watcher(stream, watch_id, spec, within, spec.start_revision or current + 1)
+        stream.watchers[watch_id] = watcher
+        watcher.last_round = self._count
+        if spec.sealed and watcher.next_revision > current:
+            self._resting[watcher] = self._state.sealing
+        elif watcher.next_revision > current + 1:
+            self._future[watcher] = None
+        elif watcher.next_revision > current:
+            self._index.add(watcher)
+        else:
+            self._behind[watcher] = None
+        return Created(watch_id, current)
+
+    def cancel(self, stream: WatchStream, watch_id: int) -> bool:
+        """End a watcher. Returns False if the stream has no watcher with this id. As in etcd, the client then gets no answer."""
+        watcher = stream.watchers.pop(watch_id, None)
+        if watcher is None:
+            return False
+        self._index.remove(watcher)
+        self._behind.pop(watcher, None)
+        self._future.pop(watcher, None)
+        self._resting.pop(watcher, None)
+        self._drop_ready(watcher)
+        return True
+
+    def fall_behind(self, watcher: Watcher, next_revision: int) -> None:
+        """Send no new events to a watcher whose client is too slow. It gets the events since `next_revision` from history."""
+        self._index.remove(watcher)
+        self._resting.pop(watcher, None)
+        self._drop_ready(watcher)
+        watcher.next_revision = next_revision
+        watcher.backlog.clear()
+        self._behind[watcher] = None
+
+    def progress(self, stream: WatchStream) -> Revision | None:
+        """The present revision, if every watcher of the stream has got all events up to it; None if any watcher is behind.
+
+        Send everything from `collect` before the answer.
+        """
+        if not stream.watchers or not all(map(self._is_caught_up, stream.watchers.values())):
+            return None
+        return self._state.revision
+
+    def publish_put(self, item: KeyValue, before: KeyValue | None) -> None:
+        """The same as `publish`, for a revision with a single put. `before` is the previous record of the key.
+
+        Its events are made later, together with those of the next puts: the server collects them while the journal syncs.
+        """
+        if self._future:
+            self._prepare_puts()
+            self._start_future(item.mod_revision)
+        if self._index.count:
+            self._puts.append((item, before))
+
+    def _prepare_puts(self) -> None:
+        """Make the batches for `_puts`. Call this before a watcher is added to the index, and before a newer batch is made."""
+        if not self._puts:
+            return
+        puts, self._puts = self._puts, []
+        self._count += 1
+        for ranges, group in joined_puts(puts, self._index):
+            if self._state.sealing is not None:
+                group = [(self._opened(item), before and self._opened(before)) for item, before in group]
+            main = Revision(group[-1][0].mod_revision)
+            for watchers in ranges:
+                watchers.last_event = self._count
+                without_previous, with_previous = watchers.for_puts()
+                if without_previous:
+                    events = [_new_event(WatchEvent, (False, item, None)) for item, _ in group]
+                    self._ready.append((without_previous, WatchBatch(main, tuple(events))))
+                if with_previous:
+                    events = [_new_event(WatchEvent, (False, *put)) for put in group]
+                    self._ready.append((with_previous, WatchBatch(main, tuple(events))))
+
+    def publish(self, records: Sequence[Record]) -> None:
+        """Prepare the events for the records of a new revision, which the state must already contain."""
+        if not records or not (self._index.count or self._future):
+            return
+        self._prepare_puts()
+        chosen: dict[Watcher, list[WatchEvent]] = {}
+        main = Revision(records[0].revision.main)
+        self._start_future(main)
+        self._count += 1
+        for revision, item in records:
+            event: dict[bool, WatchEvent] = {}  # the event with the previous value, and without it
+            for watcher in chain.from_iterable(watchers.watchers for watchers in self._index.matching(item.key)):
+                if watcher.wants(is_deletion=revision.tombstone):
+                    previous = watcher.spec.previous
+                    if previous not in event:
+                        event[previous] = self._event(revision, item, previous=previous)
+                    chosen.setdefault(watcher, []).append(event[previous])
+        same: dict[tuple[int, ...], list[Watcher]] = {}  # the watchers that get exactly the same events
+        for watcher, events in chosen.items():
+            watcher.last_event = self._count
+            same.setdefault(tuple(map(id, events)), []).append(watcher)
+        self._ready += [(watchers, WatchBatch(main, tuple(chosen[watchers[0]]))) for watchers in same.values()]
+
+    def _start_future(self, main: int) -> None:
+        """Change the state of watchers from future to synced if they start at revision `main`."""
+        if self._future:
+            for watcher in [waiting for waiting in self._future if waiting.next_revision <= main]:
+                del self._future[watcher]
+                self._index.add(watcher)
+
+    def forget_backlogs(self) -> None:
+        """Make all watchers that are behind read their history again, because a compaction has removed records from memory."""
+        for watcher in self._behind:
+            watcher.backlog.clear()
+
+    def collect(self) -> list[Delivery]:
+        """The batches to send now, in order. Some of the watchers that are behind get one batch each, in turns."""
+        self._prepare_puts()
+        ready, self._ready = self._ready, []
+        if self._resting:
+            self._wake_resting()
+        if self._behind:
+            waiting = (watcher for watcher in self._behind if not watcher.stream.is_stalled)
+            for watcher in list(islice(waiting, CATCHING_UP_AT_ONCE)):
+                del self._behind[watcher]
+                self._behind[watcher] = None  # put it at the end of the queue
+                ready += self._catch_up(watcher)
+        return ready
+
+    def _wake_resting(self) -> None:
+        """Let resting watchers read new revisions. A change of keys changes every stored value, so it ends them."""
+        for watcher in [watcher for watcher in self._resting if watcher.next_revision <= self._state.revision]:
+            if self._resting.pop(watcher) is self._state.sealing:
+                self._behind[watcher] = None
+            else:
+                watcher.is_ended = True
+
+    @property
+    def has_more(self) -> bool:
+        """Whether `collect` should be called again soon."""
+        if self._ready or self._puts:
+            return True
+        return bool(self._behind) and any(not watcher.stream.is_stalled for watcher in self._behind)
+
+    @property
+    def streams(self) -> Collection[WatchStream]:
+        """Every open stream."""
+        return self._streams
+
+    @property
+    def watcher_count(self) -> int:
+        """The number of watchers of all streams."""
+        return sum(len(stream.watchers) for stream in self._streams)
+
+    @property
+    def slow_count(self) -> int:
+        """The number of watchers that are behind."""
+        return len(self._behind)
+
+    def progress_notes(self, stream: WatchStream) -> list[Delivery]:
+        """Progress notifications for a stream's watchers that requested them, are synced, and got no event since the last round.
+
+        Send everything from `collect` before them.
+        """
+        self._prepare_puts()
+        notes: list[Delivery] = []
+        for watcher in stream.watchers.values():
+            if watcher.spec.progress_notify and self._is_quiet(watcher) and self._is_caught_up(watcher):
+                notes.append(((watcher,), WatchBatch(self._state.revision)))
+            watcher.last_round = self._count
+        return notes
+
+    def _is_quiet(self, watcher: Watcher) -> bool:
+        """Whether the watcher got no event since the last round of progress notifications."""
+        group = self._index.same_range(watcher)
+        last_event = group.last_event if group is not None and watcher.spec.wants_puts else 0
+        return max(watcher.last_event, last_event) <= watcher.last_round
+
+    def _drop_ready(self, watcher: Watcher) -> None:
+        """Remove the watcher from all batches that are ready to be sent."""
+        if any(watcher in watchers for watchers, _ in self._ready):
+            kept = (([other for other in watchers if other is not watcher], batch) for watchers, batch in self._ready)
+            self._ready = [delivery for delivery in kept if delivery[0]]
+
+    def _is_caught_up(self, watcher: Watcher) -> bool:
+        awaits_future = watcher.spec.start_revision > self._state.revision
+        return not watcher.is_ended and watcher not in self._behind and not awaits_future
+
+    def _catch_up(self, watcher: Watcher) -> Iterable[Delivery]:
+        current, compacted = self._state.revision, self._state.compact_revision
+        if watcher.next_revision < compacted:
+            self._behind.pop(watcher)
+            watcher.is_ended = True
+            watcher.backlog.clear()
+            return [((watcher,), WatchBatch(Revision(0), (), compacted))]
+        if not watcher.backlog:
+            watcher.backlog, watcher.backlog_end = missed(self._state, watcher.within, watcher.next_revision)
+            watcher.backlog.reverse()
+        events = self._read_backlog(watcher)
+        if not watcher.backlog:
+            watcher.next_revision = watcher.backlog_end + 1
+            if watcher.backlog_end == current:
+                self._behind.pop(watcher)
+                if watcher.spec.sealed:
+                    self._resting[watcher] = self._state.sealing
+                else:
+                    self._index.add(watcher)
+        if not events:
+            return ()
+        self._count += 1
+        watcher.last_event = self._count
+        return [((watcher,), WatchBatch(current, tuple(events)))]
+
+    def _read_backlog(self, watcher: Watcher) -> list[WatchEvent]:
+        events: list[WatchEvent] = []
+        revisions = 0
+        backlog = watcher.backlog
+        while backlog and revisions < REVISIONS_PER_BATCH:
+            main = backlog[-1][0] >> MAIN_SHIFT
+            before = len(events)
+            while backlog and backlog[-1][0] >> MAIN_SHIFT == main:
+                packed, key = backlog.pop()
+                revision = unpack(packed)
+                if watcher.wants(is_deletion=revision.tombstone):
+                    item = KeyValue(key) if revision.tombstone else self._state.record(revision)
+                    spec = watcher.spec
+                    events.append(self._event(revision, item, previous=spec.previous, sealed=spec.sealed))
+            revisions += len(events) > before
+            watcher.next_revision = main + 1
+        return events
+
+    def _event(self, revision: RevisionKey, item: KeyValue, *, previous: bool, sealed: bool = False) -> WatchEvent:
+        main = revision.main
+        opened = _as_stored if sealed else self._opened
+        shown = KeyValue(item.key, mod_revision=main) if revision.tombstone else opened(item)
+        before = None
+        is_creation = not revision.tombstone and item.create_revision == main
+        if previous and not is_creation and main - 1 >= self._state.compact_revision:
+            before = self._state.read(item.key, Revision(main - 1))
+        return WatchEvent(revision.tombstone, shown, opened(before) if before is not None else None)
+
+    def _opened(self, item: KeyValue) -> KeyValue:
+        """A record as clients see it. If its value cannot be decrypted, the value is empty, so that the watch can continue."""
+        try:
+            return self._state.opened(item)
+        except (Refused, FormatError):
+            return item._replace(value=b"")
+
+
+def _as_stored(item: KeyValue) -> KeyValue:
+    return item
+
+
+# --- missed events ---
+#
+# Finds the events that a watcher has missed, for the hub.
+#
+#     few keys in the range         read the history of each key in the index
+#     many keys                     read all records since the watcher's revision, in order
+#
+# Each call stops after a few thousand keys or records, so that the store can serve other calls in between.
+
+
+MOST_LOOKED_AT = 5_000
+"""Keys or records to read in one call, which takes a few milliseconds."""
+
+
+class Missed(NamedTuple):
+    """The records of a range in order, as (packed revision, key). They are complete up to revision `until`."""
+
+    records: list[tuple[int, bytes]]
+    until: int
+
+
+def missed(state: StoreState, within: KeyRange, first: int) -> Missed:
+    """The next records inside `within`, from revision `first` on. `first` must not be compacted. Raises `FormatError`."""
+    newest, compacted = state.revision, state.compact_revision
+    found = state.index.between(within, first, newest, min(newest - first + 1, MOST_LOOKED_AT))
+    if found is not None:
+        return Missed(found, newest)
+    found = []
+    main = first - 1
+    for looked_at, (packed, key) in enumerate(state.records_since(first)):
+        before, main = main, packed >> MAIN_SHIFT
+        if main > newest:  # the state is a view of an older revision
+            break
+        if looked_at >= MOST_LOOKED_AT and main != before:
+            return Missed(found, before)
+        # A compaction keeps only one record per key. If a transaction wrote a key twice at the compact revision, the first is gone.
+        if within.holds(key) and (main > compacted or state.index.has(key, packed)):
+            found.append((packed, key))
+    return Missed(found, newest)
+
+
+# --- batches of events ---
+#
+# Joins the events of consecutive revisions into one batch, because a message costs more than an event.
+#
+# So a message may contain several revisions. etcd also sends such messages, to watchers that are behind.
+
+
+JOINED_BYTES = 256 << 10
+"""Joined events have at most this many bytes of keys and values, because some clients accept no more than 4 MiB in a message."""
+
+Delivery = tuple[Sequence[Watcher], WatchBatch]
+"""The watchers that get a batch, and the batch."""
+Put = tuple[KeyValue, KeyValue | None]
+"""The only record of a revision, and the previous record of its key."""
+
+
+def joined_puts(puts: Sequence[Put], index: WatcherIndex) -> Iterator[tuple[list[RangeWatchers], list[Put]]]:
+    """Group consecutive puts whose keys have the same watchers. Puts without watchers are left out."""
+    ranges: list[RangeWatchers] = []
+    group: list[Put] = []
+    size = 0
+    for put in puts:
+        matching = index.matching(put[0].key)
+        if not matching:
+            continue
+        added = _size(*put)
+        size += added
+        if matching != ranges or size > JOINED_BYTES:
+            if group:
+                yield ranges, group
+            ranges, group, size = matching, [], added
+        group.append(put)
+    if group:
+        yield ranges, group
+
+
+def joined(deliveries: Sequence[Delivery]) -> Sequence[Delivery]:
+    """Join consecutive batches for the same watchers. Batches without events stay alone."""
+    if len(deliveries) < 2:
+        return deliveries
+    groups: list[tuple[Sequence[Watcher], list[WatchBatch]]] = []
+    size = 0
+    for watchers, batch in deliveries:
+        added = sum(_size(event.item, event.previous) for event in batch.events)
+        size += added
+        if groups and size <= JOINED_BYTES and batch.events and _continues(*groups[-1], watchers):
+            groups[-1][1].append(batch)
+        else:
+            groups.append((watchers, [batch]))
+            size = added
+    return [(watchers, _one(batches)) for watchers, batches in groups]
+
+
+def _continues(earlier: Sequence[Watcher], batches: list[WatchBatch], watchers: Sequence[Watcher]) -> bool:
+    return bool(batches[-1].events) and (earlier is watchers or earlier == watchers)
+
+
+def _one(batches: list[WatchBatch]) -> WatchBatch:
+    if len(batches) == 1:
+        return batches[0]
+    return WatchBatch(batches[-1].revision, tuple(event for batch in batches for event in batch.events))
+
+
+def _size(item: KeyValue, previous: KeyValue | None) -> int:
+    size = len(item.key) + len(item.value)
+    return size if previous is None else size + len(previous.key) + len(previous.value)

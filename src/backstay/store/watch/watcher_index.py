@@ -1,0 +1,119 @@
+"""Finds the watchers of a key without comparing the key with every watcher.
+
+a watcher of     is found by
+one key          the key
+a prefix         the prefix: one lookup for each length that a watched prefix has, usually a few dozen
+another range    comparing each such range; they are rare
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import Any
+
+from backstay.store.key_ranges import KeyRange
+from backstay.store.watch.streams import Watcher
+
+
+class WatcherGroup(tuple[Watcher, ...]):
+    """Watchers that get the same events. The group is never changed: a new one is made when a watcher starts or ends."""
+
+    routes: Any = None
+    """Where the server caches the streams of these watchers (`server/handler/watch.py`)."""
+
+
+@dataclass(slots=True, eq=False)
+class RangeWatchers:
+    """The watchers of one range."""
+
+    watchers: dict[Watcher, None] = field(default_factory=dict)
+    last_event: int = 0
+    """The hub's number of the last put that was sent to all watchers of the range."""
+    _for_puts: tuple[WatcherGroup, WatcherGroup] | None = None
+
+    def for_puts(self) -> tuple[WatcherGroup, WatcherGroup]:
+        """The watchers that want puts, in two groups: first those that did not request the previous value, then those that did."""
+        if self._for_puts is None:
+            watchers = [watcher for watcher in self.watchers if watcher.spec.wants_puts]
+            self._for_puts = (
+                WatcherGroup(watcher for watcher in watchers if not watcher.spec.previous),
+                WatcherGroup(watcher for watcher in watchers if watcher.spec.previous),
+            )
+        return self._for_puts
+
+    def add(self, watcher: Watcher) -> None:
+        self.watchers[watcher] = None
+        self._for_puts = None
+
+    def remove(self, watcher: Watcher) -> None:
+        del self.watchers[watcher]
+        self._for_puts = None
+
+
+class WatcherIndex:
+    """All watchers that get new events, by their ranges."""
+
+    def __init__(self) -> None:
+        self._points: dict[bytes, RangeWatchers] = {}
+        self._prefixes: dict[bytes, RangeWatchers] = {}
+        self._ranges: dict[KeyRange, RangeWatchers] = {}
+        self._lengths: dict[int, int] = {}
+        """The number of watched prefixes by their length."""
+        self.count = 0
+        """The number of watched ranges."""
+
+    def add(self, watcher: Watcher) -> None:
+        """Add a watcher, which gets events from now on."""
+        table, name = self._table_and_key(watcher)
+        if name not in table:
+            table[name] = RangeWatchers()
+            self.count += 1
+            if table is self._prefixes:
+                self._lengths[len(name)] = self._lengths.get(len(name), 0) + 1
+        table[name].add(watcher)
+
+    def remove(self, watcher: Watcher) -> None:
+        """Remove a watcher, if it is in the index."""
+        table, name = self._table_and_key(watcher)
+        found = table.get(name)
+        if found is None or watcher not in found.watchers:
+            return
+        found.remove(watcher)
+        if not found.watchers:
+            del table[name]
+            self.count -= 1
+            if table is self._prefixes:
+                self._lengths[len(name)] -= 1
+                if not self._lengths[len(name)]:
+                    del self._lengths[len(name)]
+
+    def same_range(self, watcher: Watcher) -> RangeWatchers | None:
+        """All watchers of the same range as `watcher`."""
+        table, name = self._table_and_key(watcher)
+        return table.get(name)
+
+    def matching(self, key: bytes) -> list[RangeWatchers]:
+        """The watchers whose range contains `key`, each of them once."""
+        found = [self._points[key]] if key in self._points else []
+        prefixes, size = self._prefixes, len(key)
+        for length in self._lengths:
+            if length <= size and (watchers := prefixes.get(key[:length])) is not None:
+                found.append(watchers)
+        if self._ranges:
+            found += [watchers for within, watchers in self._ranges.items() if within.holds(key)]
+        return found
+
+    def _table_and_key(self, watcher: Watcher) -> tuple[dict[Any, RangeWatchers], Any]:
+        """The table that has the watchers of this range, and the range's key in this table."""
+        within = watcher.within
+        if not watcher.spec.range_end:
+            return self._points, within.start
+        if is_prefix(within):
+            return self._prefixes, within.start
+        return self._ranges, within
+
+
+def is_prefix(within: KeyRange) -> bool:
+    """Whether the range contains exactly the keys that begin with `start`."""
+    start, end = within
+    return bool(start) and end is not None and start[-1] < 0xFF and end == start[:-1] + bytes((start[-1] + 1,))

@@ -1,7 +1,0 @@
-"""Watching: the hub gives each watcher its events in order and exactly once, both new ones and those from history."""
-
-from backstay.store.watching.events import Created, WatchBatch, WatchEvent, WatchSpec
-from backstay.store.watching.hub import WatchHub
-from backstay.store.watching.streams import Watcher, WatchStream
-
-__all__ = ["Created", "WatchBatch", "WatchEvent", "WatchHub", "WatchSpec", "WatchStream", "Watcher"]

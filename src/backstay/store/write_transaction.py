@@ -1,0 +1,133 @@
+"""Collects the writes of one request, which become visible together as one revision.
+
+Reads through a batch include its own writes, so an operation of a transaction reads what earlier operations have written. If the
+batch is dropped without `commit`, nothing changes: this is how a transaction is refused.
+
+In an encrypted store, a batch seals the values, and lists the operations that it has done. The log then contains this list instead
+of the request, because the request may contain other values in plain text: in conditions, and in the branch that was not taken.
+"""
+
+from __future__ import annotations
+
+import heapq
+from collections.abc import Iterable, Iterator
+
+from backstay.formats import requests
+from backstay.formats.mvcc import KeyValue, Record, RevisionKey
+from backstay.formats.requests import Message, Operation
+from backstay.store import request_errors
+from backstay.store.key_ranges import KeyRange, key_range
+from backstay.store.request_errors import Refused
+from backstay.store.responses import DeleteAnswer, PutAnswer
+from backstay.store.state import StoreState
+from backstay.text.values import LeaseId, Revision
+
+
+class WriteBatch:
+    """Writes on top of `state`, all with the next main revision and sub revisions 0, 1, 2, ... in order."""
+
+    def __init__(self, state: StoreState) -> None:
+        self.records: list[Record] = []
+        self._state = state
+        self._main = state.revision + 1
+        self._newest: dict[bytes, KeyValue | None] = {}
+        self._done: list[Operation] = []
+
+    def sealed(self, body: Message) -> Message:
+        """The request for the log: like `body`, but with sealed values and without everything that had no effect."""
+        if isinstance(body, requests.Txn):
+            return requests.Txn(success=tuple(self._done))
+        return self._done[0].put or body if isinstance(body, requests.Put) else body
+
+    @property
+    def revision(self) -> Revision:
+        """The revision inside the transaction: the store's revision before the first write, and the new revision after it."""
+        return Revision(self._main) if self.records else self._state.revision
+
+    @property
+    def compact_revision(self) -> Revision:
+        """The store's compact revision."""
+        return self._state.compact_revision
+
+    def read(self, key: bytes, at: Revision | None = None) -> KeyValue | None:
+        """Read a key, including the writes of this batch."""
+        if key in self._newest and (at is None or at >= self._main):
+            return self._newest[key]
+        return self._state.read(key, at)
+
+    def read_all(self, keys: Iterable[bytes], at: Revision | None = None) -> list[KeyValue]:
+        """The same as `read` for many keys, without those that do not exist."""
+        return [item for key in keys if (item := self.read(key, at)) is not None]
+
+    def keys(self, within: KeyRange, at: Revision | None = None) -> Iterator[bytes]:
+        """The keys that exist inside a range, in order."""
+        if not self._newest or (at is not None and at < self._main):
+            return self._state.keys(within, at)
+        start, end = within
+        own = sorted(key for key in self._newest if start <= key and (end is None or key < end))
+        older = (key for key in self._state.keys(within) if key not in self._newest)
+        return heapq.merge(older, (key for key in own if self._newest[key] is not None))
+
+    def count(self, within: KeyRange, at: Revision | None = None) -> int:
+        """The number of keys that `keys` would return."""
+        if not self._newest or (at is not None and at < self._main):
+            return self._state.count(within, at)
+        count = self._state.count(within)
+        for key, item in self._newest.items():
+            if within.holds(key):
+                count += (item is not None) - self._state.index.is_alive(key)
+        return count
+
+    def opened_all(self, items: list[KeyValue]) -> list[KeyValue]:
+        """See `StoreState.opened`."""
+        return self._state.opened_all(items)
+
+    def put(self, request: requests.Put) -> PutAnswer:
+        """Write one key. Raises `Refused`."""
+        if request.lease and LeaseId(request.lease) not in self._state.leases.granted:
+            raise Refused(request_errors.LEASE_NOT_FOUND)
+        before = self.read(request.key)
+        if before is None and (request.ignore_value or request.ignore_lease):
+            raise Refused(request_errors.KEY_NOT_FOUND)
+        item = KeyValue(
+            key=request.key,
+            create_revision=before.create_revision if before else self._main,
+            mod_revision=self._main,
+            version=before.version + 1 if before else 1,
+            value=self._value(request, before),
+            lease=before.lease if before and request.ignore_lease else request.lease,
+        )
+        self._write(item, tombstone=False)
+        if self._state.sealing is not None:
+            self._done.append(Operation(put=requests.Put(item.key, item.value, item.lease)))
+        return PutAnswer(self.revision, self._state.opened(before) if request.prev_kv and before else None)
+
+    def _value(self, request: requests.Put, before: KeyValue | None) -> bytes:
+        sealing = self._state.sealing
+        if before is not None and request.ignore_value:
+            return sealing.renewed(request.key, before.value) if sealing is not None else before.value
+        return sealing.seal(request.key, request.value) if sealing is not None else request.value
+
+    def delete_range(self, request: requests.DeleteRange) -> DeleteAnswer:
+        """Delete the keys of a range, in key order."""
+        keys = list(self.keys(key_range(request.key, request.range_end)))
+        previous = [self.read(key) for key in keys] if request.prev_kv else []
+        self.delete(keys)
+        if self._state.sealing is not None:
+            self._done.append(Operation(delete_range=requests.DeleteRange(request.key, request.range_end)))
+        return DeleteAnswer(
+            self.revision, len(keys), tuple(self._state.opened(item) for item in previous if item is not None)
+        )
+
+    def delete(self, keys: list[bytes]) -> None:
+        """Delete `keys`, all of which exist."""
+        for key in keys:
+            self._write(KeyValue(key), tombstone=True)
+
+    def commit(self) -> None:
+        """Make the writes part of the store."""
+        self._state.append(self.records)
+
+    def _write(self, item: KeyValue, *, tombstone: bool) -> None:
+        self.records.append(Record(RevisionKey(self._main, len(self.records), tombstone), item))
+        self._newest[item.key] = None if tombstone else item

@@ -1,0 +1,239 @@
+"""The two ways to run a server for a test: in a child process, or on a thread.
+
+A child runs as in production, can be killed, and keeps gRPC out of the test's process. A thread starts in a few milliseconds
+after gRPC is loaded. Both are ready when `start` returns. The child reports through systemd's protocol that it is ready.
+"""
+
+from __future__ import annotations
+
+import os
+import select
+import signal
+import socket
+import subprocess
+import threading
+import time
+from collections.abc import Mapping
+from pathlib import Path
+from typing import TYPE_CHECKING, Protocol
+
+from backstay import errors
+from backstay.runtime.child_processes import python_command, python_environment
+
+if TYPE_CHECKING:
+    import asyncio
+
+    from backstay.server.startup import OpenedServer
+
+START_SECONDS = 60.0
+"""The time for a start, and the additional time for each GiB of data, which may come from a slow disk."""
+STOP_SECONDS = 30.0
+
+_LOOK_SECONDS = 0.1
+_LAST_LINES = 20
+_NOTE_BYTES = 4096
+_ADDRESSES = "X_BACKSTAY_ADDRESSES="
+
+
+class Serving(Protocol):
+    """A server of a test."""
+
+    def start(self) -> str:
+        """Start the server, wait until it answers, and return the address of its first client URL.
+
+        Raises an error with the reason if the server does not start.
+        """
+        ...
+
+    def stop(self) -> None:
+        """Let running calls finish, then stop. Does nothing if the server has already ended."""
+        ...
+
+    def kill(self) -> None:
+        """Stop at once."""
+        ...
+
+    @property
+    def running(self) -> bool:
+        """Whether the server runs."""
+        ...
+
+
+class ChildServing:
+    """`backstay serve` in a separate process, which writes its log to the file `log`."""
+
+    def __init__(self, flags: Mapping[str, str], log: Path) -> None:
+        given = (f"--{name}={text}" for name, text in flags.items())
+        self._command = python_command("backstay.testing.child", "serve", *given)
+        self._log = log
+        self._data_dir = Path(flags["data-dir"])
+        self._process: subprocess.Popen[bytes] | None = None
+
+    @property
+    def pid(self) -> int | None:
+        """The process id while it runs."""
+        return self._process.pid if self._process is not None and self.running else None
+
+    @property
+    def running(self) -> bool:
+        return self._process is not None and self._process.poll() is None
+
+    def start(self) -> str:
+        path = self._log.with_name("ready")
+        path.unlink(missing_ok=True)
+        directory = os.open(path.parent, os.O_PATH | os.O_DIRECTORY)
+        try:
+            with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM | socket.SOCK_CLOEXEC) as listener:
+                name = f"/proc/self/fd/{directory}/{path.name}"  # short, however long the directory's own path is
+                listener.bind(name)
+                with self._log.open("ab") as log:
+                    self._process = subprocess.Popen(
+                        self._command, stdin=subprocess.PIPE, stdout=log, stderr=log,
+                        env=python_environment() | {"NOTIFY_SOCKET": name}, pass_fds=(directory,),
+                    )  # fmt: skip
+                return self._heard(listener, self._process)
+        except BaseException:
+            self.kill()
+            raise
+        finally:
+            os.close(directory)
+            path.unlink(missing_ok=True)
+
+    def _heard(self, listener: socket.socket, process: subprocess.Popen[bytes]) -> str:
+        seconds = START_SECONDS * (1 + _data_bytes(self._data_dir) / (1 << 30))
+        deadline = time.monotonic() + seconds
+        while time.monotonic() < deadline:
+            ready, _, _ = select.select([listener], [], [], _LOOK_SECONDS)
+            if ready:
+                for line in listener.recv(_NOTE_BYTES).decode().splitlines():
+                    if line.startswith(_ADDRESSES):
+                        return line.removeprefix(_ADDRESSES).partition(",")[0]
+            elif process.poll() is not None:
+                break
+        ended = process.poll()
+        what = (
+            f"the process ended with exit status {ended}"
+            if ended is not None
+            else f"the store was not ready within {seconds:.0f} s"
+        )
+        raise errors.STORE_NOT_STARTED.error(
+            "the store did not start", where=str(self._log), why=f"{what}\n{self._said()}"
+        )
+
+    def _said(self) -> str:
+        return "\n".join(self._log.read_text(errors="replace").splitlines()[-_LAST_LINES:])
+
+    def wait(self) -> int:
+        """Wait until the process has ended, and return its exit status."""
+        if self._process is None:
+            raise ValueError("the store is not running")
+        return self._process.wait(STOP_SECONDS)
+
+    def stop(self) -> None:
+        self._end(signal.SIGTERM)
+
+    def kill(self) -> None:
+        self._end(signal.SIGKILL)
+
+    def _end(self, number: signal.Signals) -> None:
+        process = self._process
+        if process is None:
+            return
+        process.send_signal(number)
+        try:
+            process.wait(STOP_SECONDS)
+        except subprocess.TimeoutExpired:
+            process.kill()
+            process.wait()
+        finally:
+            assert process.stdin is not None
+            process.stdin.close()
+        self._process = None
+
+
+def _data_bytes(data_dir: Path) -> int:
+    """The size of the data that a server reads before it is ready."""
+    database = data_dir / "member" / "snap" / "db"
+    return database.stat().st_size if database.exists() else 0
+
+
+class ThreadServing:
+    """The store on a thread of this process. It writes its log with `logging`, to the loggers of backstay."""
+
+    def __init__(self, flags: Mapping[str, str]) -> None:
+        self._flags = dict(flags)
+        self._thread: threading.Thread | None = None
+        self._loop: asyncio.AbstractEventLoop | None = None
+        self._opened: OpenedServer | None = None
+        self._stopping: asyncio.Event | None = None
+        self._settled = threading.Event()
+        self._failures: list[BaseException] = []
+        self._grace = 0.0
+
+    @property
+    def running(self) -> bool:
+        return self._thread is not None and self._thread.is_alive()
+
+    def start(self) -> str:
+        self._settled.clear()
+        self._failures.clear()
+        self._thread = threading.Thread(target=self._run, name="backstay", daemon=True)
+        self._thread.start()
+        self._settled.wait()
+        if self._failures:
+            self._thread.join()
+            self._thread = None
+            raise self._failures[0]
+        assert self._opened is not None
+        return self._opened.traffic[0][1]
+
+    def stop(self) -> None:
+        self._end(grace_seconds=1.0)
+
+    def kill(self) -> None:
+        self._end(grace_seconds=0.0)
+
+    def _end(self, *, grace_seconds: float) -> None:
+        thread, loop, stopping = self._thread, self._loop, self._stopping
+        if thread is None or loop is None or stopping is None:
+            return
+        self._grace = grace_seconds
+        loop.call_soon_threadsafe(stopping.set)
+        thread.join(STOP_SECONDS)
+        self._thread = None
+        if self._failures:
+            raise self._failures[0]
+
+    def _run(self) -> None:
+        import asyncio  # not at the top, because a test that uses only a child process does not need it
+
+        try:
+            asyncio.run(self._serve())
+        except BaseException as problem:
+            self._failures.append(problem)
+        finally:
+            self._settled.set()
+
+    async def _serve(self) -> None:
+        import asyncio
+        from random import SystemRandom
+
+        from backstay.runtime.clock import SystemClock
+        from backstay.server.settings import Given, resolve
+        from backstay.server.startup import open_server
+
+        settings = resolve({name: Given(text, f"--{name}") for name, text in self._flags.items()}).settings
+        opened = open_server(settings, clock=SystemClock(), randomness=SystemRandom())
+        try:
+            await opened.start()
+            self._loop, self._stopping, self._opened = asyncio.get_running_loop(), asyncio.Event(), opened
+            self._settled.set()
+            over = asyncio.ensure_future(opened.wait())
+            ended = asyncio.ensure_future(self._stopping.wait())
+            await asyncio.wait((over, ended), return_when=asyncio.FIRST_COMPLETED)
+            ended.cancel()
+            await opened.stop(self._grace)
+            await over
+        finally:
+            self._opened = None
+            opened.close()
