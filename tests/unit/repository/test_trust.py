@@ -213,7 +213,7 @@ def test_a_missing_trust_document_is_a_rollback_also_for_a_new_host() -> None:
     assert len(read_catalogue(repository).points) == 2
     assert kind_of(lambda: read_heads(repository)) is errors.REPOSITORY_ROLLED_BACK
     assert kind_of(lambda: plan_rewrap(repository, repository.trust.recipients)) is errors.REPOSITORY_ROLLED_BACK
-    repo.memory = None  # a host that remembers knows by itself (tests/unit/jobs/test_backup_state.py)
+    repo.memory = None  # a host that remembers knows by itself (tests/unit/backup/test_host_state.py)
     assert kind_of(lambda: repo.commit(cluster, store=rolled_back)) is errors.REPOSITORY_ROLLED_BACK
     # Who opened the repository a moment before the trust was changed has lost nothing.
     early = repo.repository()

@@ -23,7 +23,7 @@ from backstay.store.request_errors import Refused
 from tests.support.power_loss import OPTIONS, RecordedDisk, images
 from tests.support.sampling import Sample
 from tests.support.storing import SMALL, do, put
-from tests.unit.store.sealing.sealed_engines import SECRET, keys
+from tests.unit.store.encryption.sealed_engines import SECRET, keys
 
 OTHER = b"2" * 32
 MARKER = "marmalade"

@@ -9,16 +9,7 @@ from pathlib import Path
 import pytest
 
 import backstay
-from tools.release.names import (
-    CHANGES,
-    PAGES,
-    ROOT,
-    NamesFailed,
-    changes_of,
-    chosen_names,
-    read_names,
-    write_names,
-)
+from tools.release.names import CHANGES, PAGES, ROOT, NamesFailed, changes_of, chosen_names, read_names, write_names
 
 NAMING = ("pyproject.toml", "src/backstay/__init__.py", CHANGES, *PAGES)
 

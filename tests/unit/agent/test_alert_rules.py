@@ -13,7 +13,7 @@ import yaml
 from backstay.agent.metrics import METRICS
 from tests.support import peers
 
-REFERENCE = Path(__file__).parents[2] / "docs" / "reference"
+REFERENCE = Path(__file__).parents[3] / "docs" / "reference"
 RULES = REFERENCE / "prometheus-rules.yaml"
 LAST_MINUTE = 600
 
