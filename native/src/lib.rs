@@ -5,16 +5,18 @@
 
 pub mod bbolt;
 pub mod checksum;
+pub mod dual_sha256;
 #[cfg(test)]
 mod fuzz;
 pub mod inspection;
 pub mod journal;
 pub mod key_value;
 pub mod kubernetes;
+pub mod kubernetes_update;
 pub mod leaf_heads;
 pub mod leaf_record;
 pub mod log_entry;
-pub mod mapped;
+pub mod mmap_guard;
 pub mod packed_revision;
 mod protobuf;
 #[cfg(feature = "python")]
@@ -22,7 +24,5 @@ mod python;
 pub mod record_leaves;
 pub mod records;
 pub mod search;
-pub mod two_digests;
-pub mod update;
 pub mod value_cipher;
 pub mod wire;

@@ -2,7 +2,7 @@
 //!
 //! This code handles only sound files. It reports anything else as `Unusual`, and the twin then finds out what is wrong.
 
-pub mod building;
+pub mod builder;
 pub mod page;
 pub mod tree;
 

@@ -2,7 +2,7 @@
 //! Python twin.
 
 use super::{Chance, repeat};
-use crate::bbolt::building::TreeWriter;
+use crate::bbolt::builder::TreeWriter;
 use crate::bbolt::tree::Pages;
 use crate::inspection::Inspection;
 use crate::kubernetes;

@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, HashSet, VecDeque};
 
 use super::files::{damage, value};
 use super::{Chance, nameless_file, repeat};
+use crate::dual_sha256::TwoDigests;
 use crate::records::digests::{self, DigestSum};
-use crate::records::merging::{Merger, Rules};
+use crate::records::external_sort::Sorter;
+use crate::records::merge::{Merger, Rules};
 use crate::records::rows::{Row, RowWriter};
 use crate::records::sort_entry::Order;
-use crate::records::sorting::Sorter;
-use crate::two_digests::TwoDigests;
 
 /// Records by key and revision. A value has two parts; a tombstone has only the first one, which is its key.
 type Records = BTreeMap<(Vec<u8>, u64), (Vec<u8>, Vec<u8>)>;

@@ -8,6 +8,6 @@
 
 pub mod frames;
 pub mod gate;
+pub mod group_commit;
 pub mod segment_file;
 pub mod timings;
-pub mod writer;

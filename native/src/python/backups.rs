@@ -5,14 +5,14 @@ use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 
 use super::buffers::{bytes_of, copied};
-use super::spilling;
+use super::sorters;
 use crate::bbolt::Unusual;
 use crate::bbolt::page::{self, Element, LEAF};
+use crate::records::external_sort::Sorter;
 use crate::records::record;
 use crate::records::rows::{Row, RowWriter};
 use crate::records::sort_entry::Order;
 use crate::records::sorted::Sorted;
-use crate::records::sorting::Sorter;
 
 /// A flag of a record in the sorter: instead of its value, only the value's position in the file is stored.
 const PLACED: u8 = 2;
@@ -46,7 +46,7 @@ impl RecordRows {
     fn new(spill: i32, key: [u8; 32], limit: usize, are_placed: bool) -> PyResult<Self> {
         Ok(Self {
             are_placed,
-            sorter: Some(spilling::sorter(Order::Key, spill, key, limit)?),
+            sorter: Some(sorters::sorter(Order::Key, spill, key, limit)?),
             sorted: None,
         })
     }
@@ -89,7 +89,7 @@ impl RecordRows {
         match added {
             Ok(added) => Ok(Some(added)),
             Err(Problem::Unusual) => Ok(None),
-            Err(Problem::File(problem)) => Err(spilling::problem(problem)),
+            Err(Problem::File(problem)) => Err(sorters::problem(problem)),
         }
     }
 
@@ -98,7 +98,7 @@ impl RecordRows {
         match self.put(key, value, None) {
             Ok(()) => Ok(true),
             Err(Problem::Unusual) => Ok(false),
-            Err(Problem::File(problem)) => Err(spilling::problem(problem)),
+            Err(Problem::File(problem)) => Err(sorters::problem(problem)),
         }
     }
 

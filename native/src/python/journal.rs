@@ -10,8 +10,8 @@ use super::callbacks::{Callbacks, Failure};
 use super::segments::{LocalSegments, PythonSegments};
 use crate::journal::frames::{Kind, State};
 use crate::journal::gate;
+use crate::journal::group_commit::{Start, Writer};
 use crate::journal::timings::Histogram;
-use crate::journal::writer::{Start, Writer};
 
 /// The count of each bucket, and the sum in seconds.
 type Buckets = (Vec<u64>, f64);

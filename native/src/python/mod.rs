@@ -4,31 +4,31 @@ use pyo3::prelude::*;
 
 mod backups;
 mod buffers;
-mod building;
+mod builder;
+mod call_tuples;
 mod callbacks;
 mod descriptors;
+mod dual_sha256;
 mod entry;
 mod events;
 mod heads;
-mod incoming;
 mod inspection;
 pub mod journal;
+mod kubernetes_update;
 mod leaves;
-mod mapped;
+mod mmap_guard;
 mod notices;
 mod objects;
+mod offsets;
 mod options;
-mod places;
 mod points;
 mod record;
 mod replies;
 mod segments;
-mod spilling;
+mod sorters;
 mod store_thread;
 mod tables;
 mod tls;
-mod two_digests;
-mod update;
 mod value_cipher;
 mod wire;
 
@@ -39,7 +39,9 @@ mod _native {
     #[pymodule_export]
     use super::backups::RecordRows;
     #[pymodule_export]
-    use super::building::PageWriter;
+    use super::builder::PageWriter;
+    #[pymodule_export]
+    use super::dual_sha256::PagesDigests;
     #[pymodule_export]
     use super::entry::{encode_entry, encode_put};
     #[pymodule_export]
@@ -51,13 +53,15 @@ mod _native {
     #[pymodule_export]
     use super::journal::{Gate, LogWriter};
     #[pymodule_export]
+    use super::kubernetes_update::recognise_update;
+    #[pymodule_export]
     use super::leaves::encode_record_leaves;
     #[pymodule_export]
-    use super::mapped::MappedPages;
+    use super::mmap_guard::MappedPages;
     #[pymodule_export]
     use super::objects::MessageDecoder;
     #[pymodule_export]
-    use super::places::{NewestRecords, find_all};
+    use super::offsets::{NewestRecords, find_all};
     #[pymodule_export]
     use super::points::{PointMerger, SortedRecords};
     #[pymodule_export]
@@ -66,10 +70,6 @@ mod _native {
     use super::tables::{newest_of, prefetch_records};
     #[pymodule_export]
     use super::tls::PyTlsConfig;
-    #[pymodule_export]
-    use super::two_digests::PagesDigests;
-    #[pymodule_export]
-    use super::update::recognise_update;
     #[pymodule_export]
     use super::value_cipher::ValueCipher;
     #[pymodule_export]

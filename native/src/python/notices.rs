@@ -1,6 +1,6 @@
 //! Events and questions for Python other than calls, as tuples whose first element is their kind.
 
-use super::incoming::Operations;
+use super::call_tuples::Operations;
 use crate::wire::Notice;
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyTuple};

@@ -1,4 +1,4 @@
-//! Python bindings for `records::merging`: it takes a point's runs, and returns the point's records
+//! Python bindings for `records::merge`: it takes a point's runs, and returns the point's records
 //! sorted by revision.
 
 use bytes::Bytes;
@@ -7,10 +7,10 @@ use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedBytes;
 use pyo3::types::PyBytes;
 
-use super::spilling;
+use super::sorters;
 use crate::checksum;
 use crate::records::digests::revision_key;
-use crate::records::merging::{Merger, Problem, REPLACED, Rules};
+use crate::records::merge::{Merger, Problem, REPLACED, Rules};
 use crate::records::sort_entry::{Facts, Order};
 use crate::records::sorted::Sorted;
 
@@ -39,7 +39,7 @@ impl PointMerger {
         until: u64,
         digests_tombstones: Option<bool>,
     ) -> PyResult<Self> {
-        let sorter = spilling::sorter(Order::Revision, spill, key, limit)?;
+        let sorter = sorters::sorter(Order::Revision, spill, key, limit)?;
         let vanished = vanished.into_iter().collect();
         let rules = Rules {
             compact,
@@ -63,7 +63,7 @@ impl PointMerger {
                 .map_or(Err(Problem::Unusual), Merger::merge)
         }) {
             Ok(wanted) => Ok(wanted),
-            Err(Problem::File(problem)) => Err(spilling::problem(problem)),
+            Err(Problem::File(problem)) => Err(sorters::problem(problem)),
             Err(Problem::Unusual) => {
                 self.is_unusual = true;
                 Ok(None)

@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 
+use crate::journal::group_commit::Segments;
 use crate::journal::segment_file::SegmentFile;
-use crate::journal::writer::Segments;
 
 /// The segments on a local disk. This code writes and syncs them without Python's lock.
 pub struct LocalSegments {

@@ -1,6 +1,6 @@
 //! The state of the store's thread: the list of calls that it is working on, and its outputs until the next `flush`.
 
-use super::incoming::Operations;
+use super::call_tuples::Operations;
 use super::replies::read_reply;
 use crate::wire::{Header, Inbox, Incoming, Output, PREFIX, Stream, Waiting, framed, prefix};
 use bytes::Bytes;

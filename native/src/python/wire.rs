@@ -1,7 +1,7 @@
 //! Python bindings for the wire, which gives Python lists of calls and takes lists of replies. The Python code is in
 //! `server/native/`.
 
-use super::incoming::Operations;
+use super::call_tuples::Operations;
 use super::journal::Gate;
 use super::notices;
 use super::options::{read_kind, read_options};

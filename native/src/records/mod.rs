@@ -2,14 +2,14 @@
 
 pub mod classification;
 pub mod digests;
+pub mod external_sort;
 pub mod hash_kv;
-pub mod merging;
+pub mod merge;
 pub mod newest;
 pub mod record;
 pub mod rows;
 pub mod sort_entry;
 pub mod sorted;
-pub mod sorting;
 pub mod spill;
 pub mod survey;
 

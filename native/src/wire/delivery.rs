@@ -1,7 +1,7 @@
 //! Takes the store's answers and messages from the outbox and passes them to the clients' sessions, on the wire's thread.
 
 use super::calls::{Answer, Waiting};
-use super::framing::PREFIX;
+use super::grpc_frames::PREFIX;
 use super::http2::{Session, Sessions};
 use super::inbox::Incoming;
 use super::lock::lock;

@@ -10,7 +10,7 @@
 //! Imports go one way. Each line below uses only the lines above it:
 //!
 //! ```text
-//! lock, wakeup, number_hasher, options, status, framing, compression, methods, requests, responses, socket, tls
+//! lock, wakeup, number_hasher, options, status, grpc_frames, compression, methods, requests, responses, socket, tls
 //! connection, calls, streams          one client, its calls and its streams
 //! inbox, outbox, notices, deferred    calls, answers and messages between the threads
 //! shared, stream_events               the state of the server that both threads use
@@ -27,7 +27,7 @@ mod compression;
 mod connection;
 mod deferred;
 mod delivery;
-pub(crate) mod framing;
+pub(crate) mod grpc_frames;
 mod http1;
 pub(crate) mod http2;
 mod inbox;
@@ -54,7 +54,7 @@ mod wakeup;
 
 pub use calls::{Answer, Request, Waiting};
 pub use connection::{Connection, ListenerServices, Names};
-pub use framing::{PREFIX, framed, prefix};
+pub use grpc_frames::{PREFIX, framed, prefix};
 pub use inbox::{Event, Inbox, Incoming};
 pub use lock::lock;
 pub use methods::{Kind, Method, Methods};

@@ -1,6 +1,6 @@
 //! The answers to Range and Put, with their gRPC prefix.
 
-use super::framing::{PREFIX, prefix};
+use super::grpc_frames::{PREFIX, prefix};
 use crate::key_value::KeyValue;
 use crate::protobuf::{int_field_length, varint_length, write_int_field, write_varint};
 use bytes::Bytes;

@@ -1,7 +1,7 @@
 //! Converts typed messages of Kubernetes to Python objects, by the plans of `kube/decode/plan.py`.
 //!
 //! The Python twin is `kube/decode/message.py`: it reads every message that is damaged, or has something that the plans do not
-//! cover. `plan` describes how to read a message, `reading` reads one, `json` reads JSON in it, and `texts` caches repeated
+//! cover. `plan` describes how to read a message, `decoder` reads one, `json` reads JSON in it, and `texts` caches repeated
 //! strings.
 
 use std::collections::HashMap;
@@ -13,13 +13,13 @@ use pyo3::types::{PyBytes, PyDict, PyString};
 
 use crate::kubernetes::{self, Fields};
 
+mod decoder;
 mod json;
 mod plan;
-mod reading;
 mod texts;
 
+use decoder::{Reading, Stop};
 use plan::{Plan, StepOfPython};
-use reading::{Reading, Stop};
 use texts::Texts;
 
 const OBJECT_TAG: u64 = 0x12;

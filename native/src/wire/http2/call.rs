@@ -3,7 +3,7 @@
 use super::http_requests::HttpBody;
 use super::receive_window::{ReceiveWindow, STREAM_WINDOW};
 use crate::wire::calls::CallStart;
-use crate::wire::framing::Deframer;
+use crate::wire::grpc_frames::Deframer;
 use crate::wire::status::Status;
 use crate::wire::streams::Stream;
 use bytes::Bytes;
@@ -46,7 +46,7 @@ impl Call {
         }
     }
 
-    /// Whether the client has sent the whole request, but the store has not got it (see `postponed`).
+    /// Whether the client has sent the whole request, but the store has not got it (see `backpressure`).
     pub fn is_postponed(&self) -> bool {
         self.end_stream && matches!(self.request, RequestState::Incomplete(..))
     }

@@ -3,7 +3,7 @@
 use super::call::RequestState;
 use super::frame::{Error, ErrorCode, FrameHeader, flag, kind, without_padding, write_number};
 use super::session::Session;
-use crate::wire::framing::{PREFIX, is_one_message};
+use crate::wire::grpc_frames::{PREFIX, is_one_message};
 use crate::wire::status::Status;
 
 impl Session {

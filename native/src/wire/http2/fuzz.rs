@@ -16,7 +16,7 @@ use crate::journal::gate::Gate;
 use crate::wire::calls::{Answer, Request};
 use crate::wire::connection::{Connection, ListenerServices};
 use crate::wire::delivery::Delivery;
-use crate::wire::framing::framed;
+use crate::wire::grpc_frames::framed;
 use crate::wire::inbox::Incoming;
 use crate::wire::lock::lock;
 use crate::wire::methods::{Kind, Method, Methods};

@@ -1,7 +1,7 @@
 //! HEADERS and CONTINUATION: header blocks, whole or in pieces.
 
 use super::frame::{Error, ErrorCode, FrameHeader, flag, without_padding};
-use super::receiving::check_dependency;
+use super::frame_reader::check_dependency;
 use super::request_head::RequestHead;
 use super::session::Session;
 

@@ -8,17 +8,22 @@
 //! call, request_head, ping,
 //! receive_window, header_encoder   parts of the state
 //! session                      the state of a connection, which the files below implement:
-//!   receiving, headers, data, settings   frames of the client
-//!   requests, postponed, sending         the two sides of calls
+//!   frame_reader, headers, data, settings   frames of the client
+//!   requests, backpressure, frame_writer    the two sides of calls
 //! sessions, task               all connections; one connection and its socket
 //! http_requests, http_proxy    requests that are not gRPC, which Python serves
 //! ```
 
+mod backpressure;
 mod call;
+#[cfg(test)]
+mod conformance_tests;
 #[cfg(test)]
 mod counted_calls;
 mod data;
 pub(crate) mod frame;
+mod frame_reader;
+mod frame_writer;
 #[cfg(test)]
 pub(in crate::wire) mod fuzz;
 #[cfg(test)]
@@ -30,14 +35,9 @@ mod http_proxy;
 mod http_requests;
 mod huffman;
 mod ping;
-mod postponed;
 mod receive_window;
-mod receiving;
 mod request_head;
 mod requests;
-#[cfg(test)]
-mod rules;
-mod sending;
 mod session;
 mod sessions;
 mod settings;

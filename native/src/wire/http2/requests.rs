@@ -7,7 +7,7 @@ use super::http_requests;
 use super::request_head::RequestHead;
 use super::session::Session;
 use crate::wire::calls::{CallStart, Request, Waiting};
-use crate::wire::framing::Deframer;
+use crate::wire::grpc_frames::Deframer;
 use crate::wire::inbox::{Event, Incoming};
 use crate::wire::methods::Kind;
 use crate::wire::notices::Notice;

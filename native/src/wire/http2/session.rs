@@ -1,7 +1,7 @@
 //! One HTTP/2 connection as a state machine: bytes of the client go in, calls for the store and bytes for the client come out.
 //!
-//! The other files of this folder implement it: `receiving`, `headers`, `data` and `settings` handle the client's frames,
-//! `requests` and `sending` the two sides of calls. `task` connects the session with the socket. Only the wire's thread uses
+//! The other files of this folder implement it: `frame_reader`, `headers`, `data` and `settings` handle the client's frames,
+//! `requests` and `frame_writer` the two sides of calls. `task` connects the session with the socket. Only the wire's thread uses
 //! it.
 //!
 //! The work for a client grows with the bytes that it sends, not with its open streams. Its memory is bounded: header blocks,

@@ -22,7 +22,7 @@ Update: TypeAlias = tuple[bytes, int, bytes, bool]
 
 
 def recogniser() -> Callable[[bytes], Update | None]:
-    """The extension's version of `recognise_update` (`native/src/update.rs`), or the Python function below."""
+    """The extension's version of `recognise_update` (`native/src/kubernetes_update.rs`), or the Python function below."""
     return native.extension.recognise_update if native.absent is None else recognise_update
 
 

@@ -9,9 +9,9 @@ use std::collections::{BinaryHeap, HashSet};
 use bytes::Bytes;
 
 use super::digests::{self, DigestSum};
+use super::external_sort::Sorter;
 use super::record;
 use super::rows::{Row, RowReader};
-use super::sorting::Sorter;
 use crate::bbolt::Unusual;
 
 /// A flag of a record in the sorter: a newer record of the same key follows.

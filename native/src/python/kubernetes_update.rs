@@ -1,6 +1,6 @@
-//! Python bindings for `update`.
+//! Python bindings for `kubernetes_update`.
 
-use crate::update;
+use crate::kubernetes_update;
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 
@@ -11,7 +11,7 @@ pub fn recognise_update<'py>(
     py: Python<'py>,
     body: &[u8],
 ) -> Option<(Bound<'py, PyBytes>, u64, Bound<'py, PyBytes>, bool)> {
-    let found = update::recognise(body)?;
+    let found = kubernetes_update::recognise(body)?;
     let (key, value) = (PyBytes::new(py, found.key), PyBytes::new(py, found.value));
     Some((key, found.mod_revision, value, found.reads))
 }

@@ -1,4 +1,4 @@
-//! Python bindings for `bbolt::building`.
+//! Python bindings for `bbolt::builder`.
 
 use pyo3::buffer::PyBuffer;
 use pyo3::prelude::*;
@@ -6,7 +6,7 @@ use pyo3::types::{PyBytes, PyIterator, PyTuple};
 
 use super::buffers::{bytes_of, copied};
 use super::points::SortedRecords;
-use crate::bbolt::building::TreeWriter;
+use crate::bbolt::builder::TreeWriter;
 use crate::bbolt::page::{self, LEAF};
 
 /// Writes trees of buckets; `take` returns the written pages.

@@ -6,8 +6,8 @@ use pyo3::exceptions::PyMemoryError;
 use pyo3::{PyErr, PyResult};
 
 use super::descriptors;
+use crate::records::external_sort::Sorter;
 use crate::records::sort_entry::Order;
-use crate::records::sorting::Sorter;
 
 /// A sorter that uses the file of `descriptor`, which stays open for Python.
 pub fn sorter(order: Order, descriptor: i32, key: [u8; 32], limit: usize) -> PyResult<Sorter> {

@@ -1,11 +1,11 @@
-//! Python bindings for `two_digests`.
+//! Python bindings for `dual_sha256`.
 
 use pyo3::buffer::PyBuffer;
 use pyo3::exceptions::PyRuntimeError;
 use pyo3::prelude::*;
 
 use super::buffers::bytes_of;
-use crate::two_digests::TwoDigests;
+use crate::dual_sha256::TwoDigests;
 
 /// The SHA-256 of a file, and of the same pages with the first ones moved to the end.
 #[pyclass]

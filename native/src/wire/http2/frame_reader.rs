@@ -4,7 +4,7 @@ use super::frame::{
     Error, ErrorCode, FrameHeader, HEADER_BYTES, MAX_FRAME_SIZE, PREFACE, flag, kind, number,
     write_frame_header,
 };
-use super::sending::SEND_BUFFER_BYTES;
+use super::frame_writer::SEND_BUFFER_BYTES;
 use super::session::Session;
 use bytes::Buf;
 

@@ -1,9 +1,9 @@
-//! The Python interface of `mapped`.
+//! The Python interface of `mmap_guard`.
 
 use pyo3::buffer::PyBuffer;
 use pyo3::prelude::*;
 
-use crate::mapped::Registration;
+use crate::mmap_guard::Registration;
 
 /// The registration of a mapped file: a page that cannot be read is replaced by zeros, and the process continues.
 #[pyclass(frozen)]

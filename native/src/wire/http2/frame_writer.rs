@@ -7,7 +7,7 @@ use super::call::{CALL_BYTES, RequestState};
 use super::frame::{MAX_FRAME_SIZE, flag, kind, write_frame_header};
 use super::header_encoder::LONGEST_MESSAGE;
 use super::session::Session;
-use crate::wire::framing::first_size;
+use crate::wire::grpc_frames::first_size;
 use crate::wire::notices::Notice;
 use crate::wire::status::Status;
 use crate::wire::stream_events;
