@@ -44,12 +44,17 @@ RENAMED: Mapping[str, str] = {
     "backstay.store.leasing": "backstay.store.lessor",
     "backstay.store.sealing": "backstay.store.encryption",
     "backstay.store.watching": "backstay.store.watch",
+    # Scripts that list the commands and the error codes of a release import these two.
+    "backstay.cli.learn.explain": "backstay.cli.commands.explain.command",
+    "backstay.cli.main": "backstay.cli.app",
     # A server that was started before an upgrade passes these two to the process that builds its checkpoints.
     "backstay.kube.encryption.sealing": "backstay.kube.encryption.store_encryption",
     "backstay.store.sealing.key_file": "backstay.store.encryption.key_file",
 }
 """For each old package or module: the one that has all its names now."""
-GONE = frozenset({*RENAMED, "backstay.jobs", "backstay.kube.printing", "backstay.sources.objects"})
+GONE = frozenset(
+    {*RENAMED, "backstay.cli.learn", "backstay.jobs", "backstay.kube.printing", "backstay.sources.objects"}
+)
 """The packages in the tables that no longer exist, and their parents that no longer exist."""
 
 
