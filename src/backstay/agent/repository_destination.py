@@ -17,7 +17,7 @@ from backstay import __version__
 from backstay.agent.destination import POINTS_DISPUTED, Care, CopyState, MaintenanceResult, Stored
 from backstay.agent.repository_state import Heads, copy_state_of, newest_time, read_heads
 from backstay.agent.scheduled_retention import Done, mark, merge, sweep
-from backstay.backup import create as backing_up
+from backstay.backup import create as create_backup
 from backstay.backup.create import BackupOptions
 from backstay.backup.host_state import WriterState
 from backstay.crypto.signatures import SigningKey
@@ -115,7 +115,7 @@ class OpenRepositoryCopy:
         tools = self._copy.tools
         self._state.pin(self._repository.description.root)
         with open_file(source.path) as store:
-            report = backing_up.run(
+            report = create_backup.run(
                 self._repository,
                 store,
                 BackupOptions(self._copy.cluster, source.described, companions=source.companions),

@@ -9,7 +9,7 @@ from __future__ import annotations
 import random
 
 from backstay.agent.repository_destination import Tools
-from backstay.backup import create as backing_up
+from backstay.backup import create as create_backup
 from backstay.backup.create import BackupOptions
 from backstay.backup.host_state import WriterState
 from backstay.backup.init import InitOptions, found
@@ -37,7 +37,7 @@ def restore_as_test(source: ReadCluster, tools: Tools) -> RestoredPoint:
     )  # fmt: skip
     repository = open_repository(store, (operator,))
     with open_file(source.path) as opened:
-        report = backing_up.run(
+        report = create_backup.run(
             repository, opened, BackupOptions(_NAME, source.described),
             WriterState(directory / "state", repository.id, disk, made.writer),
             clock=tools.clock, entropy=tools.entropy, spill=source.scratch, progress=SilentProgress(),

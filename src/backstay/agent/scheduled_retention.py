@@ -23,8 +23,8 @@ from backstay.repository.notes.verification_results import Fact
 from backstay.repository.repository import Entropy, Repository
 from backstay.repository.retention.holds import read_holds
 from backstay.repository.retention.pins import pinned_points
-from backstay.retention import merge as merging
-from backstay.retention import sweep as sweeping
+from backstay.retention import merge as retention_merge
+from backstay.retention import sweep as retention_sweep
 from backstay.retention.mark import apply
 from backstay.retention.plan import make_plan
 from backstay.runtime.clock import Clock
@@ -112,7 +112,7 @@ def merge(
 ) -> Done:
     """Merge the runs between kept points, and remember which merged runs are proven."""
     try:
-        merged = merging.merge(
+        merged = retention_merge.merge(
             repository,
             key,
             clock=clock,
@@ -142,7 +142,7 @@ def sweep(
 ) -> Done:
     """Delete points that were marked long enough ago. `policy` is checked again, because any agent can mark points."""
     try:
-        swept = sweeping.sweep(
+        swept = retention_sweep.sweep(
             repository, key, clock=clock, progress=progress, policy=policy, cluster=cluster,
             copied=copied, proven=state.proven_merges(),
         )  # fmt: skip

@@ -53,11 +53,11 @@ def _parts(data_dir: Path, log_dir: Path | None, progress: Progress) -> Iterator
 
 def _restorable_revision(source: Path, log_dir: Path | None, progress: Progress) -> int | None:
     """The revision that a restore of `source` reaches; None if it fails."""
-    from backstay.snapshot import restore as restoring  # loaded only when something is damaged
+    from backstay.snapshot import restore as snapshot_restore  # loaded only when something is damaged
 
     is_bare = not source.is_dir()
     try:
-        with restoring.open_source(source, skip_hash_check=is_bare, wal_directory=log_dir) as store:
-            return restoring.examine(store, skip_hash_check=is_bare, progress=progress).revision
+        with snapshot_restore.open_source(source, skip_hash_check=is_bare, wal_directory=log_dir) as store:
+            return snapshot_restore.examine(store, skip_hash_check=is_bare, progress=progress).revision
     except (BackstayError, OSError):
         return None  # the findings describe the damage

@@ -29,7 +29,7 @@ from backstay.lab.shell import write_shell
 from backstay.lab.state.attempt import Attempt, now, read_attempt, read_beat
 from backstay.lab.state.directories import LabDirectory, LabsDirectory, remove
 from backstay.lab.state.progress import Achievement, Progress, read_progress, write_progress
-from backstay.telemetry import Progress as Watching
+from backstay.telemetry import Progress as ProgressReport
 
 STUCK_SECONDS, STUCK_CHECKS = 300.0, 3
 KILLED = "it was killed"
@@ -108,7 +108,7 @@ class Practice:
             )
         return current
 
-    def begin(self, lab: Lab, start: Start, watching: Watching) -> tuple[Current, Supervisor]:
+    def begin(self, lab: Lab, start: Start, watching: ProgressReport) -> tuple[Current, Supervisor]:
         """Create the broken state and start the clock. A running lab is paused first."""
         refuse_machine()
         refuse_full_disk(self.place)

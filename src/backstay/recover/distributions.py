@@ -29,7 +29,7 @@ from backstay.host.service_commands import ServiceManager, control
 from backstay.recover.bootstrap.facts import unpacking_for
 from backstay.recover.bootstrap.plan import CHANGES
 from backstay.recover.host.eligibility import OPENSHIFT_MANIFEST
-from backstay.snapshot import restore as restoring
+from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.opened import Unpacking
 from backstay.snapshot.restore import Target
 from backstay.telemetry import Progress
@@ -116,22 +116,22 @@ def prepare(
     Raises the errors of reading `source` and of writing `target`, such as `TARGET_EXISTS`.
     """
     adopts_log = (source / "member").is_dir()
-    with restoring.open_source(
+    with snapshot_restore.open_source(
         source, skip_hash_check=skip_hash_check, unpacking=unpacking_for(unpacking, adopts_log=adopts_log)
     ) as store:
-        facts = restoring.examine(store, skip_hash_check=skip_hash_check, progress=progress)
+        facts = snapshot_restore.examine(store, skip_hash_check=skip_hash_check, progress=progress)
         hosts = _hosts(facts.members, here)
         if distribution is Distribution.OPENSHIFT:
             return DistributionProcedure(
                 distribution.value, "", facts.revision, facts.revision, 0, tuple(_openshift(hosts, source))
             )
-        cluster = restoring.new_cluster()
-        plan = restoring.make_plan(facts, CHANGES, cluster, ())
+        cluster = snapshot_restore.new_cluster()
+        plan = snapshot_restore.make_plan(facts, CHANGES, cluster, ())
         keys = 0
         if writes:
             with scratch_directory(target.parent) as scratch:
                 member_target = Target(cluster.members[0].name, scratch / "data")
-                keys = restoring.restore(
+                keys = snapshot_restore.restore(
                     store, plan, cluster, (member_target,), disk=disk, progress=progress
                 ).live_key_count
                 _with_digest(member_target.directory / "member" / "snap" / "db", target, disk)

@@ -35,9 +35,9 @@ from backstay import errors
 from backstay.durable import Disk, make_directories, translated, write_durable
 from backstay.host import Host
 from backstay.recover import journal_lines, standby
-from backstay.recover.bootstrap import plan as founding
+from backstay.recover.bootstrap import plan as bootstrap_plan
 from backstay.recover.host.plan import HostPlan, plan_to_json
-from backstay.recover.join import plan as joining
+from backstay.recover.join import plan as join_plan
 from backstay.recover.journal_lines import NAME
 from backstay.runtime.clock import Clock
 
@@ -49,8 +49,8 @@ _MODE = 0o700
 
 
 PLANS: Mapping[str, Callable[[Mapping[str, Any]], HostPlan]] = {
-    "recover": founding.plan_from_json,
-    "join": joining.plan_from_json,
+    "recover": bootstrap_plan.plan_from_json,
+    "join": join_plan.plan_from_json,
     "stand-by": standby.plan_from_json,
 }
 """The function that reads the plan of each task."""

@@ -10,12 +10,12 @@ from dataclasses import dataclass
 from typing import Any
 
 from backstay.recover import standby
-from backstay.recover.bootstrap import report as founded
+from backstay.recover.bootstrap import report as bootstrap_report
 from backstay.recover.bootstrap import steps
 from backstay.recover.bootstrap.survivors import look
 from backstay.recover.host import control_plane
-from backstay.recover.join import report as joined
-from backstay.recover.join import steps as joining
+from backstay.recover.join import report as join_report
+from backstay.recover.join import steps as join_steps
 from backstay.recover.remove_member import remove
 from backstay.recover.standby import StandByPlan
 from backstay.recover.step_context import Act, Result, Work
@@ -51,8 +51,8 @@ def _result(work: Work[Any], step: str) -> Result:
 
 
 TASKS: Mapping[str, Task] = {
-    "recover": Task(steps.ACTS, founded.report, steps.undo),
-    "join": Task(joining.ACTS, joined.report, joining.undo),
+    "recover": Task(steps.ACTS, bootstrap_report.report, steps.undo),
+    "join": Task(join_steps.ACTS, join_report.report, join_steps.undo),
     "stand-by": Task(
         {"remove": _leave, "stop": control_plane.stop_and_hold, "look": _look},
         lambda work: standby.report_of(work.plan, _result(work, "look")["survivor"], work.journal.path),

@@ -23,7 +23,7 @@ from backstay.restore.server_check import ServerAnswer, ask, count_by_resource, 
 from backstay.rotate.file_names import record_name
 from backstay.rotate.metadata_file import LONGEST_BYTES, hash_when_saved
 from backstay.runtime.clock import Clock
-from backstay.snapshot import restore as restoring
+from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.hash import hash_kv_of
 from backstay.snapshot.opened import Unpacking
 from backstay.snapshot.restore import Changes, RestorePlan, RestoreResult, Target
@@ -179,17 +179,17 @@ def _server(options: DrillOptions) -> str:
 def _restore(
     options: DrillOptions, data_dir: Path, disk: Disk, progress: Progress, watch: _Stopwatch
 ) -> tuple[RestorePlan, RestoreResult, HashKV | None]:
-    cluster = restoring.new_cluster()
+    cluster = snapshot_restore.new_cluster()
     targets = (Target(MEMBER_NAME, data_dir),)
-    with restoring.open_source(
+    with snapshot_restore.open_source(
         options.source, skip_hash_check=options.skip_hash_check, unpacking=options.unpacking
     ) as store:
         with watch.phase("check"):
-            facts = restoring.examine(store, skip_hash_check=options.skip_hash_check, progress=progress)
+            facts = snapshot_restore.examine(store, skip_hash_check=options.skip_hash_check, progress=progress)
             held = hash_kv_of(store, Revision(0)) if options.members > 1 else None
-        plan = restoring.make_plan(facts, Changes(), cluster, targets)
+        plan = snapshot_restore.make_plan(facts, Changes(), cluster, targets)
         with watch.phase("restore"):
-            result = restoring.restore(store, plan, cluster, targets, disk=disk, progress=progress)
+            result = snapshot_restore.restore(store, plan, cluster, targets, disk=disk, progress=progress)
             return plan, result, held
 
 

@@ -22,7 +22,7 @@ from backstay.restore.rebuild import Rebuilt, rebuild
 from backstay.restore.temporary_snapshot import open_private
 from backstay.runtime import native
 from backstay.runtime.clock import Clock
-from backstay.snapshot import restore as restoring
+from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.canonical import SnapshotFile
 from backstay.snapshot.restore import Changes, NewCluster, RestorePlan, RestoreResult, Target
 from backstay.snapshot.restore.directories import is_volume, refuse_occupied_targets
@@ -127,9 +127,9 @@ def restore(
         beside = stack.enter_context(scratch_directory(path)) if is_volume(path) else path.absolute().parent
         private = open_private(point, beside, entropy=entropy, progress=progress, revision=plan.revision)
         store = stack.enter_context(private.store)
-        facts = restoring.examine(store, skip_hash_check=False, progress=progress)
-        directory_plan = restoring.make_plan(facts, options.changes, options.cluster, options.targets)
-        result = restoring.restore(
+        facts = snapshot_restore.examine(store, skip_hash_check=False, progress=progress)
+        directory_plan = snapshot_restore.make_plan(facts, options.changes, options.cluster, options.targets)
+        result = snapshot_restore.restore(
             store, directory_plan, options.cluster, options.targets, disk=disk, progress=progress, parent=options.parent
         )
     seconds = clock.monotonic() - began

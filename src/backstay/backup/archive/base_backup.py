@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import timedelta
 from pathlib import Path
 
-from backstay.backup import create as backing_up
+from backstay.backup import create as create_backup
 from backstay.backup.changed_records import Computing
 from backstay.backup.create import BackupOptions, BackupReport
 from backstay.backup.host_state import WriterState
@@ -39,7 +39,7 @@ def make_base(
 
     Raises the errors of reading the cluster, and the errors of `backup.create`.
     """
-    backing_up.trusted_key(repository, state)  # check the key first, because reading the cluster may take minutes
+    create_backup.trusted_key(repository, state)  # check the key first, because reading the cluster may take minutes
     taken, silent = clock.now(), SilentProgress()
     rule = BaseRule(max_age=timedelta(0)) if is_full else BaseRule()
     with (
@@ -51,7 +51,7 @@ def make_base(
         ),
         open_file(saved.path) as store,
     ):
-        return backing_up.run(
+        return create_backup.run(
             repository, store, BackupOptions(cluster, described, rule=rule), state,
             clock=clock, entropy=entropy, spill=scratch_dir, progress=silent, proven=saved.hash_kv, taken=taken,
             computing=computing, waits_for_archive=waits_for_archive, differs=differs,

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 import click
 
 from backstay import errors
-from backstay.backup import create as backing_up
+from backstay.backup import create as create_backup
 from backstay.backup.changed_records import Computing
 from backstay.backup.create import BackupOptions, BackupPlan, BackupReport
 from backstay.cli import invocation
@@ -51,7 +51,7 @@ if TYPE_CHECKING:
 
 
 USUAL_CLUSTER = "etcd"
-_WARNING_CODES = (backing_up.SLOT_MISSING.code, backing_up.BACKUP_NOT_REMEMBERED.code)
+_WARNING_CODES = (create_backup.SLOT_MISSING.code, create_backup.BACKUP_NOT_REMEMBERED.code)
 
 
 @repository_command(
@@ -154,20 +154,20 @@ def command(
         state = call.state(opened)
         state.pin(opened.description.root)
         if not call.dry_run:
-            backing_up.trusted_key(opened, state)  # fail now, and not after minutes of reading
+            create_backup.trusted_key(opened, state)  # fail now, and not after minutes of reading
         unpacking = call.access.unpacking(progress, scratch_dir, adopt_log=adopt_log)
         with opened_source(
             source, connection, scratch_dir, progress, call.reporting, None if call.dry_run else computing, unpacking
         ) as (store, described, proven):  # fmt: skip
             options = BackupOptions(cluster or USUAL_CLUSTER, described, tag, companions=companion_set)
             if call.dry_run:
-                planned = backing_up.plan(store, options, state, clock=clock, progress=progress)
+                planned = create_backup.plan(store, options, state, clock=clock, progress=progress)
                 progress.finish()
                 files = [] if companion_set is None else [file.listed for file in companion_set.files]
                 data = {**_plan_data(planned), "companions": [companion_plain(file) for file in files]}
                 call.show(data, lambda: _plan_text(planned, len(files)))
                 return ExitStatus.OK
-            report = backing_up.run(
+            report = create_backup.run(
                 opened, store, options, state,
                 clock=clock, entropy=os.urandom, spill=scratch_dir, progress=progress, proven=proven, computing=computing,
             )  # fmt: skip

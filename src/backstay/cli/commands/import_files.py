@@ -10,7 +10,7 @@ from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 import click
 
 from backstay import errors
-from backstay.backup.import_files import importer as importing
+from backstay.backup.import_files import importer
 from backstay.backup.import_files.importer import Fate, ImportFile, ImportOptions, ImportReport
 from backstay.backup.import_files.timestamps import DateOrder, TimeSource
 from backstay.cli.commands.backup import USUAL_CLUSTER
@@ -88,10 +88,10 @@ def command(
             scratch_directory(call.access.scratch(scratch)) as scratch_dir,
         ):
             if call.dry_run:
-                report = importing.make_plan(opened, options, now=clock.now())
+                report = importer.make_plan(opened, options, now=clock.now())
             else:
                 state = call.state(opened)
-                report = importing.run(
+                report = importer.run(
                     opened, options, state.signing_key(),
                     unpacking=call.access.unpacking(progress, scratch_dir), clock=clock, entropy=os.urandom, progress=progress,
                 )  # fmt: skip

@@ -20,7 +20,7 @@ from backstay.cluster.local.cluster_json import FILE_NAME, SAFE_NAME, LocalClust
 from backstay.cluster.local.grow_source import GrownDirectory, read_directory
 from backstay.cluster.local.next_command import has_quorum, next_command, whole_members
 from backstay.durable import refuse_occupied
-from backstay.snapshot import restore as restoring
+from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.opened import Unpacking
 from backstay.snapshot.opened.data_directory import is_data_directory
 from backstay.snapshot.restore import Changes, NewCluster, RestorePlan, Target
@@ -103,7 +103,7 @@ def plan_up(wish: UpOptions, chance: random.Random, progress: Progress) -> UpPla
 
 def targets_of(cluster: LocalCluster) -> tuple[NewCluster, tuple[Target, ...]]:
     """The new cluster of a restore, and the data directories of its members."""
-    new = restoring.new_cluster(cluster.initial_cluster, cluster.token)
+    new = snapshot_restore.new_cluster(cluster.initial_cluster, cluster.token)
     return new, tuple(Target(member.name, member.data_directory) for member in cluster.members)
 
 
@@ -145,9 +145,9 @@ def _founding(cluster: LocalCluster, options: UpOptions) -> UpPlan:
 def _restoring(cluster: LocalCluster, unpacking: Unpacking | None, progress: Progress) -> UpPlan:
     assert cluster.source is not None
     new, targets = targets_of(cluster)
-    with restoring.open_source(cluster.source, skip_hash_check=False, unpacking=unpacking) as store:
-        facts = restoring.examine(store, skip_hash_check=False, progress=progress)
-        restore = restoring.make_plan(facts, Changes(), new, targets)
+    with snapshot_restore.open_source(cluster.source, skip_hash_check=False, unpacking=unpacking) as store:
+        facts = snapshot_restore.examine(store, skip_hash_check=False, progress=progress)
+        restore = snapshot_restore.make_plan(facts, Changes(), new, targets)
     steps = [
         *_first_steps(cluster),
         f"restore {cluster.source} into {len(targets)} data directories at revision {restore.revision_after}",

@@ -24,7 +24,7 @@ from backstay.cluster.local.next_command import whole_members
 from backstay.cluster.local.plan import UpPlan, targets_of
 from backstay.durable import Disk, translated, write_durable
 from backstay.runtime.clock import Clock
-from backstay.snapshot import restore as restoring
+from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.opened import Unpacking
 from backstay.telemetry import Progress
 
@@ -134,10 +134,12 @@ def _restored(cluster: LocalCluster, tools: UpTools) -> HashPromise | None:
         return None
     assert cluster.source is not None
     new, targets = targets_of(cluster)
-    with restoring.open_source(cluster.source, skip_hash_check=False, unpacking=tools.unpacking) as store:
-        facts = restoring.examine(store, skip_hash_check=False, progress=tools.progress)
-        plan = restoring.make_plan(facts, restoring.Changes(), new, targets)
-        restoring.restore(store, plan, new, targets, disk=tools.disk, progress=tools.progress, parent=cluster.data)
+    with snapshot_restore.open_source(cluster.source, skip_hash_check=False, unpacking=tools.unpacking) as store:
+        facts = snapshot_restore.examine(store, skip_hash_check=False, progress=tools.progress)
+        plan = snapshot_restore.make_plan(facts, snapshot_restore.Changes(), new, targets)
+        snapshot_restore.restore(
+            store, plan, new, targets, disk=tools.disk, progress=tools.progress, parent=cluster.data
+        )
     return promise_of(cluster.members[0].data_directory, cluster.program)
 
 

@@ -19,7 +19,7 @@ from backstay.kube.crds import resources_of
 from backstay.kube.decode import ObjectDecoder
 from backstay.kube.key_counts import directories
 from backstay.kube.keys import PREFIXES, Layout
-from backstay.kube.objects import release_detection as evidence
+from backstay.kube.objects import release_detection
 from backstay.kube.objects.inventory import inventory
 from backstay.kube.release import OLDEST, Release
 from backstay.kube.resources import Resource, Resources
@@ -83,8 +83,8 @@ class Objects(Closing):
     def __init__(self, source: Source, settings: Settings) -> None:
         self.source = source
         self.settings = settings
-        self._sample = evidence.sample(source, settings.prefixes or PREFIXES, settings.at)
-        self.layout = Layout(settings.prefixes or evidence.used_prefixes(self._sample, PREFIXES))
+        self._sample = release_detection.sample(source, settings.prefixes or PREFIXES, settings.at)
+        self.layout = Layout(settings.prefixes or release_detection.used_prefixes(self._sample, PREFIXES))
 
     @property
     def has_sampled_objects(self) -> bool:
@@ -96,7 +96,7 @@ class Objects(Closing):
     @functools.cached_property
     def release(self) -> Release:
         """The release of Kubernetes in whose form objects are shown."""
-        return self.settings.release or evidence.release_of(self._sample)
+        return self.settings.release or release_detection.release_of(self._sample)
 
     @functools.cached_property
     def _decoder(self) -> ObjectDecoder:

@@ -15,7 +15,7 @@ from backstay.lab.cluster.certificates import make_certificates, make_judges_key
 from backstay.lab.cluster.kubelet import RUNNING
 from backstay.lab.cluster.scene import Scene, read_containers
 from backstay.lab.course import read_snapshot
-from backstay.snapshot import restore as restoring
+from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.restore import Changes, Target
 from backstay.snapshot.restore.members import DEFAULT_PEER_URLS
 from backstay.telemetry import SilentProgress
@@ -83,13 +83,13 @@ def save_state(path: Path, state: State) -> Path:
 
 def restore(snapshot: Path, target: Path, peer: str) -> None:
     """Restore a data directory for an etcd with the peer URL `peer`, at the snapshot's own revision."""
-    cluster = restoring.new_cluster(f"{manifests.MEMBER_NAME}={peer}")
+    cluster = snapshot_restore.new_cluster(f"{manifests.MEMBER_NAME}={peer}")
     targets = (Target(manifests.MEMBER_NAME, target),)
     target.parent.mkdir(parents=True, exist_ok=True)
-    with restoring.open_source(snapshot, skip_hash_check=False) as store:
-        facts = restoring.examine(store, skip_hash_check=False, progress=SilentProgress())
-        plan = restoring.make_plan(facts, Changes(keep_revision=True), cluster, targets)
-        restoring.restore(store, plan, cluster, targets, disk=LocalDisk(), progress=SilentProgress())
+    with snapshot_restore.open_source(snapshot, skip_hash_check=False) as store:
+        facts = snapshot_restore.examine(store, skip_hash_check=False, progress=SilentProgress())
+        plan = snapshot_restore.make_plan(facts, Changes(keep_revision=True), cluster, targets)
+        snapshot_restore.restore(store, plan, cluster, targets, disk=LocalDisk(), progress=SilentProgress())
 
 
 def take_snapshot(scene: Scene, path: Path) -> Path:

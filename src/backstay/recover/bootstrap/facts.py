@@ -36,7 +36,7 @@ from backstay.recover.host.facts import HostFacts, gather_host
 from backstay.recover.host.plan import HostPlan
 from backstay.recover.votes import voter_of, votes_of
 from backstay.runtime.clock import Clock
-from backstay.snapshot import restore as restoring
+from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.opened import Unpacking
 from backstay.snapshot.restore import NewCluster, SourceFacts
 from backstay.telemetry import Progress
@@ -121,13 +121,13 @@ def gather_facts(
     if snapshot.is_relative_to(found.data_directory):
         _refuse_running(found, clock)
     adopts_log = (snapshot / "member").is_dir()
-    with restoring.open_source(
+    with snapshot_restore.open_source(
         options.snapshot,
         skip_hash_check=options.skip_hash_check,
         wal_directory=source_log,
         unpacking=unpacking_for(options.unpacking, adopts_log=adopts_log),
     ) as store:
-        source = restoring.examine(store, skip_hash_check=options.skip_hash_check, progress=progress)
+        source = snapshot_restore.examine(store, skip_hash_check=options.skip_hash_check, progress=progress)
         disagreeing = tuple(survivor.name for survivor in options.seen if adopts_log and disagrees(survivor, store))
     progress.begin("asking the members", None)
     with ThreadPoolExecutor(1, thread_name_prefix="backstay-own-member") as pool:
@@ -140,7 +140,7 @@ def gather_facts(
             "; but this cluster has less history than the snapshot: etcd created it after the disk had been emptied"
         )
     initial_cluster = f"{old.own.name}=" + f",{old.own.name}=".join(old.own.peer_urls)
-    cluster = restoring.new_cluster(initial_cluster, secrets.token_hex(TOKEN_BYTES))
+    cluster = snapshot_restore.new_cluster(initial_cluster, secrets.token_hex(TOKEN_BYTES))
     return RecoverFacts(
         **{name: getattr(found, name) for name in HostFacts.__dataclass_fields__},
         source=source,

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from backstay.errors import BackstayError
-from backstay.snapshot import restore as restoring
+from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.opened import Unpacking, open_directory
 from backstay.sources import Entry, Selection
 from backstay.sources.stored import StoredSource
@@ -65,7 +65,7 @@ def find_loss(
     try:
         with (
             StoredSource(
-                restoring.open_source(
+                snapshot_restore.open_source(
                     snapshot, skip_hash_check=skip_hash_check, wal_directory=snapshot_log, unpacking=unpacking
                 )
             ) as then,

@@ -29,7 +29,7 @@ from backstay.recover.host.plan import (
     optional_path,
     plan_to_json,
 )
-from backstay.snapshot import restore as restoring
+from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.restore import DEFAULT_BUMP, Changes, Fence, RestorePlan, Target
 from backstay.text.values import ClusterId, MemberId, hex_id, size_text
 
@@ -109,7 +109,7 @@ def make_plan(facts: RecoverFacts, options: RecoverOptions, began: datetime, hos
     """
     identifier = began.strftime(ID_FORMAT)
     data_target, log_target, exchanges = target_directories(facts, identifier)
-    restore = restoring.make_plan(
+    restore = snapshot_restore.make_plan(
         facts.source, CHANGES, facts.cluster, (Target(facts.cluster.members[0].name, data_target, log_target),)
     )
     why_offline = _why_offline(facts, options)
@@ -319,9 +319,9 @@ def plan_from_json(fields: Mapping[str, Any]) -> RecoverPlan:
     return RecoverPlan(**values)
 
 
-def cluster_of(plan: RecoverPlan) -> restoring.NewCluster:
+def cluster_of(plan: RecoverPlan) -> snapshot_restore.NewCluster:
     """The cluster that the plan founds."""
-    cluster = restoring.new_cluster(plan.initial_cluster, plan.cluster_token)
+    cluster = snapshot_restore.new_cluster(plan.initial_cluster, plan.cluster_token)
     if not plan.fenced:
         return cluster
     removed = tuple(MemberId(int(fenced_id, 16)) for fenced_id in plan.fenced)

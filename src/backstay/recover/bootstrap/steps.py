@@ -23,7 +23,7 @@ from backstay.recover.host.bootstrap_guard import install_guard, remove_guard, u
 from backstay.recover.host.data_dir_swap import remove_tree
 from backstay.recover.journal import RecoveryJournal
 from backstay.recover.step_context import Act, Result, Work
-from backstay.snapshot import restore as restoring
+from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.restore import RestoreResult
 
 
@@ -62,7 +62,7 @@ def restore(work: Work[RecoverPlan]) -> Result:
         if leftover is not None:
             remove_tree(leftover, work.disk)
     cluster, targets = cluster_of(plan), plan.targets
-    with restoring.open_source(
+    with snapshot_restore.open_source(
         plan.snapshot,
         skip_hash_check=plan.skip_hash_check,
         wal_directory=plan.snapshot_log,
@@ -70,11 +70,11 @@ def restore(work: Work[RecoverPlan]) -> Result:
     ) as store:
         source = work.source
         if source is None or source.state != store.state:
-            source = restoring.examine(store, skip_hash_check=plan.skip_hash_check, progress=work.progress)
+            source = snapshot_restore.examine(store, skip_hash_check=plan.skip_hash_check, progress=work.progress)
             if plan.snapshot.is_file() and source.revision != plan.revision_before:
                 raise _changed(plan, f"revision {source.revision} instead of {plan.revision_before}")
-        restore_plan = restoring.make_plan(source, CHANGES, cluster, targets)
-        result = restoring.restore(store, restore_plan, cluster, targets, disk=work.disk, progress=work.progress)
+        restore_plan = snapshot_restore.make_plan(source, CHANGES, cluster, targets)
+        result = snapshot_restore.restore(store, restore_plan, cluster, targets, disk=work.disk, progress=work.progress)
     control_plane.give_to_owner(plan, plan.data_target, plan.log_target)
     resources = verify.count_restored(plan.data_target / "member" / "snap" / "db")
     return {"restored": asdict(result), "resources": dict(resources)}

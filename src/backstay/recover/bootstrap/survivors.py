@@ -22,7 +22,7 @@ from backstay.errors import BackstayError
 from backstay.formats.wal import parse_segment_name
 from backstay.formats.wal.layout import Metadata
 from backstay.host.control_plane import is_locked
-from backstay.snapshot import restore as restoring
+from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.hash import hash_kv_of
 from backstay.snapshot.opened import OpenedStore
 from backstay.store.durable.wal_replay import copied, read_segments
@@ -134,10 +134,10 @@ def look(host: HasData, *, stands_by: bool, progress: Progress) -> Survivor:
     data, revision, hashed, compacted = IN_USE if is_running else NONE, Revision(0), 0, NO_COMPACTION
     if not is_running and (host.data_directory / "member").is_dir():
         try:
-            with restoring.open_source(
+            with snapshot_restore.open_source(
                 host.data_directory, skip_hash_check=False, wal_directory=host.log_directory
             ) as store:
-                restoring.examine(store, skip_hash_check=False, progress=progress)
+                snapshot_restore.examine(store, skip_hash_check=False, progress=progress)
                 answer = hash_kv_of(store, Revision(0))
                 data, revision, hashed, compacted = WHOLE, answer.revision, answer.hash, answer.compact_revision
         except (BackstayError, OSError):

@@ -14,7 +14,7 @@ from backstay.server.calls import status_codes
 from backstay.server.calls.contract import CallId, Conn, Reply, Status, Token, Transport
 from backstay.server.handler.host_interface import Hosting, ServedMember
 from backstay.server.handler.service import Answer
-from backstay.server.identity import MemberIdentity as Answerer
+from backstay.server.identity import MemberIdentity
 from backstay.store.apply.permissions import Login
 from backstay.store.engine import Engine, Outcome
 from backstay.store.engine.engine import NOBODY
@@ -37,7 +37,7 @@ class HandlerContext:
         self.hosting = hosting
         self.member = member
         options = engine.options
-        self.answerer = Answerer(options.cluster_id, options.member_id, term)
+        self.answerer = MemberIdentity(options.cluster_id, options.member_id, term)
         self.entries: list[bytes] = []
         self._transport: Transport | None = None
         fixed = (protowire.int_field(1, options.cluster_id), protowire.int_field(2, options.member_id))

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from backstay.durable import Disk, durable_file, translated
-from backstay.snapshot import restore as restoring
+from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.canonical import SnapshotFile, build_canonical
 from backstay.snapshot.opened import Unpacking
 from backstay.snapshot.save.target import check_target, refuse_newer
@@ -43,9 +43,9 @@ def save_stored(
 
     Raises the errors of `restore.open_source`, `restore.examine` and `check_target`.
     """
-    with restoring.open_source(source, skip_hash_check=skip_hash_check, unpacking=unpacking) as store:
+    with snapshot_restore.open_source(source, skip_hash_check=skip_hash_check, unpacking=unpacking) as store:
         check_target(target, 0, replaces=replaces)
-        facts = restoring.examine(store, skip_hash_check=skip_hash_check, progress=progress)
+        facts = snapshot_restore.examine(store, skip_hash_check=skip_hash_check, progress=progress)
         check_target(target, facts.needed_bytes, replaces=replaces)
         page_size = store.database.page_size
         progress.begin("writing", None)

@@ -28,7 +28,7 @@ from backstay.cli.output.tables import bullets, columns, pairs, printable
 from backstay.durable import LocalDisk
 from backstay.errors.suggest import suggest
 from backstay.recover.host.ownership import give_restored
-from backstay.snapshot import restore as restoring
+from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.opened import Unpacking
 from backstay.snapshot.restore import Changes, LeaseTreatment, RestorePlan, RestoreResult, members
 from backstay.snapshot.restore.directories import refuse_occupied_targets
@@ -171,16 +171,16 @@ def command(
         unpacking = replace(unpacking, progress=progress)
         with contextlib.ExitStack() as stack:
             store = stack.enter_context(
-                restoring.open_source(Path(source), skip_hash_check=skip_hash_check, unpacking=unpacking)
+                snapshot_restore.open_source(Path(source), skip_hash_check=skip_hash_check, unpacking=unpacking)
             )
             digest = None
             if not dry_run and not skip_hash_check and store.trailer is not None and not store.path.is_dir():
-                digest = stack.enter_context(restoring.SourceDigest(store))
-            facts = restoring.examine(store, skip_hash_check=skip_hash_check, progress=progress, digest=digest)
-            plan = restoring.make_plan(facts, changes, cluster, targets)
+                digest = stack.enter_context(snapshot_restore.SourceDigest(store))
+            facts = snapshot_restore.examine(store, skip_hash_check=skip_hash_check, progress=progress, digest=digest)
+            plan = snapshot_restore.make_plan(facts, changes, cluster, targets)
             result = None
             if not dry_run:
-                result = restoring.restore(
+                result = snapshot_restore.restore(
                     store, plan, cluster, targets, disk=LocalDisk(), progress=progress, parent=parent, digest=digest
                 )
                 directories = (parent,) if parent is not None else (targets[0].directory, targets[0].wal_directory)
