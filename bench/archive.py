@@ -26,9 +26,9 @@ from backstay.repository.archive.batches import open_batch
 from backstay.repository.archive.index import batches_in
 from bench.measure import BenchFailed
 from tests.support import peers
-from tests.support.archiving import CLUSTER, local_place, state_of
-from tests.support.backing_up import SampleRepository
 from tests.support.etcd_process import EtcdProcess
+from tests.support.followed_cluster import CLUSTER, local_place, state_of
+from tests.support.sample_repository import SampleRepository
 
 GOALS = {"lag p99, seconds": 12.0, "follower, % of a processor": 5.0, "etcd, processor time for each put": 1.05}
 TURNS = 2

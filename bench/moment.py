@@ -21,8 +21,8 @@ from pathlib import Path
 from backstay import errors
 from backstay.etcd import Client, ConnectionOptions
 from tests.support import peers
-from tests.support.archiving import CLUSTER, local_place, state_of
 from tests.support.etcd_process import EtcdProcess, free_ports
+from tests.support.followed_cluster import CLUSTER, local_place, state_of
 
 GOALS = {"restore": 8.0, "serve": 3.0}
 VALUE_BYTES = 10_000

@@ -17,7 +17,7 @@ import pytest
 
 from backstay.https import aws_credentials
 from backstay.runtime import native
-from tests.support import peers, sampling, serving
+from tests.support import peers, sampling, store_servers
 from tests.support.etcd_process import EtcdProcess, StartEtcd
 from tests.support.etcd_server import BackstayServer
 from tests.support.peers import Peer
@@ -150,10 +150,10 @@ def newest_peer() -> Peer:
 
 @pytest.fixture(params=["native", "grpcio"])
 def each_transport(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The test's servers (`tests.support.serving`) have native sockets first, and grpcio's the second time."""
+    """The test's servers (`tests.support.store_servers`) have native sockets first, and grpcio's the second time."""
     if request.param == "native":
-        serving.needs_native()
-    monkeypatch.setattr(serving, "is_native", request.param == "native")
+        store_servers.needs_native()
+    monkeypatch.setattr(store_servers, "is_native", request.param == "native")
 
 
 @pytest.fixture

@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from backstay.cli.app import run
-from tests.support.archiving import BatchWriter, local_place
-from tests.support.backing_up import small_history
+from tests.support.followed_cluster import BatchWriter, local_place
+from tests.support.sample_repository import small_history
 
 
 class ArchiveCli:

@@ -15,10 +15,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.backing_up import Cluster
 from tests.support.console_server import served
 from tests.support.past_cluster import past_cluster
 from tests.support.repository_cli import RepositoryCli
+from tests.support.sample_repository import Cluster
 
 
 @pytest.fixture

@@ -21,13 +21,13 @@ from backstay.agent.destination import CopyState, Verified
 from backstay.agent.status import CopyStatus, judge
 from backstay.console import server
 from backstay.policy.three_two_one import CopyStorage
-from tests.support.backing_up import Cluster
 from tests.support.browser import PROGRAM, Browser, Page
 from tests.support.console_pages import values_of_secrets
 from tests.support.console_server import ConsoleClient, served, site_of
 from tests.support.console_sites import backups, site_with
 from tests.support.past_cluster import past_cluster
 from tests.support.peers import NOT_FOUND, tool
+from tests.support.sample_repository import Cluster
 from tests.support.sampling import Sample
 
 PAGES = (

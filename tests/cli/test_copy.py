@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.backing_up import Cluster
 from tests.support.repository_cli import RepositoryCli
+from tests.support.sample_repository import Cluster
 
 
 def test_a_copy_is_made_kept_up_and_read_like_the_repository(

@@ -15,7 +15,7 @@ from backstay.cli.app import run
 from backstay.formats.encryption_metadata import name_of
 from backstay.store.encryption.key_file import read_key_file
 from backstay.testing import Etcd
-from tests.support.encrypting import CHANGED, MARKER, hearing_hangups, plain_values, until_logged
+from tests.support.encrypted_store import CHANGED, MARKER, hearing_hangups, plain_values, until_logged
 from tests.support.kms_plugin import running_plugin
 from tests.support.repository_cli import RepositoryCli
 

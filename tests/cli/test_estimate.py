@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.backing_up import CANARY, Cluster
 from tests.support.repository_cli import RepositoryCli
+from tests.support.sample_repository import CANARY, Cluster
 
 
 @pytest.fixture

@@ -10,9 +10,9 @@ import pytest
 
 from backstay.cli.app import FIRST_PAGE, build_root, run
 from backstay.repository.points import selection
-from tests.support.backing_up import SetClock, small_history
 from tests.support.command_parser import parse
 from tests.support.repository_cli import RepositoryCli
+from tests.support.sample_repository import SetClock, small_history
 
 
 def test_backstay_alone_fits_a_terminal_and_every_command_on_it_parses(capsys: pytest.CaptureFixture[str]) -> None:

@@ -28,9 +28,9 @@ from backstay.repository.lineage import commit
 from backstay.repository.object_names import MANIFESTS
 from backstay.repository.points.draft import CommittedPoint
 from tests.support import peers
-from tests.support.backing_up import CANARY, Cluster
 from tests.support.repository_cli import RepositoryCli
 from tests.support.retention_options import ALLOWED, HURRIED
+from tests.support.sample_repository import CANARY, Cluster
 
 
 class Folder:

@@ -22,7 +22,7 @@ from backstay.resolve import deprecated
 from backstay.resolve.identities import read_identity, unpacking_with
 from backstay.sources import Selection
 from tests.support import golden
-from tests.support.backing_up import Cluster
+from tests.support.sample_repository import Cluster
 
 PLACE, STATE, KEY, OTHER_KEY = "place", "state", "operator.key", "other.key"
 

@@ -24,7 +24,7 @@ from backstay.runtime.clock import SystemClock
 from tests.support import golden
 from tests.support.kubelet import MEMBER_NAME, ControlPlane
 from tests.support.peers import Peer
-from tests.support.recovering import break_log, fill, save
+from tests.support.recoveries import break_log, fill, save
 
 UNIT = "/etc/systemd/system/etcd.service"
 

@@ -12,8 +12,8 @@ from backstay.blobs.wrappers.rate_limit import Rate
 from backstay.crypto.key_slots import identity_of
 from backstay.snapshot.opened import open_file
 from tests.support import golden
-from tests.support.backing_up import CANARY, small_history
 from tests.support.repository_cli import RepositoryCli
+from tests.support.sample_repository import CANARY, small_history
 
 
 @pytest.fixture

@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from backstay.crypto.key_slots import identity_of
-from tests.support.backing_up import Cluster, small_history
 from tests.support.repository_cli import RepositoryCli
+from tests.support.sample_repository import Cluster, small_history
 
 AUDIT = identity_of(b"\6" * 32)
 

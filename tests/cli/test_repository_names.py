@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from backstay.cli.app import run
-from tests.support.backing_up import Cluster, small_history
+from tests.support.sample_repository import Cluster, small_history
 
 TEXT = """\
 state_dir = "{root}/state"

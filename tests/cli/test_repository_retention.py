@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.backing_up import small_history
 from tests.support.repository_cli import RepositoryCli
 from tests.support.retention_options import ALLOWED, HURRIED
+from tests.support.sample_repository import small_history
 
 
 @pytest.fixture

@@ -10,8 +10,8 @@ import pytest
 from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
 
 from backstay.snapshot.opened import open_file
-from tests.support.backing_up import Cluster
 from tests.support.repository_cli import RepositoryCli
+from tests.support.sample_repository import Cluster
 
 ROOT = Path(__file__).resolve().parents[1]
 

@@ -17,7 +17,7 @@ from backstay.store.encryption.key_file import new_key_file
 from backstay.testing import Etcd
 from tests.support import fake_member
 from tests.support.fake_member import FakeMember
-from tests.support.saving import content_of
+from tests.support.snapshot_saves import content_of
 
 RECIPIENT = "age1mwp9q5q40wk7kczq4txyh9t4nkckc0vmzlt0p2ec87ml7uykcq6qtljyct"
 TEXT = """\

@@ -10,8 +10,8 @@ import pytest
 
 from backstay.errors import BackstayError
 from backstay.testing import Etcd
-from tests.support.backing_up import CANARY, Cluster
 from tests.support.repository_cli import RepositoryCli
+from tests.support.sample_repository import CANARY, Cluster
 from tests.support.serve_output import log_of, value_of
 
 

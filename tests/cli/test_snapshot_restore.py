@@ -13,7 +13,7 @@ import yaml
 
 from backstay.cli.app import run
 from tests.support import golden
-from tests.support.restoring import golden_snapshot
+from tests.support.restores import golden_snapshot
 
 THREE = "--initial-cluster=a=http://127.0.0.1:1,b=http://127.0.0.1:2,c=http://127.0.0.1:3"
 

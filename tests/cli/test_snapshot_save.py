@@ -13,9 +13,9 @@ from pathlib import Path
 import pytest
 
 from backstay.cli.app import run
-from tests.support.backing_up import Cluster
 from tests.support.fake_member import Break, FakeMember, ScriptedMessage, Send, Stall
-from tests.support.saving import content_of
+from tests.support.sample_repository import Cluster
+from tests.support.snapshot_saves import content_of
 
 SOURCE = Path(__file__).resolve().parents[2] / "src"
 

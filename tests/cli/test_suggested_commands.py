@@ -19,13 +19,13 @@ from backstay.doctor.facts import Facts, OtherMember
 from backstay.host.discovery import InstallationKind
 from backstay.recover.bootstrap.survivors import parse as parse_survivor
 from tests.support import golden
-from tests.support.backing_up import small_history
 from tests.support.command_parser import parse
 from tests.support.doctor_failures import DAMAGED, DEAD
 from tests.support.doctor_triggers import TRIGGERS
 from tests.support.kubelet import ControlPlane
 from tests.support.peers import Peer
 from tests.support.repository_cli import RepositoryCli
+from tests.support.sample_repository import small_history
 from tests.support.typed_commands import AWKWARD, arguments_of, commands_in
 from tests.unit.doctor.healthy import INSTALLATION, facts
 

@@ -12,9 +12,9 @@ from pathlib import Path
 import pytest
 
 from backstay.runtime.clock import SystemClock
-from tests.support.archiving import BatchWriter, local_place
-from tests.support.backing_up import small_history
+from tests.support.followed_cluster import BatchWriter, local_place
 from tests.support.released_program import source_of
+from tests.support.sample_repository import small_history
 from tests.support.sampling import few
 
 RELEASES = ("79c1ae57", "b7ff140b", "6084967")

@@ -24,9 +24,9 @@ from backstay.formats import requests
 from backstay.store.durable import Founder, StoreOptions, checkpoint, open_store
 from tests.support import peers
 from tests.support.acknowledged import held, writing
+from tests.support.durable_stores import do, keys_of, put
 from tests.support.etcd_process import EtcdCluster, StartEtcd
 from tests.support.peers import Peer
-from tests.support.storing import do, keys_of, put
 
 ROOT = Path(__file__).resolve().parents[2]
 GROWING = (*(pytest.param(version, marks=pytest.mark.soak) for version in ("3.4.23", "3.5.35", "3.6.16")), "3.7.3")

@@ -17,7 +17,7 @@ import pytest
 import trustme
 
 from backstay.etcd import AlarmType, Client, ConnectionOptions
-from tests.compat.etcdctl_running import Program
+from tests.compat.etcdctl_runner import Program
 from tests.compat.etcdctl_script import (
     MUTUAL,
     STEPS_WITH_GROWTH,

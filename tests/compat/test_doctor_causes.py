@@ -20,7 +20,7 @@ from tests.support import causes_of_one, peers
 from tests.support.causes import CAUSES, Cause
 from tests.support.causes_of_one import OneOfThree, count, stop, write
 from tests.support.peers import Peer
-from tests.support.recovering import save
+from tests.support.recoveries import save
 from tests.support.refusing_etcd import LOGS, SKIPPED, Scene, type_on
 from tests.support.sampling import few
 from tests.support.three_hosts import Hosts, command

@@ -24,7 +24,7 @@ from tests.support import peers
 from tests.support.evenings import QUOTA_BYTES, backstay, damage_pages, fill_disk, free_space, small_disk
 from tests.support.kubelet import ControlPlane
 from tests.support.peers import Peer
-from tests.support.recovering import fill
+from tests.support.recoveries import fill
 from tests.support.sampling import few
 
 KEYS = 300

@@ -9,9 +9,9 @@ from typing import Any
 
 import pytest
 
-from tests.support.backing_up import small_history
 from tests.support.golden_host import ROUNDS, go_on
 from tests.support.repository_cli import RepositoryCli
+from tests.support.sample_repository import small_history
 
 GOLDEN = Path(__file__).resolve().parents[1] / "data" / "repository" / "host-6084967.tar.xz"
 

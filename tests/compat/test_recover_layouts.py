@@ -18,7 +18,7 @@ from tests.support import golden
 from tests.support.etcd_process import EtcdProcess, free_ports
 from tests.support.kubelet import DATA, PKI, ControlPlane
 from tests.support.peers import Peer
-from tests.support.recovering import break_database, fill, plan_on, recover, recovery_on, save
+from tests.support.recoveries import break_database, fill, plan_on, recover, recovery_on, save
 from tests.support.service_manager import UNIT, Units
 
 

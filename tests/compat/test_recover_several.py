@@ -10,7 +10,7 @@ import pytest
 from backstay.recover import parse_survivor
 from tests.support import peers
 from tests.support.peers import Peer
-from tests.support.recovering import fill, save
+from tests.support.recoveries import fill, save
 from tests.support.sampling import few
 from tests.support.three_hosts import Hosts, joining, killed, recover, refused
 

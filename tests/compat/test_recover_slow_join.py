@@ -25,7 +25,7 @@ from backstay.telemetry import SilentProgress
 from tests.support.etcd_process import EtcdProcess, free_ports
 from tests.support.kubelet import DATA, ControlPlane
 from tests.support.peers import Peer
-from tests.support.recovering import recovery_on
+from tests.support.recoveries import recovery_on
 from tests.support.service_manager import UNIT, ImpatientUnits
 from tests.support.three_hosts import recover
 

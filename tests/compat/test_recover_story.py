@@ -19,7 +19,7 @@ from backstay.telemetry import SilentProgress
 from tests.support import peers
 from tests.support.kubelet import MEMBER_NAME, ControlPlane
 from tests.support.peers import Peer
-from tests.support.recovering import break_database, break_log, fill, plan_on, recover, recovery_on, save
+from tests.support.recoveries import break_database, break_log, fill, plan_on, recover, recovery_on, save
 from tests.support.sampling import few
 
 KEYS = 2000

@@ -13,7 +13,7 @@ from backstay.host import LocalHost
 from backstay.recover.journal import DIRECTORY
 from tests.support.kubelet import ControlPlane
 from tests.support.peers import Peer
-from tests.support.recovering import break_database, fill, recovery_on, save
+from tests.support.recoveries import break_database, fill, recovery_on, save
 
 JOURNAL = Path(__file__).parents[1] / "data/recover/6084967.jsonl"
 KEYS = 40

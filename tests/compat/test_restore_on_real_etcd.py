@@ -29,7 +29,7 @@ from tests.support.restore_checks import (
     predicted,
     write_and_read,
 )
-from tests.support.restoring import WITHOUT_BUMP, golden_snapshot, restore_one
+from tests.support.restores import WITHOUT_BUMP, golden_snapshot, restore_one
 
 ONE_MEMBER = [
     pytest.param("3.4.23", "3.7.3", KEPT, id="3.7.3-on-3.4.23"),

@@ -21,7 +21,7 @@ from backstay.testing import Etcd
 from backstay.text.values import LeaseId
 from tests.support.etcd_process import StartEtcd
 from tests.support.peers import Peer
-from tests.support.restoring import Restored, restore_one
+from tests.support.restores import Restored, restore_one
 
 SHORT, LONG, PARTLY, LOST, EMPTY = 0x11, 0x12, 0x13, 0x14, 0x7FFF000000000015
 LEASES = (

@@ -24,12 +24,12 @@ from backstay.snapshot.restore import Changes
 from backstay.telemetry import SilentProgress
 from backstay.testing import Etcd
 from backstay.text.values import Revision
-from tests.support.archiving import BatchWriter
-from tests.support.backing_up import Cluster, SampleRepository, small_history
 from tests.support.etcd_process import StartEtcd
+from tests.support.followed_cluster import BatchWriter
+from tests.support.maintained_repository import MaintainedRepository
 from tests.support.peers import Peer
-from tests.support.restoring import one_directory
-from tests.support.retaining import MaintainedRepository
+from tests.support.restores import one_directory
+from tests.support.sample_repository import Cluster, SampleRepository, small_history
 
 
 def restored(

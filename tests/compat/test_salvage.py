@@ -27,8 +27,7 @@ from backstay.snapshot.salvage import Salvage, examine, open_damaged, write
 from backstay.snapshot.salvage.log_writes import write_of
 from backstay.telemetry import SilentProgress
 from tests.support import golden, peers
-from tests.support.etcd_process import EtcdProcess
-from tests.support.salvaging import (
+from tests.support.damaged_stores import (
     PAGE,
     content,
     directory_with,
@@ -38,6 +37,7 @@ from tests.support.salvaging import (
     some_pages,
     write_history,
 )
+from tests.support.etcd_process import EtcdProcess
 
 NEWEST = peers.VERSIONS[-1]
 MOST_AMBIGUOUS = 3

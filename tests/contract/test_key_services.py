@@ -21,10 +21,10 @@ from backstay.crypto.object_encryption import EpochId, EpochKey
 from backstay.errors import BackstayError
 from backstay.testing import SteppingClock
 from tests.support import peers
-from tests.support.backing_up import small_history
 from tests.support.etcd_process import free_ports
 from tests.support.key_service_stand_ins import AwsKmsStandIn, StandbyStandIn, VaultStandIn
 from tests.support.repository_cli import RepositoryCli
+from tests.support.sample_repository import small_history
 from tests.support.transit import TransitServer
 
 KEY = EpochKey(EpochId(20261125, b"12345678"), bytes(range(32)))

@@ -25,12 +25,12 @@ from backstay.runtime.clock import SystemClock
 from backstay.snapshot.verify import Level
 from backstay.telemetry import SilentProgress
 from tests.support import peers
-from tests.support.backing_up import SampleRepository, small_history
 from tests.support.blob_servers import AzureServer, LockingS3Server, S3Server, SftpServer
 from tests.support.google_stand_in import GoogleStandIn
+from tests.support.maintained_repository import MaintainedRepository
 from tests.support.memory_store import MemoryStore
 from tests.support.metered_store import MeteredStore
-from tests.support.retaining import MaintainedRepository
+from tests.support.sample_repository import SampleRepository, small_history
 
 
 @contextmanager

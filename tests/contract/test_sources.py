@@ -24,8 +24,8 @@ from backstay.snapshot.opened import OpenedStore, open_file
 from backstay.sources import Selection, Source, open_direct
 from backstay.text.values import Revision
 from tests.support import golden, peers
-from tests.support.backing_up import SampleRepository
 from tests.support.etcd_process import StartEtcd
+from tests.support.sample_repository import SampleRepository
 
 ALL = Selection.parse("")
 
@@ -61,7 +61,7 @@ def directory_case(name: str, tmp_path: Path, start_etcd: StartEtcd) -> Case:
 
 
 class SnapshotCluster:
-    """A store on disk as something that `tests.support.backing_up.SampleRepository` backs up; its HashKV is not looked at here."""
+    """A store on disk as something that `SampleRepository` backs up; its HashKV is not looked at here."""
 
     def __init__(self, store: OpenedStore) -> None:
         self._store = store

@@ -34,8 +34,8 @@ from backstay.server.listeners.sockets import bind
 from backstay.server.native import frontend
 from tests.support import http2_bytes
 from tests.support.http2_bytes import PREFACE, frame, headers
-from tests.support.serving import SECONDS, Certificates, RecordingServer, call, needs_native, on_a_loop, serving
-from tests.unit.server.inboxing import HeldJournal, QuickJournal
+from tests.support.store_servers import SECONDS, Certificates, RecordingServer, call, needs_native, on_a_loop, serving
+from tests.unit.server.scripted_handler import HeldJournal, QuickJournal
 
 Pair = tuple[RecordingServer, grpc.aio.Channel]
 Transports = Callable[..., AbstractAsyncContextManager[Pair]]

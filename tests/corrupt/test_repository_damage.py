@@ -21,9 +21,9 @@ from backstay.repository.repository import new_epoch, open_repository
 from backstay.restore.verify import verify
 from backstay.snapshot.verify import Level
 from backstay.telemetry import SilentProgress
-from tests.support.backing_up import Cluster, SampleRepository, small_history
+from tests.support.maintained_repository import MaintainedRepository
 from tests.support.memory_store import MemoryStore
-from tests.support.retaining import MaintainedRepository
+from tests.support.sample_repository import Cluster, SampleRepository, small_history
 from tests.support.sampling import Sample
 
 

@@ -15,8 +15,8 @@ from pathlib import Path
 
 from backstay.blobs.local import LocalStore
 from backstay.repository.points.writer_state import encode_memory
-from tests.support.backing_up import Cluster, SampleRepository
 from tests.support.faulty_disk import DyingDisk
+from tests.support.sample_repository import Cluster, SampleRepository
 
 
 def beginning(directory: Path) -> tuple[SampleRepository, Cluster]:

@@ -12,7 +12,7 @@ import sys
 from pathlib import Path
 
 from tests.support.faulty_disk import DyingDisk
-from tests.support.saving import content_of, save_content
+from tests.support.snapshot_saves import content_of, save_content
 
 
 def main(place: str, steps: str) -> None:

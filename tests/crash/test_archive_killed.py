@@ -10,8 +10,8 @@ from pathlib import Path
 
 from backstay.etcd import Client, ConnectionOptions
 from backstay.repository.lineage.catalogue import read_catalogue
-from tests.support.archiving import CLUSTER, archived, hash_of, local_place, state_of, written
 from tests.support.etcd_process import StartEtcd
+from tests.support.followed_cluster import CLUSTER, archived, hash_of, local_place, state_of, written
 from tests.support.peers import Peer
 from tests.support.sampling import Sample
 

@@ -16,7 +16,7 @@ from backstay.host import LocalHost
 from backstay.recover import RecoverOptions
 from tests.support.broken_control_plane import KEYS, REPOSITORY, BrokenControlPlane, bring, broken, contend, copy, stop
 from tests.support.faulty_disk import DEAD
-from tests.support.recovering import plan_on, recovery_on
+from tests.support.recoveries import plan_on, recovery_on
 from tests.support.sampling import few
 
 __all__ = ["broken"]

@@ -11,7 +11,7 @@ import pytest
 from tests.crash.restore_then_die import restore_shape
 from tests.support.directory_contents import ROOT, contents, names_at
 from tests.support.faulty_disk import DEAD, CountingDisk
-from tests.support.restoring import golden_snapshot
+from tests.support.restores import golden_snapshot
 from tests.support.sampling import few
 
 

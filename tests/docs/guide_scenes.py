@@ -30,11 +30,11 @@ from tests.docs.readme_scenes import first_hour
 from tests.docs.retention_scenes import two_a_day, two_a_day_marked
 from tests.docs.shop_scenes import shop_backups, shop_folder
 from tests.support import golden, peers
+from tests.support.durable_stores import put
 from tests.support.emptied_disk import emptied_control_plane
 from tests.support.evenings import damage_pages, fill_disk, free_space, small_disk
 from tests.support.kubelet import ControlPlane
-from tests.support.recovering import fill, save
-from tests.support.storing import put
+from tests.support.recoveries import fill, save
 
 NOBODY_LISTENS = 1
 BACKUP = "backup/etcd-backup-20261120-180000.db"

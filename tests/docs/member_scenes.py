@@ -14,7 +14,7 @@ from backstay.snapshot import restore as restoring
 from backstay.snapshot.restore import Changes, Target
 from backstay.telemetry import SilentProgress
 from tests.support import golden, peers
-from tests.support.recovering import fill, save
+from tests.support.recoveries import fill, save
 from tests.support.three_hosts import Hosts
 
 VALUE = b"x" * 50

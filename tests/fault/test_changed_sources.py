@@ -16,7 +16,7 @@ from backstay.cli.app import run
 from backstay.errors import BackstayError
 from backstay.snapshot.opened import MappedFile, open_file
 from backstay.testing import Etcd
-from tests.support.changing import (
+from tests.support.changed_files import (
     DAMAGING,
     HARMLESS,
     KEYS,

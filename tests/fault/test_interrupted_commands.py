@@ -20,7 +20,7 @@ import pytest
 from backstay.cli.app import run
 from backstay.testing import Etcd
 from tests.support import peers
-from tests.support.backing_up import Cluster
+from tests.support.sample_repository import Cluster
 
 LONGEST_SECONDS = 60.0
 """Until a busy machine has cleaned up; a command that hangs takes more."""

@@ -15,8 +15,8 @@ from backstay.repository.repository import open_repository
 from backstay.restore.verify import verify
 from backstay.snapshot.verify import Level
 from backstay.telemetry import SilentProgress
-from tests.support.backing_up import Cluster, SampleRepository
 from tests.support.power_loss import RecordedDisk, images
+from tests.support.sample_repository import Cluster, SampleRepository
 
 
 def life(disk: RecordedDisk, root: Path) -> SampleRepository:

@@ -12,7 +12,7 @@ from backstay.errors import BackstayError
 from backstay.snapshot.save import save
 from backstay.text.values import size_text
 from tests.support.faulty_disk import CountingDisk, FailingDisk
-from tests.support.saving import SteppingClock, content_of, save_content, source_of
+from tests.support.snapshot_saves import SteppingClock, content_of, save_content, source_of
 
 KINDS = {errno.ENOSPC: errors.TARGET_FULL, errno.EIO: errors.INPUT_OUTPUT, errno.EROFS: errors.TARGET_UNWRITABLE}
 

@@ -21,7 +21,15 @@ from backstay import errors
 from backstay.errors import BackstayError
 from backstay.server.calls.methods import Op
 from backstay.server.listeners.tls import ServerTls
-from tests.support.serving import Certificates, NoStatistics, RecordingServer, call, needs_native, on_a_loop, serving
+from tests.support.store_servers import (
+    Certificates,
+    NoStatistics,
+    RecordingServer,
+    call,
+    needs_native,
+    on_a_loop,
+    serving,
+)
 
 pytestmark = pytest.mark.usefixtures("each_transport")
 

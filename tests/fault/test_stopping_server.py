@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import asyncio
 
-from tests.support.serving import on_a_loop, serving
-from tests.unit.server.inboxing import HeldJournal
+from tests.support.store_servers import on_a_loop, serving
+from tests.unit.server.scripted_handler import HeldJournal
 
 PUT = b'POST /v3/kv/put HTTP/1.1\r\nHost: x\r\nContent-Length: 29\r\n\r\n{"key":"aw==","value":"dg=="}'
 WATCH = b'POST /v3/watch HTTP/1.1\r\nHost: x\r\nContent-Length: 33\r\n\r\n{"create_request":{"key":"aw=="}}'

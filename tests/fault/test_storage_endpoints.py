@@ -19,10 +19,10 @@ from backstay.blobs.sftp import connection as sftp
 from backstay.blobs.wrappers import retry
 from backstay.blobs.wrappers.retry import RetryPolicy
 from tests.support import peers
-from tests.support.backing_up import Cluster, small_history
 from tests.support.blob_servers import AzureServer, RcloneServer, S3Server, SftpServer
 from tests.support.faulty_proxy import PASS, REFUSE, STALL, FaultyProxy, answer, cut_after
 from tests.support.repository_cli import RepositoryCli
+from tests.support.sample_repository import Cluster, small_history
 
 RETAINED = ("--keep", "1h:1h", "--all-within", "0", "--minimum-points", "2", "--allow", "young-points")
 RETAINED += ("--allow", "many-points", "--allow", "head-unverified")

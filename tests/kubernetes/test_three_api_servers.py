@@ -16,7 +16,7 @@ from tests.support.kubelet import PKI, ControlPlane
 from tests.support.kubernetes_api import Informer, KubernetesApi
 from tests.support.kubernetes_recovery import CONFIGMAPS, VERSIONS, change_after_backup, check_objects, fill
 from tests.support.peers import Tool
-from tests.support.recovering import save
+from tests.support.recoveries import save
 from tests.support.three_hosts import Hosts, joining, recover
 
 pytestmark = pytest.mark.kubernetes

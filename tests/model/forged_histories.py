@@ -43,10 +43,10 @@ from backstay.retention.plan import make_plan
 from backstay.retention.policy_check import every_point, judge, leaving_points, stored_runs
 from backstay.retention.sweep import sweep
 from backstay.telemetry import SilentProgress
-from tests.support.backing_up import Cluster, SampleRepository
-from tests.support.forging import FORGERIES, Forger
+from tests.support.forged_commits import FORGERIES, Forger
+from tests.support.maintained_repository import GRACE, MaintainedRepository
 from tests.support.repository_histories import step
-from tests.support.retaining import GRACE, MaintainedRepository
+from tests.support.sample_repository import Cluster, SampleRepository
 
 HISTORIES = 40
 """How many `make test` runs; `make soak` continues from there."""

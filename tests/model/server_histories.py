@@ -24,7 +24,7 @@ from backstay.formats.requests.codec import encode
 from tests.model import wire
 from tests.model.engine_histories import NO_WAIT_FOR_THE_DISK
 from tests.model.random_requests import ENDS, KEYS, random_delete, random_put, random_range, random_request, random_txn
-from tests.model.watching import WatchClient
+from tests.model.watch_pair import WatchClient
 from tests.support.etcd_process import EtcdProcess
 
 STEPS = 25

@@ -17,8 +17,8 @@ from backstay.policy.tiers import Tier, retention_of
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.lineage.manifest import Manifest
 from backstay.retention.object_lock import NOT_LOCKED
-from tests.support.backing_up import SampleRepository
 from tests.support.days import DAY, DOWN, Outage
+from tests.support.sample_repository import SampleRepository
 from tests.support.simulated_deployment import SimulatedDeployment
 from tests.support.workers import SequentialWorkers
 

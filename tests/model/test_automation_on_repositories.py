@@ -21,8 +21,8 @@ from backstay.repository.notes.verification_results import read_facts
 from backstay.restore.verify import verify
 from backstay.snapshot.verify import Level
 from backstay.telemetry import SilentProgress
-from tests.support.backing_up import entropy_of
 from tests.support.days import DAY, PLACES
+from tests.support.sample_repository import entropy_of
 from tests.support.simulated_deployment import OUTAGES, SimulatedDeployment
 from tests.support.workers import SequentialWorkers
 

@@ -15,7 +15,7 @@ from backstay.store.hashkv import plan_hash_kv
 from backstay.store.loader import load_state
 from backstay.store.state import StoreState
 from backstay.text.values import Revision
-from tests.unit.store.building import database, do
+from tests.unit.store.sample_states import database, do
 
 pytestmark = pytest.mark.skipif(native.absent is not None, reason=f"there is nothing to compare: {native.absent}")
 

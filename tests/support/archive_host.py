@@ -15,8 +15,8 @@ from backstay.repository.archive.moments import open_chosen
 from backstay.repository.points.selection import choose
 from backstay.repository.records import StoredRecord, record_of
 from backstay.runtime.closeable import Closing
-from tests.support.archiving import CLUSTER, REACH_SECONDS, state_of
-from tests.support.backing_up import Cluster, SampleRepository, small_history
+from tests.support.followed_cluster import CLUSTER, REACH_SECONDS, state_of
+from tests.support.sample_repository import Cluster, SampleRepository, small_history
 
 
 class Host(Closing):

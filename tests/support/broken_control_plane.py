@@ -19,7 +19,7 @@ from backstay.recover import RecoverOptions
 from tests.support import peers
 from tests.support.kubelet import ControlPlane
 from tests.support.peers import Peer
-from tests.support.recovering import break_database, fill, plan_on, recovery_on, save
+from tests.support.recoveries import break_database, fill, plan_on, recovery_on, save
 
 REPOSITORY = Path(__file__).resolve().parents[2]
 KEYS = 40

@@ -18,7 +18,7 @@ import yaml
 from tests.support import peers
 from tests.support.etcd_process import EtcdProcess
 from tests.support.kubelet import PKI
-from tests.support.recovering import break_database, break_log
+from tests.support.recoveries import break_database, break_log
 from tests.support.refusing_etcd import KEYS, SAVED, Scene
 
 Act = Callable[[Scene], None]

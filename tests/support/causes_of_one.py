@@ -11,7 +11,7 @@ from backstay.errors import BackstayError
 from backstay.text.values import MemberId
 from tests.support.kubelet import ControlPlane
 from tests.support.peers import Peer
-from tests.support.recovering import save
+from tests.support.recoveries import save
 from tests.support.three_hosts import Hosts
 
 Act = Callable[[Hosts], None]

@@ -12,11 +12,11 @@ NAMES = ("snapshot save", "snapshot restore", "snapshot rotate", "backup", "rest
 
 
 def contended(name: str, pairs: int, kills: int, seed: int, place: Path) -> dict[str, int]:
-    """The counts of `tests.support.contending`, which ends with an error where something is not as it must be."""
+    """The counts of `tests.support.contention`, which ends with an error where something is not as it must be."""
     command = [
         sys.executable,
         "-m",
-        "tests.support.contending",
+        "tests.support.contention",
         name,
         str(pairs),
         str(kills),

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from backstay.cli.app import run as run_backstay
-from tests.compat.etcdctl_running import Program
+from tests.compat.etcdctl_runner import Program
 from tests.compat.etcdctl_script import Outcome, Run, Step, replay
 from tests.support import peers
 from tests.support.etcd_process import EtcdProcess, Tls

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from tests.compat.etcdctl_running import Program
+from tests.compat.etcdctl_runner import Program
 from tests.compat.etcdctl_script import Outcome, Step, replay
 from tests.support import peers
 from tests.support.etcd_process import EtcdProcess, Tls, free_ports

@@ -20,7 +20,7 @@ from typing import Any
 
 from backstay.etcd import Client
 from backstay.testing import Etcd
-from tests.support.encrypting import CHANGED, change_key, hearing_hangups, until_logged
+from tests.support.encrypted_store import CHANGED, change_key, hearing_hangups, until_logged
 
 PATIENCE_SECONDS = 120
 LEASE_SECONDS = 7200

@@ -11,7 +11,7 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from tests.support.backing_up import Cluster, small_history
+from tests.support.sample_repository import Cluster, small_history
 
 ROUNDS = 10
 MARKING = ("--keep", "1h:1h", "--all-within", "0", "--minimum-points", "3")

@@ -17,8 +17,8 @@ from backstay.repository.points.writer_state import encode_memory
 from backstay.restore.restore import plan_restore, restore
 from backstay.runtime.clock import SystemClock
 from backstay.telemetry import SilentProgress
-from tests.support.backing_up import small_history
-from tests.support.retaining import MaintainedRepository
+from tests.support.maintained_repository import MaintainedRepository
+from tests.support.sample_repository import small_history
 
 
 def write(directory: Path) -> None:

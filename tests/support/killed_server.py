@@ -15,10 +15,10 @@ import grpc
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.store.durable.checkpoint import TEMPORARY_DATABASE
 from tests.model import wire
+from tests.support.concurrent_writers import Contents, everything, hash_kv, write_until_broken
 from tests.support.etcd_process import EtcdProcess
 from tests.support.etcd_server import BackstayServer
 from tests.support.peers import Peer
-from tests.support.writing_at_once import Contents, everything, hash_kv, write_until_broken
 
 ARGUMENTS = ("--snapshot-count=100",)
 LONGEST_SECONDS = 0.5

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from backstay.store.durable import open_store
 from tests.crash.write_until_killed import OPTIONS
-from tests.support.storing import keys_of
+from tests.support.durable_stores import keys_of
 
 ROOT = Path(__file__).resolve().parents[2]
 

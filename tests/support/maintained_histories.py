@@ -7,9 +7,9 @@ from datetime import timedelta
 from pathlib import Path
 
 from backstay.repository.points.incremental import BaseRule
-from tests.support.backing_up import Cluster
+from tests.support.maintained_repository import MaintainedRepository
 from tests.support.repository_histories import step
-from tests.support.retaining import MaintainedRepository
+from tests.support.sample_repository import Cluster
 
 HISTORIES = 15
 

@@ -8,8 +8,8 @@ from typing import Any
 
 from backstay.blobs.interface import BlobStore
 from backstay.repository.points.incremental import BaseRule
-from tests.support.backing_up import Cluster, small_history
-from tests.support.retaining import MaintainedRepository
+from tests.support.maintained_repository import MaintainedRepository
+from tests.support.sample_repository import Cluster, small_history
 
 LONG = BaseRule(timedelta(days=9000), 1e9)
 WORDS = ("expire", "fade")

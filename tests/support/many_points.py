@@ -34,7 +34,7 @@ from backstay.repository.lineage.manifest import (
 from backstay.repository.notes.verification_results import Fact, PointFact, put_fact
 from backstay.repository.repository import Repository, new_epoch
 from backstay.repository.retention.holds import put_hold, release_hold
-from tests.support.backing_up import BEGIN, SampleRepository
+from tests.support.sample_repository import BEGIN, SampleRepository
 
 POINTS = 12
 """Of each lineage."""

@@ -14,7 +14,7 @@ from backstay.blobs.local import LocalStore
 from backstay.formats.mvcc import KeyValue, Record
 from backstay.repository.notes.verification_results import Fact, PointFact, put_fact
 from backstay.snapshot.opened import open_file
-from tests.support.backing_up import Cluster, SampleRepository
+from tests.support.sample_repository import Cluster, SampleRepository
 
 SNAPSHOT = Path(__file__).resolve().parents[1] / "data/kubernetes/k1.37.2-disaster/snapshot.db.xz"
 DISASTER = 2226

@@ -17,7 +17,7 @@ from pathlib import Path
 
 from backstay.store.durable import LocalStoreDisk, StoreOptions, checkpoint, open_store
 from backstay.store.durable.checkpoint_child import build_database
-from tests.support.storing import put
+from tests.support.durable_stores import put
 
 SECTOR = 512
 OPTIONS = StoreOptions(segment_size=2048)

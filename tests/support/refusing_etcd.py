@@ -24,7 +24,7 @@ from typing import Any, Self
 from backstay.errors import BackstayError
 from tests.support.kubelet import ControlPlane
 from tests.support.peers import Peer
-from tests.support.recovering import fill, save
+from tests.support.recoveries import fill, save
 from tests.support.three_hosts import command
 
 KEYS, SAVED = 95, 90

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from backstay.cli.app import run
-from tests.support.backing_up import Cluster
+from tests.support.sample_repository import Cluster
 
 
 class RepositoryCli:

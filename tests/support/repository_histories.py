@@ -7,7 +7,7 @@ from datetime import timedelta
 from pathlib import Path
 
 from backstay.repository.points.incremental import BaseRule
-from tests.support.backing_up import Cluster, Element, SampleRepository, normalised
+from tests.support.sample_repository import Cluster, Element, SampleRepository, normalised
 
 HISTORIES = 60
 KEYS = [

@@ -11,7 +11,7 @@ from typing import Any
 from backstay.snapshot.restore import Changes
 from tests.support import golden, peers
 from tests.support.etcd_process import EtcdCluster, EtcdProcess, StartEtcd
-from tests.support.restoring import Restored, golden_snapshot, restore_all, restore_one
+from tests.support.restores import Restored, golden_snapshot, restore_all, restore_one
 
 BUMPED = Changes(clear_alarms=True)
 KEPT = Changes(keep_revision=True, clear_alarms=True)

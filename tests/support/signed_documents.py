@@ -9,8 +9,8 @@ from typing import Any
 from backstay.crypto.signatures import SigningKey, parse_object, sign_document
 from backstay.repository import object_names
 from backstay.repository.trust.documents import Trust, encode_trust
-from tests.support.backing_up import SampleRepository
 from tests.support.memory_store import MemoryStore
+from tests.support.sample_repository import SampleRepository
 
 
 def resigned(

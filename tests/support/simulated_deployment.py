@@ -21,10 +21,10 @@ from backstay.rotate.compress_encrypt import Sealing
 from backstay.rotate.destination import Destination as PlainPlace
 from backstay.snapshot.save import SnapshotSource, save
 from backstay.telemetry import SilentProgress
-from tests.support.backing_up import Cluster, SampleRepository, entropy_of
 from tests.support.days import DAY, DOWN, FULL, PLACES, Outage, SimulatedClock
 from tests.support.memory_store import MemoryStore
-from tests.support.saving import answering, chunks_of
+from tests.support.sample_repository import Cluster, SampleRepository, entropy_of
+from tests.support.snapshot_saves import answering, chunks_of
 
 OUTAGES = (
     Outage("near", 0.4 * DAY, 0.7 * DAY),

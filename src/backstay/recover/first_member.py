@@ -5,7 +5,7 @@ It is an election in which people carry the votes: a host that stands by for ano
     bound_to        the host for which this host has voted, until that host answers or is gone
     missing_votes   the hosts whose votes this host still needs before it founds the cluster
 
-Pure, and the only place that decides: `recover` and the model in `tests/model/founding.py` call the same functions.
+Pure, and the only place that decides: `recover` and the model in `tests/model/bootstrap_orders.py` call the same functions.
 """
 
 from __future__ import annotations

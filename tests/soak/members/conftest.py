@@ -24,7 +24,7 @@ from backstay.etcd.messages.transactions import Operation
 from tests.support import peers
 from tests.support.member_soak import TOGETHER, VALUE_BYTES, VALUES, Report
 from tests.support.peers import Peer
-from tests.support.recovering import save
+from tests.support.recoveries import save
 from tests.support.three_hosts import Hosts
 
 VERSIONS = [version for version in peers.VERSIONS if version not in ("3.5.1", "3.4.23")]

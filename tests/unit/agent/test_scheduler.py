@@ -32,7 +32,7 @@ from backstay.snapshot.opened import open_file
 from backstay.telemetry import SilentProgress
 from backstay.testing.clock import SteppingClock
 from tests.support.fake_member import FakeMember
-from tests.support.saving import content_of
+from tests.support.snapshot_saves import content_of
 from tests.support.workers import SequentialWorkers
 
 NOW = datetime(2026, 11, 27, 18, 30, tzinfo=UTC)

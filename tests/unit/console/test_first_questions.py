@@ -22,10 +22,10 @@ from backstay.console.text_format import ago, exact
 from backstay.kube.objects.revision_times import Moments
 from backstay.policy.three_two_one import CopyStorage
 from backstay.resolve.repositories import Access
-from tests.support.backing_up import Cluster, SampleRepository
 from tests.support.console_pages import text_of
 from tests.support.console_server import ConsoleClient, served, site_of
 from tests.support.console_sites import NOW, backups, site_with
+from tests.support.sample_repository import Cluster, SampleRepository
 
 LEASE = 0x694D81417ACD4754
 

@@ -20,9 +20,9 @@ from backstay.console.charts import Scale, holes
 from backstay.console.pages.backups import contents
 from backstay.console.site import Book
 from backstay.policy.three_two_one import CopyStorage
-from tests.support.backing_up import Cluster, SampleRepository
 from tests.support.console_server import served, site_of
 from tests.support.console_sites import NOW, backups
+from tests.support.sample_repository import Cluster, SampleRepository
 
 
 def test_a_thousand_backups_are_a_small_page_with_their_hole(tmp_path: Path) -> None:

@@ -16,11 +16,11 @@ import pytest
 
 from backstay.blobs.local import LocalStore
 from backstay.cli.app import build_root
-from tests.support.backing_up import Cluster, SampleRepository
 from tests.support.command_parser import backstay_lines, parse
 from tests.support.console_pages import text_of, values_of_secrets
 from tests.support.console_server import ConsoleClient, served, site_of
 from tests.support.past_cluster import past_cluster
+from tests.support.sample_repository import Cluster, SampleRepository
 
 BACKUPS = 7
 

@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.backing_up import Cluster
 from tests.support.console_pages import follow, text_of
 from tests.support.console_server import ConsoleClient, served, site_of
+from tests.support.sample_repository import Cluster
 
 
 @pytest.fixture(scope="module")

@@ -11,9 +11,9 @@ from typing import Any
 import pytest
 
 from backstay.console.tables import cell_order
-from tests.support.backing_up import Cluster
 from tests.support.console_pages import follow, text_of
 from tests.support.console_server import ConsoleClient, served, site_of
+from tests.support.sample_repository import Cluster
 
 MANY = 205
 

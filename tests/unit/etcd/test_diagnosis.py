@@ -22,7 +22,7 @@ from backstay.errors import BackstayError
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions, Credentials
 from backstay.etcd.transport.client_tls import check
-from tests.support.backing_up import SetClock
+from tests.support.sample_repository import SetClock
 
 
 @contextlib.contextmanager

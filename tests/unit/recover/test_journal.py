@@ -20,7 +20,7 @@ from backstay.runtime.clock import SystemClock
 from tests.support import golden
 from tests.support.kubelet import ControlPlane
 from tests.support.peers import Peer
-from tests.support.recovering import plan_on, recovery_on
+from tests.support.recoveries import plan_on, recovery_on
 
 DISK, CLOCK = LocalDisk(), SystemClock()
 

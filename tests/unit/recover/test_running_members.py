@@ -25,7 +25,7 @@ from backstay.text.values import MemberId
 from tests.support import golden
 from tests.support.kubelet import ControlPlane
 from tests.support.peers import Peer
-from tests.support.saving import SteppingClock
+from tests.support.snapshot_saves import SteppingClock
 from tests.unit.doctor.healthy import INSTALLATION, health
 
 NOBODY_LISTENS = "http://127.0.0.1:1"

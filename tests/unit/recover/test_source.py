@@ -15,7 +15,7 @@ from backstay.recover.bootstrap import steps
 from backstay.snapshot import restore as restoring
 from backstay.snapshot.restore import Target
 from backstay.telemetry import SilentProgress
-from tests.support.changing import replace, snapshot_of
+from tests.support.changed_files import replace, snapshot_of
 
 
 def test_a_snapshot_that_was_replaced_since_the_plan_was_made_is_not_restored(tmp_path: Path) -> None:

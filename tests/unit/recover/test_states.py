@@ -26,7 +26,7 @@ from backstay.runtime.clock import SystemClock
 from tests.support import golden
 from tests.support.kubelet import DATA, PKI, ControlPlane
 from tests.support.peers import Peer
-from tests.support.recovering import plan_on, recovery_on
+from tests.support.recoveries import plan_on, recovery_on
 
 STEPS = ("check", "restore", "prove", "stop", "exchange", "etcd", "kube-apiserver", "controllers")
 

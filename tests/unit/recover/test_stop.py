@@ -16,7 +16,7 @@ from backstay.telemetry import SilentProgress
 from tests.support import golden
 from tests.support.kubelet import ControlPlane
 from tests.support.peers import Peer
-from tests.support.recovering import plan_on, recovery_on
+from tests.support.recoveries import plan_on, recovery_on
 from tests.support.running_clock import RunningClock
 
 

@@ -8,9 +8,9 @@ from backstay import errors
 from backstay.blobs.interface import Content, pieces
 from backstay.errors import BackstayError
 from backstay.repository.retention.reserved_space import PIECE_BYTES, PIECES, keep_room, with_room
-from tests.support.backing_up import Cluster
+from tests.support.maintained_repository import GRACE, MaintainedRepository
 from tests.support.memory_store import MemoryStore
-from tests.support.retaining import GRACE, MaintainedRepository
+from tests.support.sample_repository import Cluster
 
 
 class QuotaStore(MemoryStore):

@@ -18,9 +18,9 @@ from backstay.repository.trust.revocation import archive_loss, put_revocation
 from backstay.repository.trust.update import plan_revocation, put_trust
 from backstay.retention.sweep import sweep
 from backstay.telemetry import SilentProgress
-from tests.support.archiving import BatchWriter
-from tests.support.backing_up import BEGIN, Cluster, SampleRepository, small_history
+from tests.support.followed_cluster import BatchWriter
 from tests.support.memory_store import MemoryStore
+from tests.support.sample_repository import BEGIN, Cluster, SampleRepository, small_history
 
 SECOND = int(BEGIN.timestamp())
 

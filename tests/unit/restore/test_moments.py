@@ -15,8 +15,8 @@ from backstay.runtime import native
 from backstay.runtime.clock import SystemClock
 from backstay.snapshot.opened import open_file
 from backstay.telemetry import SilentProgress
-from tests.support.archiving import BatchWriter
-from tests.support.backing_up import Cluster, SampleRepository, small_history
+from tests.support.followed_cluster import BatchWriter
+from tests.support.sample_repository import Cluster, SampleRepository, small_history
 from tests.support.sampling import few
 
 

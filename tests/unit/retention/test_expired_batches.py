@@ -14,9 +14,9 @@ from backstay.restore.verify_archive import ARCHIVE_DAMAGED, archive_findings
 from backstay.retention.sweep import plan_sweep, sweep
 from backstay.snapshot.verify import Level
 from backstay.telemetry import SilentProgress
-from tests.support.archiving import BatchWriter
-from tests.support.backing_up import Cluster, SampleRepository, small_history
+from tests.support.followed_cluster import BatchWriter
 from tests.support.memory_store import MemoryStore
+from tests.support.sample_repository import Cluster, SampleRepository, small_history
 
 LONG = timedelta(days=5)
 

@@ -19,9 +19,9 @@ from backstay.repository.retention.pins import Pin
 from backstay.repository.retention.reserved_space import PIECES
 from backstay.retention.sweep import sweep
 from backstay.telemetry import SilentProgress
-from tests.support.backing_up import Cluster, SetClock, small_history
-from tests.support.overtaking import OvertakingStore
-from tests.support.retaining import MaintainedRepository, copied
+from tests.support.commit_races import OvertakingStore
+from tests.support.maintained_repository import MaintainedRepository, copied
+from tests.support.sample_repository import Cluster, SetClock, small_history
 
 
 def ready(directory: Path) -> tuple[MaintainedRepository, Cluster, OvertakingStore]:

@@ -18,8 +18,8 @@ from backstay.server.handler.host_interface import Snapshot
 from backstay.store.engine import Engine, EngineOptions
 from backstay.store.tokens import SimpleTokens
 from backstay.text.values import ClusterId, MemberId
-from tests.unit.store.building import empty
 from tests.unit.store.engine.engines import HandClock, PlainHashes
+from tests.unit.store.sample_states import empty
 
 MEMBER = MemberId(0xABC)
 CLUSTER = ClusterId(0xDEF)

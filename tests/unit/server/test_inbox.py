@@ -17,7 +17,7 @@ from backstay.server.calls.methods import Op
 from backstay.server.calls.options import InboxLimits
 from backstay.server.calls.status_codes import SERVER_STOPPED, TOO_MANY_REQUESTS
 from backstay.store.request_errors import COMPACTED, Refused
-from tests.unit.server.inboxing import HeldJournal, QuickJournal, RecordingHandler
+from tests.unit.server.scripted_handler import HeldJournal, QuickJournal, RecordingHandler
 
 SECONDS = 10.0
 

@@ -37,8 +37,8 @@ from backstay.snapshot.restore.wal import LOG_NAME, new_log
 from backstay.telemetry import SilentProgress
 from backstay.text.values import NO_COMPACTION, Revision
 from tests.support import golden
-from tests.support.backing_up import Cluster
-from tests.support.restoring import WITHOUT_BUMP, golden_snapshot, restore_all, restore_one
+from tests.support.restores import WITHOUT_BUMP, golden_snapshot, restore_all, restore_one
+from tests.support.sample_repository import Cluster
 
 THREE = "a=http://127.0.0.1:1,b=http://127.0.0.1:2,c=http://127.0.0.1:3"
 

@@ -15,8 +15,8 @@ from backstay.snapshot.restore import SourceDigest, examine, open_source
 from backstay.snapshot.restore.source_check import _refuse_damaged, data_directory_of
 from backstay.telemetry import SilentProgress
 from tests.support import golden
-from tests.support.backing_up import Cluster
-from tests.support.restoring import golden_snapshot
+from tests.support.restores import golden_snapshot
+from tests.support.sample_repository import Cluster
 
 
 @pytest.fixture

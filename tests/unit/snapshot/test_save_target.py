@@ -14,7 +14,7 @@ from backstay.durable.temporary import hold_file
 from backstay.errors import BackstayError
 from backstay.snapshot.save import check_target, resolve_target
 from tests.support import golden
-from tests.support.saving import SteppingClock
+from tests.support.snapshot_saves import SteppingClock
 
 
 def test_a_directory_gets_a_name_with_date_and_local_time(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -41,7 +41,7 @@ from backstay.store.loader import load_state
 from backstay.store.request_errors import Refusal
 from backstay.store.responses import AuthStatusAnswer, NamesAnswer, PermissionsAnswer
 from backstay.store.state import StoreState
-from tests.unit.store.building import database, do, empty, refusal_of
+from tests.unit.store.sample_states import database, do, empty, refusal_of
 
 READ, WRITE, BOTH = PermissionType.READ, PermissionType.WRITE, PermissionType.READWRITE
 

@@ -24,7 +24,7 @@ from backstay.store.apply import Applied
 from backstay.store.loader import load_state
 from backstay.store.responses import DeleteAnswer, PutAnswer, RangeAnswer, TxnAnswer
 from backstay.store.state import StoreState
-from tests.unit.store.building import database, do, empty, refusal_of, shown
+from tests.unit.store.sample_states import database, do, empty, refusal_of, shown
 
 
 @pytest.fixture

@@ -24,7 +24,7 @@ from backstay.store import request_errors
 from backstay.store.loader import load_state
 from backstay.store.responses import AlarmAnswer, LeaseAnswer
 from backstay.text.values import LeaseId
-from tests.unit.store.building import database, do, empty, refusal_of, shown
+from tests.unit.store.sample_states import database, do, empty, refusal_of, shown
 
 
 def test_a_lease_lives_at_least_as_long_as_an_election_allows() -> None:

@@ -8,7 +8,7 @@ from backstay.formats.requests import Compaction, DeleteRange, Put
 from backstay.store.loader import load_state
 from backstay.store.state import StoreState
 from backstay.text.values import Revision
-from tests.unit.store.building import database, do
+from tests.unit.store.sample_states import database, do
 
 BASE = (
     Record(RevisionKey(2, 0), KeyValue(b"a", 2, 2, 1, b"1")),

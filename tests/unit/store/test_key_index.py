@@ -20,7 +20,7 @@ from backstay.store.sorted_keys import SortedKeys
 from backstay.store.state import StoreState
 from backstay.text.values import Revision
 from tests.support.surviving_records import surviving_records
-from tests.unit.store.building import database, do
+from tests.unit.store.sample_states import database, do
 
 HISTORY = (RevisionKey(2, 0), RevisionKey(4, 0), RevisionKey(5, 0, True), RevisionKey(7, 3))
 

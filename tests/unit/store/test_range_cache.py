@@ -16,7 +16,7 @@ from backstay.store.range_cache import RepeatedLists
 from backstay.store.range_request import read_encoded
 from backstay.store.state import StoreState
 from backstay.text.values import Revision
-from tests.unit.store.building import database, do, empty
+from tests.unit.store.sample_states import database, do, empty
 
 LISTS = [(b"a/", b"a0"), (b"b/", b"b0"), (b"a/5", b"b/5"), (b"a/", b"\0"), (b"b/7", b""), (b"z", b"a")]
 

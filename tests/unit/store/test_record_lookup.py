@@ -14,7 +14,7 @@ from backstay.runtime import native
 from backstay.store.base import Base
 from backstay.store.key_index import pack
 from backstay.store.record_lookup import RecordLookup
-from tests.unit.store.building import database
+from tests.unit.store.sample_states import database
 
 
 def records(count: int, subs: int, size: int) -> list[Record]:

@@ -18,8 +18,8 @@ from backstay.store.engine import Engine, EngineOptions
 from backstay.store.loader import load_state
 from backstay.store.watch import WatchSpec
 from backstay.text.values import ClusterId, LeaseId, MemberId
-from tests.unit.store.building import database
 from tests.unit.store.engine.engines import HandClock, run
+from tests.unit.store.sample_states import database
 
 SMALL, BIG = 1_500, 12_000
 PREFIX, END = b"/pods/", b"/pods0"

@@ -13,8 +13,8 @@ from backstay.backup.archive import service
 from backstay.backup.archive.follower import Pace
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.runtime.clock import SystemClock
-from tests.support.archiving import CLUSTER, state_of
-from tests.support.backing_up import SampleRepository
+from tests.support.followed_cluster import CLUSTER, state_of
+from tests.support.sample_repository import SampleRepository
 
 SECONDS = 30.0
 

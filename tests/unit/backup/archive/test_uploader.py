@@ -18,7 +18,7 @@ from backstay.repository import object_names
 from backstay.repository.trust.documents import TrustedRecipient, TrustedWriter
 from backstay.repository.trust.update import plan_revocation, put_trust
 from tests.support.archive_host import Host
-from tests.support.backing_up import identity_of
+from tests.support.sample_repository import identity_of
 
 
 @pytest.fixture

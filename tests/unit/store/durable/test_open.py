@@ -9,8 +9,8 @@ import pytest
 from backstay.errors import BackstayError
 from backstay.store.durable import Founder, StoreOptions, open_store
 from tests.support import golden
-from tests.support.restoring import golden_snapshot, restore_all
-from tests.support.storing import SMALL, keys_of, put
+from tests.support.durable_stores import SMALL, keys_of, put
+from tests.support.restores import golden_snapshot, restore_all
 
 SINGLE = golden.KILLED + golden.COMPACTING
 REPAIRED = [

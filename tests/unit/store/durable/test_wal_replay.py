@@ -45,8 +45,8 @@ from backstay.store.durable.wal_replay import (
     read_segments,
     replay,
 )
-from tests.support.storing import SMALL, put
-from tests.unit.store.building import database, do, empty, observable
+from tests.support.durable_stores import SMALL, put
+from tests.unit.store.sample_states import database, do, empty, observable
 
 
 def test_an_entry_that_cannot_be_applied_is_named(tmp_path: Path) -> None:

@@ -8,8 +8,8 @@ from backstay.store.encryption import Sealing
 from backstay.store.encryption.key_file import new_key_file, read_key_file
 from backstay.store.engine import Engine, EngineOptions
 from backstay.text.values import ClusterId, MemberId
-from tests.unit.store.building import empty
 from tests.unit.store.engine.engines import HandClock, PlainHashes
+from tests.unit.store.sample_states import empty
 
 SECRET = bytes(range(32))
 

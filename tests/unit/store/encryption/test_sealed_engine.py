@@ -20,9 +20,9 @@ from backstay.store.state import StoreState
 from backstay.store.watch import WatchSpec
 from tests.model.random_requests import random_request
 from tests.support.sampling import few
-from tests.unit.store.building import empty
 from tests.unit.store.encryption.sealed_engines import engine, keys
 from tests.unit.store.engine.engines import refusal
+from tests.unit.store.sample_states import empty
 
 STEPS = 600
 EVERYTHING = WatchSpec(b"\0", b"\0", previous=True)

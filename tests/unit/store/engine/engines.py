@@ -13,7 +13,7 @@ from backstay.store.engine.engine import NOBODY
 from backstay.store.request_errors import Refusal, Refused
 from backstay.store.tokens import TokenProvider
 from backstay.text.values import ClusterId, MemberId
-from tests.unit.store.building import empty
+from tests.unit.store.sample_states import empty
 
 
 class HandClock:

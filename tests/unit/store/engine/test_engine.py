@@ -37,8 +37,8 @@ from backstay.store.engine import Engine
 from backstay.store.responses import LeaseAnswer, RangeAnswer, TxnAnswer
 from backstay.store.tokens import SimpleTokens
 from backstay.text.values import LeaseId, MemberId, Revision
-from tests.unit.store.building import empty, observable
 from tests.unit.store.engine.engines import HandClock, engine, refusal, refused, run
+from tests.unit.store.sample_states import empty, observable
 
 
 def test_replaying_the_entries_gives_the_same_store() -> None:

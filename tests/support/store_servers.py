@@ -24,7 +24,7 @@ from backstay.server.listeners.listener import EVERYTHING, Listener, Serves, Tls
 from backstay.server.store_server import ServerOptions, StoreServer
 from backstay.telemetry.histograms import Durations
 from backstay.text.values import ClusterId, MemberId
-from tests.unit.server.inboxing import HeldJournal, QuickJournal, RecordingHandler
+from tests.unit.server.scripted_handler import HeldJournal, QuickJournal, RecordingHandler
 
 IDENTITY = MemberIdentity(ClusterId(7), MemberId(8), 2)
 SECONDS = 30.0

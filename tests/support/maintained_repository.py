@@ -28,8 +28,8 @@ from backstay.retention.merge import Merged, merge
 from backstay.retention.policy_check import stored_runs
 from backstay.retention.sweep import Swept, sweep
 from backstay.telemetry import SilentProgress
-from tests.support.backing_up import Cluster, Element, SampleRepository, SetClock, normalised
 from tests.support.memory_store import MemoryStore
+from tests.support.sample_repository import Cluster, Element, SampleRepository, SetClock, normalised
 
 GRACE = timedelta(hours=24)
 assert TTL < GRACE

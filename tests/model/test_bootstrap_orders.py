@@ -13,7 +13,7 @@ import pytest
 
 from backstay.recover import first_member
 from backstay.recover.first_member import NEVER, Vote, Voter
-from tests.model.founding import Search, TwoClustersError, search
+from tests.model.bootstrap_orders import Search, TwoClustersError, search
 
 STATES_OF_THREE = 2_000
 """At least so many: a search that stops early would find nothing."""

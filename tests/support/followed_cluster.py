@@ -45,7 +45,7 @@ from backstay.runtime.clock import SystemClock
 from backstay.snapshot.hash import hash_kv_at
 from backstay.telemetry import SilentProgress
 from backstay.text.values import Revision
-from tests.support.backing_up import Cluster, SampleRepository
+from tests.support.sample_repository import Cluster, SampleRepository
 
 CLUSTER = "prod"
 QUICK = Pace(ask=0.1, look=0.1, cut=0.4, retry=0.1, back_up=0.0)

@@ -35,7 +35,7 @@ from backstay.repository.records import StoredRecord
 from backstay.repository.repository import new_epoch, open_repository, sha256_text
 from backstay.repository.run.reader import RunReader
 from backstay.repository.run.writer import RunFacts, write_records
-from tests.support.retaining import MaintainedRepository
+from tests.support.maintained_repository import MaintainedRepository
 
 
 class Forger:

@@ -1,6 +1,6 @@
 """Commands that write one target at once, and commands that are killed: what is there afterwards, and what they said.
 
-    python -m tests.support.contending NAME PAIRS KILLS SEED PLACE     -> counts as JSON; ends with an AssertionError that tells
+    python -m tests.support.contention NAME PAIRS KILLS SEED PLACE     -> counts as JSON; ends with an AssertionError that tells
 
 A target is whole or as it was before, and whoever says "done" has done it. Children are forked, which nothing here forbids:
 gRPC is not loaded in this program, and no thread runs in the parent.
@@ -34,8 +34,8 @@ from backstay.rotate.destination import Destination, examine, flaw_of_bytes
 from backstay.rotate.run import RotateOptions, rotate
 from backstay.runtime.clock import SystemClock
 from backstay.telemetry import SilentProgress
-from tests.support.backing_up import CANARY, Cluster
-from tests.support.saving import save_content, source_of
+from tests.support.sample_repository import CANARY, Cluster
+from tests.support.snapshot_saves import save_content, source_of
 
 RECIPIENT = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"
 CLEAR = ("target-exists", "blob-exists", "import-overtaken")

@@ -17,7 +17,7 @@ from types import TracebackType
 
 from backstay.snapshot.canonical import build_canonical
 from backstay.snapshot.opened import open_file
-from tests.support.backing_up import PAGE_SIZE, Cluster
+from tests.support.sample_repository import PAGE_SIZE, Cluster
 
 KEYS, VALUE_BYTES = 1500, 1800
 _PIECE_BYTES = 1 << 16
