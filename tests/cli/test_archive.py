@@ -90,6 +90,12 @@ def test_a_missing_file_makes_restore_and_status_warn_with_the_last_time_before_
     assert cli("restore", "--to", str(tmp_path / "now.db"), "--at", "before 2026-11-26")[0] == 5
 
 
+def test_status_warns_of_an_archive_whose_last_second_lies_in_the_future(cli: ArchiveCli) -> None:
+    cli.writing.cut(cli.cluster, seconds=[(int(time.time()) + 86_400, cli.cluster.revision)])
+    status, text = cli("status")
+    assert (status, "in the future" in text) == (3, True)
+
+
 @pytest.mark.usefixtures("berlin")
 def test_a_restore_tells_a_host_in_another_time_zone_how_it_read_a_time(cli: ArchiveCli, tmp_path: Path) -> None:
     at = f"{cli.place.now:%Y-%m-%d %H:%M}"

@@ -90,7 +90,7 @@ class Life:
         self.newest: Content | None = None
         """What a restore without a time must return; None while the model does not know."""
         self.listed = set[Item]()
-        self.log: list[str] = []
+        self.log = [f"seed {seed}"]
         self._checked: object = None
         self.write()
         self.back_up()
@@ -399,7 +399,8 @@ class Life:
             for reader in (repository, open_repository(self.place.store, ())) if not self.is_dated else (repository,):
                 end = Timeline(reader, points).archive_end()
                 assert end.time is not None
-                assert not end.problem
+                assert bool(end.problem) == (problem is not None) or reader is not repository
+                assert not end.problem or any(other.is_broken for other in self.chains)
                 assert (
                     int(end.time.timestamp()) == chain.seconds[-1][0] or reader is not repository or self._has_overlap()
                 )

@@ -13,10 +13,11 @@ STEPS = 30
 
 
 @pytest.mark.parametrize("dated", [False, True], ids=["new", "begun by version 0.2"])
-@pytest.mark.parametrize("seed", few(range(300), 3))
+@pytest.mark.parametrize("first_seed", few(range(0, 300, 5), 1))
 def test_every_listed_moment_is_restored_no_other_is_and_none_leaves_without_a_plan(
-    seed: int, dated: bool, tmp_path: Path
+    first_seed: int, dated: bool, tmp_path: Path
 ) -> None:
-    life = Life(seed, tmp_path, dated=dated)
-    for _ in range(STEPS):
-        life.step()
+    for seed in range(first_seed, first_seed + 5):
+        life = Life(seed, tmp_path, dated=dated)
+        for _ in range(STEPS):
+            life.step()

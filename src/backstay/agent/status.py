@@ -190,7 +190,9 @@ class ClusterStatus:
         """The time since the newest backup or archived change, whose writes a lost cluster would cost; None without a backup."""
         if self.newest is None:
             return None
-        return self.now - (self.newest if self.archived is None else max(self.newest, min(self.archived, self.now)))
+        if self.archived is None or self.archived - self.now > _ARCHIVE_PAUSE:
+            return self.now - self.newest
+        return self.now - max(self.newest, min(self.archived, self.now))
 
     @property
     def rebuilt(self) -> Verified | None:
@@ -302,6 +304,11 @@ def _of_copy(copy: CopyStatus, promised: Promised | None, newest: datetime | Non
         )
     if state.archive_gap:
         found.append(ARCHIVE_GAP.at(copy.name, state.archive_gap))
+    if state.archived is not None and state.archived - now > _ARCHIVE_PAUSE:
+        ahead = (
+            f"the newest archived second lies {span_text(state.archived - now)} in the future, so its age is unknown"
+        )
+        found.append(ARCHIVE_BEHIND.at(copy.name, ahead, remedy="correct the clock of the host that keeps the archive"))
     if promised is None or newest is None:
         return found
     if not _keeps_up(copy, promised, newest):

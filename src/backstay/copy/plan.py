@@ -45,6 +45,10 @@ class CopyPlan:
     absent: tuple[str, ...]
     points: int
     """How many points the copy will add to the target."""
+    batches: frozenset[str] = frozenset()
+    """The names of the archive's batches. A damaged batch must not keep the backups from being copied."""
+    cut_short: tuple[str, ...] = ()
+    """The batches that are damaged at the target."""
 
     @property
     def missing_bytes(self) -> int:
@@ -63,9 +67,10 @@ def make_plan(repository: Repository, catalogue: Catalogue, target: BlobStore) -
     _refuse_diverged(catalogue, target, there, here.keys())
     sizes = {name: blob.size for name, blob in here.items()}
     needed = {run.name for point in every_point(catalogue, sizes) for run in point.runs}
-    kept = _runs_awaiting_sweep(catalogue, sizes) | _batches(repository, catalogue, here, there)
-    order = list(_order(here, catalogue, needed | kept))
-    changed = [name for name in order if name in there and there[name].size != here[name].size]
+    batches = _batches(repository, catalogue, here, there)
+    order = list(_order(here, catalogue, needed | _runs_awaiting_sweep(catalogue, sizes) | batches))
+    resized = [name for name in order if name in there and there[name].size != here[name].size]
+    changed = [name for name in resized if name not in batches]
     if changed:
         raise _diverged(
             target,
@@ -80,6 +85,8 @@ def make_plan(repository: Repository, catalogue: Catalogue, target: BlobStore) -
         len(order) - len(missing),
         tuple(sorted(needed - here.keys())),
         len(new),
+        frozenset(batches),
+        tuple(name for name in resized if there[name].size < here[name].size),
     )
 
 

@@ -13,7 +13,7 @@ from contextlib import closing, suppress
 from dataclasses import dataclass
 
 from backstay import errors
-from backstay.blobs.interface import BlobStore
+from backstay.blobs.interface import Blob, BlobStore
 from backstay.copy.plan import CopyPlan, chain, make_plan, slot_hashes, wanted_sha256
 from backstay.crypto.object_encryption import damaged
 from backstay.repository import object_names
@@ -33,6 +33,8 @@ class CopyReport:
     copied_bytes: int
     target: Repository
     catalogue: Catalogue
+    damaged_batches: tuple[str, ...] = ()
+    """The batches that the target does not have intact."""
 
 
 def copy_repository(
@@ -49,12 +51,19 @@ def copy_repository(
     slots, documents = slot_hashes(catalogue), _documents(catalogue)
     begin()
     progress.begin("copying", plan.missing_bytes)
-    copied = 0
+    copied, skipped = list[Blob](), list[str]()
     for blob in plan.missing:
         wanted = wanted_sha256(blob.name, slots) or documents.get(blob.name, "")
-        _copy(repository.store, target, blob.name, blob.size, wanted, progress)
-        copied += blob.size
-    return CopyReport(plan, len(plan.missing), copied, *_compared(repository, catalogue, target))
+        try:
+            _copy(repository.store, target, blob.name, blob.size, wanted, progress)
+        except errors.ObjectDamaged:
+            if blob.name not in plan.batches:
+                raise
+            skipped.append(blob.name)
+        else:
+            copied.append(blob)
+    opened, listed = _compared(repository, catalogue, target)
+    return CopyReport(plan, len(copied), sum(blob.size for blob in copied), opened, listed, (*skipped, *plan.cut_short))
 
 
 def _documents(catalogue: Catalogue) -> dict[str, str]:

@@ -29,7 +29,7 @@ def archive_findings(repository: Repository, points: Sequence[Manifest]) -> Sequ
     """Read every batch that follows one of `points`."""
     timeline = Timeline(repository, points)
     batches = [batch for window in timeline.windows for batch in window.batches]
-    problems = list(timeline.problems)
+    problems = list(timeline.damage)
     for batch in batches:
         try:
             require_content(batch)

@@ -20,6 +20,8 @@ from backstay.policy.retention.merge_candidates import merges
 from backstay.policy.retention.points import Point
 from backstay.policy.retention.policy import Policy
 from backstay.repository import object_names
+from backstay.repository.archive.spans import ArchivedSpan, lost_spans
+from backstay.repository.archive.timeline import Timeline
 from backstay.repository.lineage.catalogue import Catalogue
 from backstay.repository.lineage.maintenance_changes import Expiry, Fade
 from backstay.repository.lineage.manifest import Manifest, PointFacts, RunReference
@@ -152,6 +154,14 @@ def make_plan(
     )
 
 
+def lost_archive(repository: Repository, catalogue: Catalogue, plan: Plan) -> Sequence[ArchivedSpan]:
+    """The times of the archive that go with the dropped and the faded points, as far as the given identities can read them."""
+    if not plan.decision.drop and not plan.fading:
+        return ()
+    after = _after(catalogue.points, plan.decision, plan.fading)
+    return lost_spans(Timeline(repository, catalogue.points), Timeline(repository, after))
+
+
 def promised_before(catalogue: Catalogue, cluster: str = "") -> Reach:
     """The window in the newest `Expiry` and the window in the newest `Fade`. Each is zero if there is no such commit."""
 
@@ -226,11 +236,13 @@ def _fading(
     return tuple(point for point in found if waited[point.cluster] >= together)
 
 
-def _freed(manifests: Sequence[Manifest], decision: Decision, fading: Sequence[Point]) -> tuple[RunReference, ...]:
+def _after(manifests: Sequence[Manifest], decision: Decision, fading: Sequence[Point]) -> list[Manifest]:
+    """The points as they are when the plan has been applied."""
     bare = {point.id for point in fading}
-    kept = (
-        without_history(manifest) if manifest.id in bare else manifest for manifest in _remaining(manifests, decision)
-    )
-    needed = {run.name for manifest in kept for run in manifest.runs}
+    return [without_history(point) if point.id in bare else point for point in _remaining(manifests, decision)]
+
+
+def _freed(manifests: Sequence[Manifest], decision: Decision, fading: Sequence[Point]) -> tuple[RunReference, ...]:
+    needed = {run.name for point in _after(manifests, decision, fading) for run in point.runs}
     freed = {run.name: run for manifest in manifests for run in manifest.runs if run.name not in needed}
     return tuple(freed[name] for name in sorted(freed))

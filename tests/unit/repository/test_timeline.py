@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from datetime import timedelta
-from pathlib import Path
 
 import pytest
 
@@ -16,6 +15,7 @@ from backstay.repository.points.selection import choose, choose_newest
 from backstay.repository.trust.documents import TrustedWriter
 from backstay.repository.trust.revocation import archive_loss, put_revocation
 from backstay.repository.trust.update import plan_revocation, put_trust
+from backstay.restore.verify_archive import archive_findings
 from backstay.retention.sweep import sweep
 from backstay.telemetry import SilentProgress
 from tests.support.followed_cluster import BatchWriter
@@ -35,6 +35,19 @@ def newest_revision(repo: SampleRepository) -> int:
     repository, points = repo.repository(), repo.catalogue().points
     state = choose_newest(repository, points).state
     return state.revision or Timeline(repository, points).facts(state.point).revision
+
+
+def become_another_host(repo: SampleRepository) -> None:
+    other = SigningKey(bytes(32))
+    writers = (*repo.repository().trust.writers, TrustedWriter(other.public, "other"))
+    put_trust(repo.repository(), repo.root, now=repo.now, writers=writers)
+    repo.writer, repo.memory = other, None
+
+
+def archive_ends(repo: SampleRepository) -> set[tuple[float, bool]]:
+    """Where the archive ends with a key and without one, and whether a gap is the reason."""
+    ends = [Timeline(repo.repository(readable=key), repo.catalogue().points).archive_end() for key in (True, False)]
+    return {((end.time - BEGIN).total_seconds() if end.time else 0, bool(end.problem)) for end in ends}
 
 
 def revoke(repo: SampleRepository, since: dict[str, int]) -> TrustedWriter:
@@ -158,11 +171,8 @@ def test_the_archive_of_one_host_is_newer_than_the_backup_of_another_only_if_it_
     change(cluster, writing, 1)
     restored.put(b"a", b"another history")
     seen = restored if is_restored else cluster.copy()
-    change(cluster, writing, 2)
-    other = SigningKey(bytes(32))
-    writers = (*repo.repository().trust.writers, TrustedWriter(other.public, "other"))
-    put_trust(repo.repository(), repo.root, now=repo.now, writers=writers)
-    repo.writer, repo.memory = other, None
+    change(cluster, writing, 901)
+    become_another_host(repo)
     repo.back_up(seen)
     assert newest_revision(repo) == (seen.revision if is_restored else cluster.revision)
 
@@ -177,13 +187,85 @@ def test_the_history_after_a_restore_of_etcd_is_the_newest_although_the_clock_wa
     assert newest_revision(repo) == restored.revision
 
 
-def test_a_reader_without_a_key_sees_where_the_archive_ends_and_that_a_batch_is_missing(tmp_path: Path) -> None:
-    repo, cluster = SampleRepository(spill=tmp_path), small_history()
+@pytest.mark.parametrize("kept_bytes", [None, 0, 300], ids=["missing", "empty", "cut short"])
+@pytest.mark.parametrize("broken", [0, 1])
+def test_a_reader_without_a_key_sees_where_a_broken_batch_ends_the_archive(broken: int, kept_bytes: int | None) -> None:
+    repo, cluster = SampleRepository(), small_history()
     writing = BatchWriter(repo, repo.back_up(cluster))
-    batches = [change(cluster, writing, second) for second in (1, 2, 3)]
-    for lost, second in ((None, 3), (batches[1], 1)):
-        if lost is not None:
-            repo.store.delete(lost)
-        for readable in (True, False):
-            end = Timeline(repo.repository(readable=readable), repo.catalogue().points).archive_end()
-            assert (end.time, bool(end.problem)) == (BEGIN + timedelta(seconds=second), lost is not None)
+    name = [change(cluster, writing, second) for second in (1, 2, 3)][broken]
+    assert archive_ends(repo) == {(3, False)}
+    content = b"".join(repo.store.get(name))
+    repo.store.delete(name)
+    if kept_bytes is not None:
+        repo.store.put(name, content[:kept_bytes])
+    assert archive_ends(repo) == {(broken, True)}
+
+
+def test_the_archive_of_a_follower_is_the_newest_after_many_backups_of_a_host_with_the_same_key() -> None:
+    repo, cluster = SampleRepository(), small_history()
+    writing = BatchWriter(repo, repo.back_up(cluster))
+    for number in range(1, 5):
+        repo.memory = None
+        repo.back_up(cluster)
+        change(cluster, writing, number * 900 + 1)
+        assert newest_revision(repo) == cluster.revision
+        assert archive_ends(repo) == {(number * 900 + 1, False)}
+
+
+def test_the_newest_state_has_the_last_noted_second_if_etcd_changed_again_before_the_batch_was_cut() -> None:
+    repo, cluster = SampleRepository(), small_history()
+    writing = BatchWriter(repo, repo.back_up(cluster))
+    cluster.put(b"a", b"1")
+    cluster.put(b"a", b"2")
+    writing.cut(cluster, seconds=[(SECOND + 600, cluster.revision - 1)])
+    state = choose_newest(repo.repository(), repo.catalogue().points).state
+    assert (state.revision, state.since) == (cluster.revision, BEGIN + timedelta(seconds=600))
+
+
+def test_a_rollback_that_only_clocks_can_show_is_followed_with_a_warning() -> None:
+    repo, cluster = SampleRepository(), small_history()
+    first = repo.back_up(cluster)
+    writing = BatchWriter(repo, first)
+    change(cluster, writing, 1)
+    restored = cluster.copy()
+    change(cluster, writing, 2)
+    become_another_host(repo)
+    second = repo.back_up(restored).manifest
+    state = choose_newest(repo.repository(), repo.catalogue().points).state
+    assert state[:2] == (second, None)
+    assert f"--at {first.manifest.id}@{cluster.revision}" in state.doubt
+
+
+@pytest.mark.parametrize("is_survivor", [True, False], ids=["of the host that goes on", "of the host that died"])
+def test_a_gap_in_the_batches_of_one_of_two_hosts_is_reported_if_it_hides_changes(is_survivor: bool) -> None:
+    repo, cluster = SampleRepository(), small_history()
+    survivor, key = BatchWriter(repo, repo.back_up(cluster)), repo.writer
+    become_another_host(repo)
+    dead = BatchWriter(repo, repo.back_up(cluster))
+    for second in (901, 902):
+        change(cluster, dead, second)
+    for second in (903, 904, 905):
+        change(cluster, survivor, second, key=key)
+    repo.store.delete(survivor.names[1] if is_survivor else dead.names[0])
+    assert archive_ends(repo) == {(903, True) if is_survivor else (905, False)}
+    assert (choose_newest(repo.repository(), repo.catalogue().points).problem is not None) == is_survivor
+
+
+def test_batches_that_a_revocation_distrusts_are_no_damage_after_the_next_backup() -> None:
+    repo, cluster = SampleRepository(), small_history()
+    point = repo.back_up(cluster)
+    change(cluster, BatchWriter(repo, point), 1)
+    revoke(repo, {point.manifest.lineage: point.manifest.sequence + 1})
+    assert archive_findings(repo.repository(), repo.catalogue().points)
+    become_another_host(repo)
+    repo.back_up(cluster)
+    assert not archive_findings(repo.repository(), repo.catalogue().points)
+
+
+def test_a_damaged_batch_is_named_and_does_not_keep_the_backups_from_being_copied() -> None:
+    repo, cluster, target = SampleRepository(), small_history(), MemoryStore()
+    name = change(cluster, BatchWriter(repo, repo.back_up(cluster)), 1)
+    repo.store.put(name, b"cut", create_only=False)
+    report = copy_repository(repo.repository(readable=False), target, progress=SilentProgress())
+    assert report.damaged_batches == (name,)
+    assert report.catalogue.points == repo.catalogue().points

@@ -14,6 +14,7 @@ from backstay.backup.archive.intervals import Pace
 from backstay.backup.archive.root_backup import End, Root, end_of, forget_roots_before, newest_root, read_roots
 from backstay.backup.archive.spool import Entry, Spool
 from backstay.backup.archive.store_keys import lacks_keys
+from backstay.backup.archive.trust import refresh_trust
 from backstay.backup.archive.uploader import Sender
 from backstay.backup.create import trusted_key
 from backstay.backup.host_state import WriterState
@@ -142,9 +143,10 @@ class Cutter:
 
         Raises `WRITER_REVOKED` or `SIGNING_KEY_INVALID` if the repository does not trust the key of this host.
         """
-        number = self._repository.trust.number
-        if self._sender.held is None and number == self._trust:
+        if self._sender.held is None and self._repository.trust.number == self._trust:
             return
+        refresh_trust(self._repository)  # this host may have got its new key a moment ago
+        number = self._repository.trust.number
         trusted_key(self._repository, self._state)
         self._state.see_trust(self._repository)
         self._trust = number

@@ -11,6 +11,7 @@ from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import pairs
 from backstay.copy.plan import CopyPlan, make_plan
 from backstay.copy.transfer import copy_repository
+from backstay.errors import ExitStatus
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.resolve.repositories import copy_state, opened_store
 from backstay.resolve.repository_names import look_up
@@ -25,13 +26,13 @@ from backstay.text.values import size_text
     changes=True,
 )
 @click.argument("target", metavar="TARGET")
-def command(call: RepositoryCall, *, target: str) -> None:
+def command(call: RepositoryCall, *, target: str) -> int:
     """Copy REPO to TARGET, which is an empty place or an earlier copy of the same repository.
 
     Only missing objects are copied, and each one is verified on its way. Encrypted backups stay encrypted, and no
     identity is needed. An interrupted copy continues where it ended. A TARGET that holds anything else is refused.
     Run retention at REPO: its result is copied too, and `backstay retention sweep TARGET --only-declared` then frees
-    the same space in TARGET.
+    the same space in TARGET. The exit status is 3 if a damaged file of the archive was left out.
     """
     found = look_up(target, call.access.config, call.access.environment, Path())
     with (
@@ -43,7 +44,7 @@ def command(call: RepositoryCall, *, target: str) -> None:
             plan = make_plan(opened, read_catalogue(opened).require_sound(), destination)
             progress.finish()
             call.show(_plain(plan, changed=False), lambda: _text(plan, "Would copy"))
-            return
+            return ExitStatus.OK
         # This host records the copy before it writes the first object, so that an unfinished copy does not look like a rollback.
         state = copy_state(call.access, opened, destination.location)
         report = copy_repository(
@@ -60,6 +61,12 @@ def command(call: RepositoryCall, *, target: str) -> None:
             f"the source repository lacks files that its backups need (missing: {len(plan.absent)}), so the copy lacks them "
             "too; run `backstay verify REPO --all` to see which backups are damaged"
         )
+    if damaged := report.damaged_batches:
+        call.reporting.warn(
+            f"the copy lacks intact files of the archive (damaged: {len(damaged)}, such as `{damaged[0]}`); to see whether "
+            "any changes are lost, run `backstay verify TARGET --all --identity FILE`"
+        )
+    return ExitStatus.WARNINGS if damaged else ExitStatus.OK
 
 
 def _plain(plan: CopyPlan, *, changed: bool) -> dict[str, Plain]:

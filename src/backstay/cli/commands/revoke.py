@@ -9,8 +9,8 @@ from pathlib import Path
 import click
 
 from backstay import errors
-from backstay.cli.commands.list import spans_plain, spans_table
 from backstay.cli.options.repository import RepositoryCall, repository_command, root_key_option
+from backstay.cli.output.archive_spans import spans_plain, spans_table
 from backstay.cli.output.backups import time_plain
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import columns

@@ -120,8 +120,8 @@ def point_rows(manifest: Manifest, facts: PointFacts | None, tags: Sequence[str]
 
 
 def state_time(state: State) -> datetime | None:
-    """When etcd had this state; None if no record tells that."""
-    return state.time or (state.point.time if state.revision is None else None)
+    """When etcd had this state, or else the last known time before it; None if no record tells either."""
+    return state.time or state.since or (state.point.time if state.revision is None else None)
 
 
 def state_rows(state: State, facts: PointFacts, keys: int | None = None) -> list[tuple[str, object]]:
@@ -133,9 +133,14 @@ def state_rows(state: State, facts: PointFacts, keys: int | None = None) -> list
             return rows
         later = f"{time_plain(time)}; nothing changed since the backup of {time_plain(point.time)}"
         return [(label, later if label == "Time" else value) for label, value in rows]
-    side, origin = ("after", "the archive after") if state.window is not None else ("before", "the history in")
+    origin = "the archive after" if state.window is not None else "the history in"
+    when = f"before {time_plain(point.time)}" if time is None else time_plain(time)
+    if state.since is not None and state.time is None:
+        when = f"{when} or later"
+    elif state.since is not None and time is not None and (time - state.since).total_seconds() > 1:
+        when = f"between {time_plain(state.since)} and {when}"
     return [
-        ("Time", f"{side} {time_plain(point.time)}" if time is None else time_plain(time)),
+        ("Time", when),
         ("Cluster", point.cluster),
         ("Revision", state.revision),
         *([] if keys is None else [("Keys", keys)]),

@@ -61,7 +61,7 @@ def read_chain(
     counting = _counting(found, is_trusted)
     refused = [batch.reader.name for batch in found if batch.sha256 not in counting]
     if refused and problem is None:
-        problem = errors.SIGNATURE_WRONG.error(
+        problem = errors.WRITER_REVOKED.error(
             f"`{min(refused)}` is signed by a key that was revoked", where=min(refused)
         )
     chain = longest([batch for batch in found if batch.sha256 in counting], revision, problem)

@@ -11,30 +11,34 @@ from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from datetime import UTC, datetime
 from functools import cached_property, partial
+from heapq import nlargest
 from typing import NamedTuple
 
 from backstay import errors
 from backstay.blobs.interface import Blob
 from backstay.blobs.wrappers.prefetch import ahead
-from backstay.crypto.object_encryption import ObjectClass
+from backstay.crypto.object_encryption import TRAILER_SIZE, ObjectClass, decode_trailer
 from backstay.repository import object_names
 from backstay.repository.archive.notes import Link, peek_link
 from backstay.repository.lineage.catalogue import DAMAGE
 from backstay.repository.lineage.manifest import Manifest
-from backstay.repository.repository import Repository
+from backstay.repository.repository import Repository, sha256_text
 from backstay.repository.run.reader import RunReader
 
 UNREADABLE = (*DAMAGE, errors.KeyUnavailable)
 """Errors that concern one batch, and not the connection to the storage."""
 _SAMPLE = 16
+_SMALL_BYTES = 64 << 10
+_FOLLOWERS = 3
+"""How many chains may be growing at the same time."""
 _LOG = f"/{ObjectClass.LOG.label}/"
 
 
-class NamedEnd(NamedTuple):
-    """How far the batches of a backup reach according to their names. `missing` is the number of the first missing batch, or 0."""
+class IntactEnd(NamedTuple):
+    """The last second of the intact batches after a backup, or 0. `broken` is the number of the first other batch, or 0."""
 
     second: int
-    missing: int
+    broken: int
 
 
 def batches_in(stored: Iterable[Blob], named: frozenset[str]) -> Sequence[Blob]:
@@ -96,15 +100,36 @@ class BatchIndex:
         highest = max((parts.number for parts, _ in own), default=0)
         return [blob for parts, blob in own if parts.number == highest]
 
-    def named_end(self, point: Manifest) -> NamedEnd | None:
+    def last_second(self, point: Manifest) -> int | None:
+        """The second in the name of the last batch after `point`, even behind a gap; None if no name refers to `point`."""
+        seconds = {parts.number: parts.second for parts, _ in self._numbered.get(point.sequence, ()) if parts.second}
+        return seconds[max(seconds)] if seconds else None
+
+    def busy_roots(self) -> set[int]:
+        """The sequences of the backups that followers may be following now.
+
+        A follower's backup may be a day older than the backups of other hosts, also of hosts that share its key.
+        """
+        seconds = {root: max(parts.second for parts, _ in own) for root, own in self._numbered.items()}
+        found = {*nlargest(_FOLLOWERS, seconds), *nlargest(_FOLLOWERS, seconds, key=seconds.__getitem__)}
+        last_day = self.links_of(self._days[max(self._days)][:_SAMPLE]).values() if self._days else ()
+        return found | set(nlargest(_FOLLOWERS, {link.root for link in last_day if link is not None}))
+
+    def intact_end(self, point: Manifest) -> IntactEnd | None:
         """The end of the chain after `point`, for a reader without a key; None if no name refers to `point`."""
-        seconds = {parts.number: parts.second for parts, _ in self._numbered.get(point.sequence, ())}
-        if not seconds:
+        own = self._numbered.get(point.sequence, ())
+        if not own:
             return None
-        number, second = min(seconds) if self._days else 1, 0  # the chain may begin with dated batches
+        calls = ahead(
+            (partial(self._is_intact, blob) for _, blob in own), self._repository.store.features().reads_at_once
+        )
+        seconds = {parts.number: parts.second for (parts, _), call in zip(own, calls, strict=True) if call()}
+        numbers = [parts.number for parts, _ in own]
+        # The chain that a follower wrote while it was upgraded begins with dated batches.
+        number, second = min(numbers) if self._days and point.sequence == min(self._numbered) else 1, 0
         while number in seconds:
             number, second = number + 1, seconds[number] or second
-        return NamedEnd(second, number if number < max(seconds) else 0)
+        return IntactEnd(second, number if number <= max(numbers) else 0)
 
     @property
     def dated_arrival(self) -> datetime | None:
@@ -136,6 +161,16 @@ class BatchIndex:
     @cached_property
     def _by_hash(self) -> dict[str, Blob]:
         return {blob.name.rpartition("-")[2]: blob for blobs in self._days.values() for blob in blobs}
+
+    def _is_intact(self, blob: Blob) -> bool:
+        """Whether a small batch has the hash in its name, or a large one its trailer. Either takes one request, and no key."""
+        offset = 0 if blob.size <= _SMALL_BYTES else blob.size - TRAILER_SIZE
+        try:
+            data = b"".join(self._repository.store.get(blob.name, offset=offset))
+            decode_trailer(data[-TRAILER_SIZE:], blob.size, blob.name)
+        except (errors.BlobNotFound, errors.ObjectDamaged):
+            return False
+        return offset > 0 or sha256_text(data) == object_names.run_sha256(blob.name)
 
     def _peek(self, blob: Blob) -> Link | None:
         repository = self._repository

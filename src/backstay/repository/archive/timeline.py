@@ -14,11 +14,13 @@ state: a clock may show the same second twice, and then the second means the lat
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from datetime import UTC, datetime
+from contextlib import suppress
+from datetime import UTC, datetime, timedelta
 from functools import cached_property
 from typing import NamedTuple
 
 from backstay import errors
+from backstay.errors.suggest import suggest
 from backstay.repository.archive.reader import ArchiveReader, has_taken_over
 from backstay.repository.archive.windows import Window
 from backstay.repository.lineage.manifest import Manifest, PointFacts
@@ -26,6 +28,7 @@ from backstay.repository.points.reader import PointReader
 from backstay.repository.points.store_keys import has_store_keys
 from backstay.repository.repository import Repository
 
+_CLOCK_TOLERANCE = timedelta(seconds=2)
 History = tuple[str, int]
 """A lineage, and the number of a history in it."""
 
@@ -38,18 +41,24 @@ class State(NamedTuple):
     """None for the revision of `point`."""
     window: Window | None = None
     time: datetime | None = None
-    """A second in which the archive saw this state, or the first one after it; None if only the time of `point` is known."""
+    """A second in which the archive saw this state, or the first one after it; None if there is no such second."""
     doubt: str = ""
     """Why the state may not be the one that the user wants, although it fits `--at`."""
+    since: datetime | None = None
+    """For a revision of the archive that no second has noted: the last known time before it."""
 
     @classmethod
     def within(cls, window: Window, revision: int, second: int | None = None) -> State:
         """The state at a revision of a window."""
-        second = window.second_of(revision) if second is None else second
+        second = second if window.seconds.get(second or 0) == revision else window.second_of(revision)
         time = None if second is None else time_of(second)
         if revision == window.start:
             return cls(window.point, time=time)
-        return cls(window.point, revision, window.up_to(revision), time)
+        since = None
+        if second is None or window.seconds[second] != revision:
+            before = window.second_before(revision)
+            since = window.point.time if before is None else time_of(before)
+        return cls(window.point, revision, window.up_to(revision), time, since=since)
 
 
 class Newest(NamedTuple):
@@ -102,8 +111,14 @@ class Timeline:
 
     @property
     def problems(self) -> Sequence[errors.BackstayError]:
-        """The damage in the parts of the archive that were read so far: missing, damaged and forged files."""
+        """Why the parts of the archive that were read so far end early: missing, damaged, forged and distrusted files."""
         return [problem for problem in self._archive.problems if problem.kind is not errors.KEY_UNAVAILABLE]
+
+    @property
+    def damage(self) -> Sequence[errors.BackstayError]:
+        """The `problems` that somebody should look into. A revocation is deliberate, so it matters only until the next backup."""
+        newest = [window.problem for point in self.points[-1:] for window in self.after(point)]
+        return [problem for problem in self.problems if not _is_revoked(problem) or problem in newest]
 
     @property
     def missing_key(self) -> errors.BackstayError | None:
@@ -176,26 +191,40 @@ class Timeline:
     def newest(self) -> Newest:
         """The newest state: the last backup, or the last archived revision that continues it. Raises `KEY_UNAVAILABLE`."""
         last = self.points[-1]
-        best, end = State(last), self.facts(last).revision
         own = self.after(last)
+        best = _end_of(own[-1]) if own else State(last)
         others = [window for point in self._beside_last() for window in self.after(point) if window.next is None]
-        for window in (*own, *others):
-            if (window in own or (window.end > end and self._continues(window, best, end))) and window.end >= end:
-                second, revision = window.last_noted or (None, 0)
-                best, end = State.within(window, window.end, second if revision == window.end else None), window.end
-        hiding = (*own, *(window for window in others if window.start <= end < window.reach))
+        for window in others:
+            revision = self._identity(best)[1]
+            if not window.start <= revision < window.end or not self.agrees(window, best, revision):
+                continue
+            if not self._ended_before(window, best):
+                best = _end_of(window)
+            elif all(other.next != last for other in self.after(window.point)):
+                best = best._replace(doubt=_rolled_back(window, revision))
+        revision, seen = self._identity(best)[1], _seen(best)
+        hiding = [
+            window for window in others if window.start <= revision < window.reach and not _is_revoked(window.problem)
+        ]
+        hiding += [window for window in own if best.point is last or self._reaches_beyond(last, seen) is not False]
         return Newest(best, next((window.problem for window in hiding if window.problem is not None), None))
 
     def archive_end(self) -> ArchiveEnd:
-        """How far the archive reaches. Without a key, the names of the batches tell that."""
-        if not self.has_archive:
+        """How far the archive reaches. Needs no identity: without one, the names and the hashes of the batches tell that."""
+        ends = ((point, self._end_after(point)) for point in reversed(self.points) if self.has_archive)
+        last, end = next(((point, end) for point, end in ends if end is not None), (None, None))
+        if last is None or end is None or end.time is None:
             return ArchiveEnd()
-        found = filter(None, map(self._end_after, reversed(self.points)))
-        if (end := next(found, None)) is None:
-            return ArchiveEnd()
-        others = filter(None, map(self._end_after, self._beside_last()))
-        times = [other.time for other in (end, *others) if other.time is not None]
-        return ArchiveEnd(max(times, default=None), end.problem)
+        others = [(point, other) for point in self._beside_last() if (other := self._end_after(point)) is not None]
+        time = max([end.time, *(other.time for _, other in others if other.time is not None)])
+        if not any(self._archive.is_locked(point) for point, _ in (*others, (self.points[-1], end))):
+            with suppress(errors.KeyUnavailable):
+                return ArchiveEnd(time, str(self.newest().problem or ""))
+        # Nothing is lost behind a gap if another chain or a later backup has the changes.
+        seen = max(time, self.points[-1].time)
+        problems = [end.problem] if last is self.points[-1] and time == end.time else []
+        problems += [other.problem for point, other in ((last, end), *others) if self._reaches_beyond(point, seen)]
+        return ArchiveEnd(time, next(filter(None, problems), ""))
 
     @cached_property
     def histories(self) -> Mapping[str, History]:
@@ -248,25 +277,32 @@ class Timeline:
         return state.point.lineage, state.revision or self.facts(state.point).revision
 
     def _beside_last(self) -> list[Manifest]:
-        """The backups whose batches may reach beyond the last one: the last two of each key, unless etcd left their lineage."""
+        """The backups whose batches may reach beyond the last backup, unless etcd has left their lineage."""
         last, left = self.points[-1], set[str]()
         parents = {point.lineage: point.parent.lineage for point in self.points if point.parent is not None}
         lineage = last.lineage
         while (lineage := parents.get(lineage, "")) and lineage not in left:
             left.add(lineage)
-        by_key: dict[tuple[str, str], list[Manifest]] = {}
-        for point in self.points:
-            if point.lineage not in left and point.cluster == last.cluster:
-                by_key.setdefault((point.lineage, point.writer), []).append(point)
-        return [point for own in by_key.values() for point in own[-2:] if point is not last]
+        points = [point for point in self.points if point.lineage not in left and point.cluster == last.cluster]
+        by_key: dict[tuple[str, str], list[str]] = {}
+        for point in points:
+            by_key.setdefault((point.lineage, point.writer), []).append(point.id)
+        wanted = {name for own in by_key.values() for name in own[-2:]}
+        for lineage in {point.lineage for point in points}:
+            wanted.update(f"{lineage}-{root}" for root in self._archive.index(lineage).busy_roots())
+        return [point for point in points if point.id in wanted and point is not last]
 
-    def _continues(self, window: Window, best: State, revision: int) -> bool:
-        """Whether the batches of an earlier backup continue `best`, which is at `revision`."""
-        if window.start > revision or not self.agrees(window, best, revision):
-            return False
-        # If etcd was restored to this very revision, the records agree. But then the host made its backup after its last batch.
-        last, noted = self.points[-1], window.last_noted
-        return window.point.writer != last.writer or noted is None or noted[0] >= int(last.time.timestamp())
+    def _ended_before(self, window: Window, state: State) -> bool:
+        """Whether etcd was seen in `state` after the end of `window`, although the window has later revisions.
+
+        Then etcd was restored to this very revision, and has not changed since. The records agree, so only clocks can tell.
+        """
+        return window.last_noted is not None and time_of(window.last_noted[0]) < _seen(state) - _CLOCK_TOLERANCE
+
+    def _reaches_beyond(self, point: Manifest, time: datetime) -> bool | None:
+        """Whether any batch after `point` has a second after `time`; None if the names of the batches do not tell."""
+        second = self._archive.index(point.lineage).last_second(point)
+        return None if second is None else time_of(second) > time
 
     def _end_after(self, point: Manifest) -> ArchiveEnd | None:
         """How far the archive reaches from `point` on; None if it has nothing there."""
@@ -277,7 +313,28 @@ class Timeline:
             noted = next(filter(None, (window.last_noted for window in reversed(windows))), None)
             return ArchiveEnd(time_of(noted[0]) if noted else point.time, str(windows[-1].problem or ""))
         index = self._archive.index(point.lineage)
-        if (end := index.named_end(point)) is None:
+        if (end := index.intact_end(point)) is None:
             return ArchiveEnd(index.dated_arrival)
-        gap = f"the archive has a gap: file number {end.missing} after the backup {point.id} is missing"
-        return ArchiveEnd(time_of(end.second) if end.second else point.time, gap if end.missing else "")
+        gap = f"the archive has a gap: file number {end.broken} after the backup {point.id} is missing or damaged"
+        return ArchiveEnd(time_of(end.second) if end.second else point.time, gap if end.broken else "")
+
+
+def _is_revoked(problem: errors.BackstayError | None) -> bool:
+    return isinstance(problem, errors.WriterRevoked)
+
+
+def _end_of(window: Window) -> State:
+    return State.within(window, window.end, None if window.last_noted is None else window.last_noted[0])
+
+
+def _seen(state: State) -> datetime:
+    """The last time at which etcd had `state` or an older one."""
+    return state.time or state.since or state.point.time
+
+
+def _rolled_back(window: Window, revision: int) -> str:
+    other = suggest("--at {}", f"{window.point.id}@{window.end}")
+    return (
+        f"the archive of another host has revisions after {revision}, but its clock dates them before this state: either etcd "
+        f"was restored since, or the clocks of the hosts differ; to restore those revisions, use `{other}`"
+    )

@@ -63,6 +63,11 @@ class Window:
         reached = ((noted, second) for second, noted in self.seconds.items() if noted >= revision)
         return min(reached, default=(0, None))[1]
 
+    def second_before(self, revision: int) -> int | None:
+        """The last noted second in which etcd had not reached `revision` yet; None if there is none."""
+        before = ((noted, second) for second, noted in self.seconds.items() if noted < revision)
+        return max(before, default=(0, None))[1]
+
     def up_to(self, revision: int) -> Window:
         """This window without the batches after `revision`, so that their damage does not prevent a restore."""
         needed = tuple(takewhile(lambda batch: batch.notes.start < revision, self.batches))

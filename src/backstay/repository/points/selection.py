@@ -254,7 +254,7 @@ def _at_revision(repository: Repository, points: Sequence[Manifest], revision: i
     if len(found) > 1:
         several = ", ".join(f"{state.point.id} of {state.point.cluster}" for state in found[-_SHOWN:])
         raise errors.POINT_NOT_FOUND.error(
-            f"revision {revision} is ambiguous: several backups have different data under this number",
+            f"revision {revision} is ambiguous: several histories of the cluster have this number",
             why=several,
             next_step=f"write the id of a backup and the revision, for example {found[-1].point.id}@{revision}, "
             "or add --cluster NAME",

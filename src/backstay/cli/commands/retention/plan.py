@@ -7,13 +7,15 @@ import click
 from backstay.cli.commands.retention.policy import RetentionOptions, policy_options
 from backstay.cli.options.repository import RepositoryCall, repository_command
 from backstay.cli.options.shared import given_time
+from backstay.cli.output.archive_spans import spans_plain, spans_table
 from backstay.cli.output.backups import time_plain
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import columns
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import suggest
 from backstay.policy.retention.guards import Guard
-from backstay.retention.plan import HEAD_LEVEL, Plan, policy_text
+from backstay.repository.lineage.catalogue import read_catalogue
+from backstay.retention.plan import HEAD_LEVEL, Plan, lost_archive, policy_text
 from backstay.text.values import size_text
 
 WHY_REFUSED = {
@@ -41,13 +43,16 @@ def plan(call: RepositoryCall, *, retention: RetentionOptions, now: str) -> int:
     A rule such as `15m:7d` keeps the last backup of every 15 minutes for 7 days, counted from the newest backup.
     Protected backups, the newest ones, and the newest well verified ones stay in any case. A backup that is older
     than --all-within keeps its state, but not the revisions between it and the one before; the plan calls this `fade`.
-    With a dropped or faded backup, the archived seconds before and after it go too. The exit status is 9 when
-    the plan looks like a mistake and is refused.
+    With a dropped or faded backup, the archived seconds before and after it go too; with an identity, the plan
+    lists them. The exit status is 9 when the plan looks like a mistake and is refused.
     """
     time = given_time(now, "--now") if now else call.now()
     with call.opened() as opened:
         plan, policy_source = retention.plan(opened, call.access, call.reporting, time)
-    call.show(as_plain(plan, policy_source), lambda: as_text(plan, policy_source))
+        lost = lost_archive(opened, read_catalogue(opened), plan)
+    archive = f"The archive loses these times, or a part of them:\n\n{spans_table(lost)}\n\n" if lost else ""
+    data: dict[str, Plain] = {**as_plain(plan, policy_source), "archive_lost": [*spans_plain(lost)]}
+    call.show(data, lambda: archive + as_text(plan, policy_source))
     return ExitStatus.REFUSED if plan.refused else ExitStatus.OK
 
 
