@@ -66,7 +66,7 @@ def test_a_list_without_changes_is_not_read_again(monkeypatch: pytest.MonkeyPatc
         state.put_plain(b"a/%d" % number, b"v")
     lists, asked = RepeatedLists(state), Range(b"a/", b"a0", limit=500)
     expected = [lists.read(asked) for _ in range(2)][-1]
-    monkeypatch.setattr(range_cache.reading, "read_encoded", None)
+    monkeypatch.setattr(range_cache.range_request, "read_encoded", None)
     assert lists.read(asked) == expected
     state.put_plain(b"b", b"elsewhere")
     assert lists.read(asked) == (Revision(52), *expected[1:])

@@ -215,7 +215,7 @@ def _in_archive(
     last = ceil((span.begin + span.length).timestamp()) - 1
     if last in timeline.seconds:
         return timeline.at_second(last)
-    if timeline.missing_key is not None:
+    if timeline.missing_key is not None and any(point.time.timestamp() < last + 1 for point in timeline.points):
         raise timeline.missing_key
     noted = max((second for second in timeline.seconds if second <= last), default=None)
     since = span.begin if span.length else None if backup is None else backup.time
