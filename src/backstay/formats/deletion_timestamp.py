@@ -23,9 +23,10 @@ _PROTOBUF_PATH = (2, 1, 9)
 def is_terminating(item: KeyValue) -> bool | None:
     """Whether the value is an object with a deletionTimestamp; None if it may be one, but is encrypted or damaged."""
     value = item.value
+    unknown = False if item.version == 1 else None  # the API server creates no object with this field
     if value.startswith(MARK):
         is_other_data = name_of(value).startswith(KEY_PREFIX) and not item.key.startswith(KUBERNETES_PREFIXES)
-        return False if is_other_data or item.version == 1 else None  # the API server creates no object with this field
+        return False if is_other_data else unknown
     try:
         if value.startswith(PROTOBUF_MAGIC):
             return _has_path(value[len(PROTOBUF_MAGIC) :])
@@ -33,7 +34,7 @@ def is_terminating(item: KeyValue) -> bool | None:
             return False
         document = cbor.decode(value) if value.startswith(CBOR_MAGIC) else json.loads(value)
     except (FormatError, ValueError, RecursionError):
-        return None
+        return unknown
     metadata = document.get("metadata") if isinstance(document, dict) else None
     return isinstance(metadata, dict) and bool(metadata.get(_FIELD))
 

@@ -138,3 +138,14 @@ def test_an_object_of_a_terminating_namespace_comes_with_the_key_of_the_namespac
 )
 def test_only_a_value_that_may_be_an_object_is_unknown(key: str, value: bytes, verdict: bool | None) -> None:
     assert is_terminating(KeyValue(key.encode(), 2, 3, 2, value)) is verdict
+
+
+@pytest.mark.parametrize(("puts", "is_doubted"), [(1, False), (2, True)])
+def test_a_damaged_value_raises_a_doubt_only_if_it_was_changed_since_its_creation(puts: int, is_doubted: bool) -> None:
+    repo, cluster, key = SampleRepository(), Cluster(), "/registry/nodes/one"
+    for _ in range(puts):
+        cluster.put(key.encode(), b"k8s\0what is not protobuf")
+    cluster.delete(key.encode())
+    repo.back_up(cluster)
+    state = choose(repo.repository(), repo.catalogue().points, f"before-delete:{key}")
+    assert (state.revision, bool(state.doubt)) == (cluster.revision - 1, is_doubted)
