@@ -269,3 +269,13 @@ def test_a_damaged_batch_is_named_and_does_not_keep_the_backups_from_being_copie
     report = copy_repository(repo.repository(readable=False), target, progress=SilentProgress())
     assert report.damaged_batches == (name,)
     assert report.catalogue.points == repo.catalogue().points
+
+
+def test_the_archive_ends_at_its_last_batch_although_an_earlier_backup_has_a_later_time() -> None:
+    repo, cluster = SampleRepository(), small_history()
+    change(cluster, BatchWriter(repo, repo.back_up(cluster)), 1)
+    repo.now += timedelta(hours=7)
+    assert repo.back_up(cluster).is_complete
+    repo.now, repo.memory = BEGIN + timedelta(seconds=900), None
+    change(cluster, BatchWriter(repo, repo.back_up(cluster)), 901)
+    assert archive_ends(repo) == {(901, False)}

@@ -215,7 +215,8 @@ class Timeline:
         last, end = next(((point, end) for point, end in ends if end is not None), (None, None))
         if last is None or end is None or end.time is None:
             return ArchiveEnd()
-        others = [(point, other) for point in self._beside_last() if (other := self._end_after(point)) is not None]
+        followed = [point for point in self._beside_last() if self._may_be_followed(point)]
+        others = [(point, other) for point in followed if (other := self._end_after(point)) is not None]
         time = max([end.time, *(other.time for _, other in others if other.time is not None)])
         if not any(self._archive.is_locked(point) for point, _ in (*others, (self.points[-1], end))):
             with suppress(errors.KeyUnavailable):
@@ -291,6 +292,10 @@ class Timeline:
         for lineage in {point.lineage for point in points}:
             wanted.update(f"{lineage}-{root}" for root in self._archive.index(lineage).busy_roots())
         return [point for point in points if point.id in wanted and point is not last]
+
+    def _may_be_followed(self, point: Manifest) -> bool:
+        """Whether `point` may have batches that no later backup has taken over."""
+        return self._archive.is_locked(point) or any(window.next is None for window in self.after(point))
 
     def _ended_before(self, window: Window, state: State) -> bool:
         """Whether etcd was seen in `state` after the end of `window`, although the window has later revisions.
