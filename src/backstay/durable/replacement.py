@@ -1,4 +1,4 @@
-"""What a file keeps when backstay replaces its content: the links to it, its owner, its mode, its ACL and its security label.
+"""A replaced file keeps the links to it, its owner, its mode, its ACL and its security label.
 
 A new file gets the name by a rename, so that a crash leaves the old or the new content. Without this module, a service with its own
 user could not read a file that root has changed, and a link into a secrets mount would become a file outside of it.

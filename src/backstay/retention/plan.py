@@ -154,12 +154,14 @@ def make_plan(
     )
 
 
-def lost_archive(repository: Repository, catalogue: Catalogue, plan: Plan) -> Sequence[ArchivedSpan]:
-    """The times of the archive that go with the dropped and the faded points, as far as the given identities can read them."""
+def lost_archive(repository: Repository, catalogue: Catalogue, plan: Plan) -> Sequence[ArchivedSpan] | None:
+    """The times of the archive that go with the dropped and the faded points; None if a key to read them is missing."""
     if not plan.decision.drop and not plan.fading:
         return ()
     after = _after(catalogue.points, plan.decision, plan.fading)
-    return lost_spans(Timeline(repository, catalogue.points), Timeline(repository, after))
+    before = Timeline(repository, catalogue.points)
+    lost = lost_spans(before, Timeline(repository, after))
+    return lost if before.missing_key is None else None
 
 
 def promised_before(catalogue: Catalogue, cluster: str = "") -> Reach:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from datetime import timedelta
+from types import SimpleNamespace
 
 import pytest
 
@@ -16,6 +17,7 @@ from backstay.repository.trust.documents import TrustedWriter
 from backstay.repository.trust.revocation import archive_loss, put_revocation
 from backstay.repository.trust.update import plan_revocation, put_trust
 from backstay.restore.verify_archive import archive_findings
+from backstay.retention.plan import lost_archive
 from backstay.retention.sweep import sweep
 from backstay.telemetry import SilentProgress
 from tests.support.followed_cluster import BatchWriter
@@ -279,3 +281,14 @@ def test_the_archive_ends_at_its_last_batch_although_an_earlier_backup_has_a_lat
     repo.now, repo.memory = BEGIN + timedelta(seconds=900), None
     change(cluster, BatchWriter(repo, repo.back_up(cluster)), 901)
     assert archive_ends(repo) == {(901, False)}
+
+
+def test_a_plan_of_retention_names_the_archived_times_that_it_loses_or_says_that_they_are_unknown() -> None:
+    repo, cluster = SampleRepository(), small_history()
+    first = repo.back_up(cluster)
+    change(cluster, BatchWriter(repo, first), 1, 2)
+    repo.back_up(cluster)
+    plan = SimpleNamespace(decision=SimpleNamespace(drop=(first.manifest,)), fading=())
+    (lost,) = lost_archive(repo.repository(), repo.catalogue(), plan)
+    assert (lost.begin - BEGIN, lost.end - BEGIN) == (timedelta(0, 1), timedelta(0, 2))
+    assert lost_archive(repo.repository(readable=False), repo.catalogue(), plan) is None

@@ -51,7 +51,10 @@ def plan(call: RepositoryCall, *, retention: RetentionOptions, now: str) -> int:
         plan, policy_source = retention.plan(opened, call.access, call.reporting, time)
         lost = lost_archive(opened, read_catalogue(opened), plan)
     archive = f"The archive loses these times, or a part of them:\n\n{spans_table(lost)}\n\n" if lost else ""
-    data: dict[str, Plain] = {**as_plain(plan, policy_source), "archive_lost": [*spans_plain(lost)]}
+    if lost is None:
+        archive = "The archive may lose times too. To see which, add --identity FILE.\n\n"
+    data = as_plain(plan, policy_source)
+    data["archive_lost"] = None if lost is None else [*spans_plain(lost)]
     call.show(data, lambda: archive + as_text(plan, policy_source))
     return ExitStatus.REFUSED if plan.refused else ExitStatus.OK
 
