@@ -56,8 +56,9 @@ def text_of(node: ast.expr) -> str:
         return text_of(node.left) + text_of(node.right)
     if isinstance(node, ast.FormattedValue):
         return text_of(node.value)
-    if isinstance(node, ast.Call) and isinstance(node.func, ast.Name) and node.func.id == "suggest":
-        return text_of(node.args[0]).replace("{}", "WORD")
+    if isinstance(node, ast.Call) and isinstance(node.func, ast.Name) and node.func.id in ("suggest", "fragment"):
+        template = node.args[1] if node.func.id == "suggest" and isinstance(node.args[0], ast.Name) else node.args[0]
+        return text_of(template).replace("{}", "WORD")
     return "WORD"
 
 

@@ -23,7 +23,7 @@ from backstay.agent.maintainer import MaintenanceReport
 from backstay.agent.scheduler import AgentReport
 from backstay.durable import Disk, rewrite
 from backstay.errors.findings import Severity
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import OWN, suggest
 from backstay.runtime.quick_dataclass import dataclass
 
 REMIND_AFTER = timedelta(days=1)
@@ -105,7 +105,7 @@ def due_message(
         return Message(cluster, "ok", topic.ok.format(cluster), text) if told.codes else None
     if trouble.codes == told.codes and told.time is not None and now - told.time < REMIND_AFTER:
         return None
-    look = suggest("backstay status --cluster {}", cluster)
+    look = suggest(OWN, "backstay status --cluster {}", cluster)
     text = "\n".join([f"On {socket.gethostname()}:", *trouble.lines, "", f"The state of all copies: {look}", ""])
     return Message(cluster, "failing", topic.failing.format(cluster), text)
 

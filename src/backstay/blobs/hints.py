@@ -22,7 +22,7 @@ from pathlib import Path
 from backstay import errors
 from backstay.blobs.endpoint import invalid
 from backstay.durable.mounts import unmounted
-from backstay.errors.suggest import Command, suggest
+from backstay.errors.suggest import ROUTINE, Command, fragment, suggest
 
 _SCHEMES = {"s3": "s3", "gs": "gs", "gcs": "gs", "azure": "az", "az": "az", "azureblob": "az"}
 _REMOTE = re.compile(r"(?:(?P<user>[^@/:\s]+)@)?(?P<host>[A-Za-z0-9][A-Za-z0-9.-]*):(?P<path>.*)", re.DOTALL)
@@ -88,7 +88,7 @@ def refuse_other_syntax(text: str, parse: Callable[[str], object]) -> None:
     if is_of_borg and place and backup:
         raise invalid(
             "`::` does not choose a backup here, as it does in borg",
-            f"write `{suggest('{} --at {}', place, backup)}`",
+            f"write `{fragment('{} --at {}', place, backup)}`",
         )
     if meant := translated(text):
         parse(meant)  # raises the error for a part that is missing
@@ -215,7 +215,7 @@ def missing_directory(root: Path) -> errors.BackstayError:
 def not_mounted(point: str) -> tuple[str, str]:
     """The reason and the next step for a mount point at which nothing is mounted."""
     why = f"/etc/fstab has a disk or share for `{point}`, but it is not mounted"
-    return why, f"mount it first: `{suggest('mount {}', point)}`"
+    return why, f"mount it first: `{suggest(ROUTINE, 'mount {}', point)}`"
 
 
 def missing_driver(scheme: str, requirement: str, problem: ImportError) -> errors.BackstayError:
@@ -236,11 +236,10 @@ def _install(requirement: str) -> Command:
 
     prefix = Path(sys.prefix)
     if (prefix / "pipx_metadata.json").exists():
-        template = "env PIPX_HOME={} pipx inject {} {}"
-        by = "sudo " if prefix.stat().st_uid == 0 else ""
-        return suggest(by + template, prefix.parent.parent, prefix.name, requirement)
+        inject = suggest(ROUTINE, "env PIPX_HOME={} pipx inject {} {}", prefix.parent.parent, prefix.name, requirement)
+        return fragment("sudo {}", inject) if prefix.stat().st_uid == 0 else inject
     if (prefix / "uv-receipt.toml").exists():
-        return suggest("uv pip install --python {} {}", sys.executable, requirement)
+        return suggest(ROUTINE, "uv pip install --python {} {}", sys.executable, requirement)
     if find_spec("pip") is None:
-        return suggest("pip install --no-deps --target {} {}", Path(__file__).parents[2], requirement)
-    return suggest("{} -m pip install {}", sys.executable, requirement)
+        return suggest(ROUTINE, "pip install --no-deps --target {} {}", Path(__file__).parents[2], requirement)
+    return suggest(ROUTINE, "{} -m pip install {}", sys.executable, requirement)

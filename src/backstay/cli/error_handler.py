@@ -30,7 +30,7 @@ from backstay.cli.exit_codes import ExitStatuses, Failure
 from backstay.cli.options.shared import UnsupportedOutputFormat
 from backstay.durable.hints import step_for
 from backstay.errors import BackstayError
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import OWN, suggest
 
 
 class EtcdctlFailure(click.ClickException):
@@ -141,7 +141,7 @@ def render(failure: BaseException, *, status: int, as_json: bool, with_details: 
     for label, text in (("where", error.where), ("why", error.why), ("next", error.next_step)):
         if text:
             lines += [f"  {label}: " + text.replace("\n", "\n    ")]
-    lines.append(f"  code: {error.kind.code} ({suggest('backstay explain {}', error.kind.code)})")
+    lines.append(f"  code: {error.kind.code} ({suggest(OWN, 'backstay explain {}', error.kind.code)})")
     if with_details:
         lines += [text.rstrip("\n") for text in (error.details, trace) if text]
     return "\n".join(lines)

@@ -13,7 +13,7 @@ import click
 
 from backstay import errors
 from backstay.cli.options.option_groups import given_flags
-from backstay.errors.suggest import Command, suggest
+from backstay.errors.suggest import OWN, Command, fragment, suggest
 
 _COMMANDS = {
     "backstay list": "snapshots, archives, ls, rlist, repo-list, snapshot list, snapshot ls",
@@ -169,7 +169,7 @@ def unknown_command(ctx: click.Context, group: str, name: str, paths: Collection
     if swallowed := _swallowed_command(ctx, commands):
         return swallowed
     if not group and any(path.split()[:2] == ["ctl", name] for path in paths):
-        return f"Did you mean `{suggest('backstay ctl {}', name)}`?"
+        return f"Did you mean `{suggest(OWN, 'backstay ctl {}', name)}`?"
     if meant := _same_command(f"{group} {name}".lstrip()):
         return f"Did you mean `{meant}`?"
     near = difflib.get_close_matches(name, commands, n=1)
@@ -204,7 +204,7 @@ def unknown_option(problem: click.NoSuchOption, command: click.Command, path: st
     if any(name == f"--{argument.name}" for argument in arguments):
         return _with_hint(problem, "Write the value without the option")
     if name in _PLACES and arguments:
-        example = suggest("{} {}", Command(path), Command(arguments[0].make_metavar(_context(command))))
+        example = fragment("{} {}", Command(path), Command(arguments[0].make_metavar(_context(command))))
         return _with_hint(problem, f"Write the place without an option: `{example}`")
     if instead := _row_for(_MISSING_OPTIONS, name):
         return _with_hint(problem, instead)
@@ -247,7 +247,7 @@ def early_repository(problem: click.NoSuchOption, words: Iterable[str]) -> click
     if name in _REPOSITORY and meant:
         return _with_hint(problem, f"Did you mean `{meant} REPO`?")
     if name in _OF_COMMANDS:
-        example = suggest("backstay run --once {}", Command(name))
+        example = suggest(OWN, "backstay run --once {}", Command(name))
         return _with_hint(problem, f"The command is missing. Write it first, for example `{example}`")
     if instead := _row_for(_MISSING_OPTIONS, name):
         return _with_hint(problem, instead)
@@ -291,7 +291,7 @@ def extra_argument(problem: click.UsageError, command: click.Command) -> click.U
     what, option = next((meaning for meaning in meanings if meaning[1] in options), ("", ""))
     if not option:
         return problem
-    hint = suggest(f"{option} {{}}", found[1])
+    hint = fragment("{} {}", Command(option), found[1])
     return click.UsageError(
         f"Got unexpected extra argument ({found[1]}). If this argument is {what}, write `{hint}`", problem.ctx
     )
@@ -300,7 +300,7 @@ def extra_argument(problem: click.UsageError, command: click.Command) -> click.U
 def explain_source(problem: errors.BackstayError, path: str) -> None:
     """Add a hint for users of kubectl, who type `kube get pods`: backstay needs the source before the kind."""
     if problem.kind is errors.SOURCE_NOT_FOUND and " kube " in path and re.fullmatch(r"[a-z]+", problem.where):
-        living, file = (suggest(f"{path} {{}} {{}}", source, problem.where) for source in ("live", "backup.db"))
+        living, file = (fragment("{} {} {}", Command(path), source, problem.where) for source in ("live", "backup.db"))
         problem.next_step = f"name the source first: `{living}` reads the running etcd, `{file}` a snapshot file"
 
 

@@ -16,7 +16,7 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from backstay import errors
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import fragment
 
 NAME = "backstay.toml"
 VARIABLE = "BACKSTAY_CONFIG"
@@ -47,7 +47,7 @@ def find(named: str, environment: Mapping[str, str], directory: Path) -> Path:
                     f"`{text}` is a directory, not a configuration file",
                     where=whole,
                     why=f"{origin} names this directory",
-                    next_step=f"name the file in it: `{suggest('{}', path / NAME)}`" if inside else "",
+                    next_step=f"name the file in it: `{fragment('{}', path / NAME)}`" if inside else "",
                 )
             if _is_hidden(path):
                 raise errors.CONFIGURATION_NOT_FOUND.error(
@@ -72,7 +72,7 @@ def find(named: str, environment: Mapping[str, str], directory: Path) -> Path:
             "backstay found no configuration file for root",
             where=str(paths[0]),
             why=f"`sudo` changes the home directory, and `{own}` belongs to {environment['SUDO_USER']}",
-            next_step=f"add `{suggest('--config {}', own)}`",
+            next_step=f"add `{fragment('--config {}', own)}`",
         )
     raise errors.CONFIGURATION_NOT_FOUND.error(
         "backstay found no configuration file",

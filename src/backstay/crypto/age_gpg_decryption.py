@@ -14,7 +14,7 @@ from typing import Any, BinaryIO
 
 from backstay import errors
 from backstay.crypto.recipients import gpg_environment
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import ROUTINE, suggest
 
 _CHUNK_BYTES = 1 << 20
 
@@ -78,7 +78,7 @@ def _about_gpg(message: str, file: str) -> str:
             "import the secret key as this user with `gpg --import KEY-FILE`: --identity takes only keys of age and SSH"
         )
     if "pinentry" in message.lower():
-        return f"gpg needs a passphrase: run `{suggest('gpg --output plain.db --decrypt {}', file)}`, and use plain.db"
+        return f"gpg needs a passphrase: run `{suggest(ROUTINE, 'gpg --output plain.db --decrypt {}', file)}`, and use plain.db"
     return ""
 
 

@@ -22,7 +22,7 @@ from dataclasses import dataclass, field
 from typing import Any, BinaryIO, Protocol
 
 from backstay import errors
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import ROUTINE, suggest
 from backstay.runtime.child_processes import environment_for
 
 _CHUNK_BYTES = 1 << 20
@@ -243,7 +243,7 @@ def _fingerprint(program: str, text: str, environment: Mapping[str, str]) -> str
     if not keys:
         why = answer.stderr.decode(errors="replace").strip().splitlines()
         keyring = environment.get("GNUPGHOME") or f"{environment.get('HOME', '~')}/.gnupg"
-        copy = suggest("gpg --export {} | sudo gpg --import", _short(text))
+        copy = suggest(ROUTINE, "gpg --export {} | sudo gpg --import", _short(text))
         raise errors.RECIPIENT_INVALID.error(
             f"cannot encrypt to `{_short(text)}`",
             why=f"it is not a public key of age or SSH, and gpg's keyring {keyring} has no such key"

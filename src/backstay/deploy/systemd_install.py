@@ -11,7 +11,7 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.durable import Disk, write_durable
-from backstay.errors.suggest import arguments, suggest
+from backstay.errors.suggest import ROUTINE, arguments, suggest
 from backstay.host.systemd import Systemd
 
 UNITS = "etc/systemd/system"
@@ -28,7 +28,7 @@ def install(units: Mapping[str, str], directory: Path, disk: Disk) -> None:
         raise errors.TARGET_EXISTS.error(
             f"{len(others)} of these units exist, with another text",
             where=", ".join(map(str, others)),
-            next_step=f"to replace them, run `{suggest('sudo rm {}', arguments(others))}`, then this command again",
+            next_step=f"to replace them, run `{suggest(ROUTINE, 'sudo rm {}', arguments(others))}`, then this command again",
         )
     directory.mkdir(parents=True, exist_ok=True)
     for name, text in units.items():

@@ -15,7 +15,8 @@ from backstay.doctor.checks.connections import UNKNOWN_AUTHORITY
 from backstay.doctor.facts import Facts
 from backstay.doctor.setting_commands import sources_of
 from backstay.doctor.supervisor import server_of
-from backstay.errors.suggest import Command, arguments, suggest
+from backstay.errors.suggest import Command, arguments
+from backstay.errors.suggest import fragment as suggest
 from backstay.host.discovery import InstallationKind
 from backstay.host.service_commands import ServiceManager, control
 

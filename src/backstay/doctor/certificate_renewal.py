@@ -11,7 +11,8 @@ from ipaddress import ip_address
 from pathlib import Path
 
 from backstay.cluster.certificates.inspect import CertificateFile, CertificatePaths, read
-from backstay.errors.suggest import Command, arguments, suggest
+from backstay.errors.suggest import Command, arguments
+from backstay.errors.suggest import fragment as suggest
 
 AUTHORITY = "certificate authority"
 """What `certificate_files.places` calls the certificate of a CA."""

@@ -16,7 +16,8 @@ from backstay.doctor.firewall import open_ports
 from backstay.doctor.member_replacement import is_by_hand, remove_lost, replace_member, url_of_joined
 from backstay.doctor.quorum import blocked
 from backstay.doctor.supervisor import is_pod, server_of, show_etcd_log, unit_of
-from backstay.errors.suggest import Command, Word, on_host, options, suggest
+from backstay.errors.suggest import Command, Word, on_host, options
+from backstay.errors.suggest import fragment as suggest
 from backstay.host.discovery import InstallationKind, KubernetesServer
 from backstay.host.service_commands import control
 from backstay.recover.bootstrap.survivors import IN_USE, Survivor, best

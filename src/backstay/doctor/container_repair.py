@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from backstay.doctor import commands, setting_commands, supervisor
 from backstay.doctor.facts import Facts
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import fragment as suggest
 
 _COMMAND_WRONG = "exec: "
 _PORT_TAKEN = ("port is already allocated", "address already in use")

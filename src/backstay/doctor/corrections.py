@@ -13,7 +13,8 @@ from backstay.doctor.facts import Facts
 from backstay.doctor.mounts import has_unit
 from backstay.doctor.supervisor import is_pod, restart, server_of, unit_of
 from backstay.doctor.wrong_settings import OF_SYSTEMD, REDIRECTION
-from backstay.errors.suggest import Command, arguments, suggest
+from backstay.errors.suggest import Command, arguments
+from backstay.errors.suggest import fragment as suggest
 from backstay.host.control_plane import KUBELET
 from backstay.host.discovery import Installation, InstallationKind, KubernetesServer
 from backstay.host.discovery.pod_manifest import EMPTY

@@ -19,7 +19,7 @@ from backstay.doctor.rule import FIRST_CODE
 from backstay.doctor.rules import NO_FRESH_BACKUP, OF_LOST_MEMBERS, RULES
 from backstay.doctor.setting_commands import FIRST_FLAG, correct_setting, pattern_of
 from backstay.errors.findings import Finding, Severity
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import fragment as suggest
 
 _OUTSIDE_OF_DATA = frozenset({"settings-wrong", "owner-wrong", "out-of-memory", "port-taken"})
 """Causes that no recovery removes."""

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from backstay.doctor.facts import Facts
-from backstay.errors.suggest import Command, suggest
+from backstay.errors.suggest import Command
+from backstay.errors.suggest import fragment as suggest
 
 _REPAIRS = {"xfs": "xfs_repair", "btrfs": "btrfs check"}
 """`fsck` does nothing for these file systems."""

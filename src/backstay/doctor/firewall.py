@@ -9,7 +9,8 @@ from urllib.parse import urlsplit
 
 from backstay.doctor.checks.peers import stored_members
 from backstay.doctor.facts import Facts
-from backstay.errors.suggest import Command, suggest
+from backstay.errors.suggest import Command
+from backstay.errors.suggest import fragment as suggest
 
 
 def open_ports(facts: Facts) -> Command:

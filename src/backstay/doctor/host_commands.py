@@ -7,7 +7,8 @@ from pathlib import Path
 
 from backstay.doctor import setting_commands, supervisor
 from backstay.doctor.facts import Facts
-from backstay.errors.suggest import Command, arguments, suggest
+from backstay.errors.suggest import Command, arguments
+from backstay.errors.suggest import fragment as suggest
 from backstay.host.discovery import InstallationKind
 
 _DIRECTORY = Path("DIRECTORY")

@@ -6,7 +6,8 @@ from backstay.doctor import supervisor
 from backstay.doctor.corrections import contains
 from backstay.doctor.facts import Facts
 from backstay.doctor.kubelet_log import command_for, missing_image, reason_in
-from backstay.errors.suggest import Command, suggest
+from backstay.errors.suggest import Command
+from backstay.errors.suggest import fragment as suggest
 
 
 def repair_kubelet(facts: Facts) -> str:

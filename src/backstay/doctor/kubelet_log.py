@@ -7,7 +7,8 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from backstay.doctor.log_lines import message_of
-from backstay.errors.suggest import Command, suggest
+from backstay.errors.suggest import Command
+from backstay.errors.suggest import fragment as suggest
 
 
 class Reason(NamedTuple):

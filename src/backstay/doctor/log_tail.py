@@ -18,7 +18,7 @@ from pathlib import Path
 
 from backstay.doctor.log_lines import STAMP, last_error, moment_of
 from backstay.doctor.start_facts import LastWords
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import fragment as suggest
 from backstay.host import Host
 from backstay.host.discovery import Installation, InstallationKind
 from backstay.host.discovery.systemd import UNIT

@@ -10,7 +10,8 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 from backstay.doctor.facts import Facts
-from backstay.errors.suggest import Command, suggest
+from backstay.errors.suggest import Command
+from backstay.errors.suggest import fragment as suggest
 from backstay.host.discovery import Installation, InstallationKind, KubernetesServer
 from backstay.text.values import hex_id
 

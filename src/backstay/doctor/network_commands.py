@@ -21,7 +21,8 @@ from backstay.doctor.corrections import contains, replace_path, sed_pattern, tex
 from backstay.doctor.facts import Facts, RestoreSource
 from backstay.doctor.firewall import open_ports
 from backstay.doctor.wrong_settings import Mistake, own_address
-from backstay.errors.suggest import Command, arguments, on_host, suggest
+from backstay.errors.suggest import Command, arguments, on_host
+from backstay.errors.suggest import fragment as suggest
 from backstay.host.discovery import InstallationKind
 from backstay.host.service_commands import control, restart_changed
 

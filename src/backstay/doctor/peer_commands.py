@@ -12,7 +12,8 @@ from backstay.doctor.checks.peers import LISTEN, PEER_FLAGS, new_address, own_me
 from backstay.doctor.corrections import contains
 from backstay.doctor.facts import Facts
 from backstay.doctor.setting_commands import sources_of
-from backstay.errors.suggest import Command, arguments, suggest
+from backstay.errors.suggest import Command, arguments
+from backstay.errors.suggest import fragment as suggest
 from backstay.host.service_commands import control
 from backstay.text.values import hex_id
 

@@ -13,7 +13,7 @@ from backstay.cluster.certificates.inspect import CertificateFile, CertificatePa
 from backstay.doctor.checks.certificates import judge
 from backstay.doctor.checks.permissions import MODE_TOO_OPEN
 from backstay.errors.findings import Finding
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import fragment as suggest
 
 KEY_MODE = 0o600
 

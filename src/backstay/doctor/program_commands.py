@@ -10,7 +10,8 @@ from pathlib import Path
 
 from backstay.doctor import commands, remedies, supervisor
 from backstay.doctor.facts import Facts
-from backstay.errors.suggest import Command, arguments, suggest
+from backstay.errors.suggest import Command, arguments
+from backstay.errors.suggest import fragment as suggest
 from backstay.host.discovery import Installation
 
 _FAILURE = re.compile(r"Failed at step ([A-Z]+) spawning|Failed to (?:load environment files|set up mount namespacing)")

@@ -13,7 +13,8 @@ from backstay.doctor import commands, setting_commands, supervisor
 from backstay.doctor.corrections import contains, replace_path
 from backstay.doctor.facts import Facts, RestoreSource
 from backstay.doctor.second_etcd import data_dir_of
-from backstay.errors.suggest import Command, arguments, suggest
+from backstay.errors.suggest import Command, arguments
+from backstay.errors.suggest import fragment as suggest
 from backstay.host import Process
 from backstay.host.discovery import InstallationKind
 from backstay.host.service_commands import ServiceManager, restart_changed

@@ -17,7 +17,8 @@ from backstay.doctor import host_commands, supervisor
 from backstay.doctor.facts import Facts
 from backstay.doctor.log_lines import LONGEST, fatal_text, moment_of
 from backstay.doctor.member_replacement import url_of_joined
-from backstay.errors.suggest import Command, on_host, suggest
+from backstay.errors.suggest import Command, on_host
+from backstay.errors.suggest import fragment as suggest
 from backstay.host.discovery import KubernetesServer
 from backstay.host.service_commands import control, restart_changed, show_log
 

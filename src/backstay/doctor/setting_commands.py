@@ -22,7 +22,8 @@ from backstay.doctor.corrections import (
 from backstay.doctor.etcd_flags import missing_in, successor_of
 from backstay.doctor.facts import Facts
 from backstay.doctor.wrong_settings import Mistake
-from backstay.errors.suggest import Command, arguments, quoted, suggest
+from backstay.errors.suggest import Command, arguments, quoted
+from backstay.errors.suggest import fragment as suggest
 from backstay.host.discovery import Installation, InstallationKind
 
 FIRST_FLAG = "{flag}"

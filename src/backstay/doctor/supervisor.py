@@ -9,7 +9,8 @@ from pathlib import Path
 
 from backstay.doctor.facts import Facts
 from backstay.doctor.log_lines import last_error
-from backstay.errors.suggest import Command, suggest
+from backstay.errors.suggest import Command
+from backstay.errors.suggest import fragment as suggest
 from backstay.host import UnitState
 from backstay.host.control_plane import KUBELET
 from backstay.host.discovery import InstallationKind, KubernetesServer

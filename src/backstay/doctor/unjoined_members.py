@@ -16,7 +16,8 @@ from backstay.doctor.facts import Facts, RestoreSource
 from backstay.doctor.member_replacement import is_by_hand
 from backstay.doctor.quorum import describe_lost_quorum
 from backstay.doctor.wrong_settings import ADVERTISED, DEFAULT_PEER_URL
-from backstay.errors.suggest import Command, arguments, on_host, options, split_note, suggest
+from backstay.errors.suggest import Command, arguments, on_host, options, split_note
+from backstay.errors.suggest import fragment as suggest
 from backstay.host.discovery import InstallationKind
 from backstay.text.values import hex_id
 

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.durable.hints import step_for
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import ROUTINE, suggest
 from backstay.text.values import size_text
 
 
@@ -42,7 +42,7 @@ def missing_directory(target: Path) -> errors.BackstayError:
         f"cannot write `{target}`",
         where=str(target.parent),
         why=f"the directory `{target.parent}` does not exist",
-        next_step=f"create the directory first: `{suggest('mkdir -p {}', target.parent)}`",
+        next_step=f"create the directory first: `{suggest(ROUTINE, 'mkdir -p {}', target.parent)}`",
     )
 
 

@@ -1,12 +1,18 @@
 """Commands that backstay suggests: next steps of errors, remedies of `doctor`, steps of a recovery plan.
 
-An administrator copies them into root's shell, and their values come from snapshots, member lists and file names that
-other people chose. So this module builds every suggested command:
+An administrator copies them into root's shell without reading them. So a command must be harmless even if our diagnosis is
+wrong, and only three kinds are printed:
 
-    suggest("sudo backstay recover --from {} --gone {}", directory, member.name, note="cp2 joins it afterwards")
+    suggest(READ_ONLY, "sudo journalctl -u {}", unit)
+    suggest(ROUTINE, "sudo systemctl restart {}", unit)
+    suggest(OWN, "sudo backstay recover --from {} --gone {}", directory, member.name, note="cp2 joins it afterwards")
 
-The template is trusted and not quoted. Each `{}` is replaced by one value, which remains one word. The reader replaces words in
-capitals, such as FILE or NEW/. `tools/check_house.py` refuses an f-string that puts a value into a command.
+Anything else that edits, moves or deletes becomes a command of backstay, or a sentence that says what a person must decide and
+what would be lost. `tests/docs/test_printed_commands.py` refuses a template whose programs do not fit its kind.
+
+The values come from snapshots, member lists and file names that other people chose. The template is trusted and not quoted. Each
+`{}` is replaced by one value, which remains one word. The reader replaces words in capitals, such as FILE or NEW/.
+`tools/check_house.py` refuses an f-string that puts a value into a command.
 """
 
 from __future__ import annotations
@@ -14,6 +20,7 @@ from __future__ import annotations
 import re
 import shlex
 from collections.abc import Iterable
+from enum import Enum, auto
 from os import PathLike, fspath
 
 Word = str | int | PathLike[str]
@@ -25,14 +32,34 @@ _QUOTED = re.compile(r"""('[^']*'|"'")""")
 _PLAIN = re.compile(r"[\w@%+=:,./ -]*", re.ASCII)
 
 
+class CommandKind(Enum):
+    """The reason why a command is safe to print."""
+
+    READ_ONLY = auto()
+    """It changes nothing: `du`, `journalctl`, `kubectl get`."""
+    ROUTINE = auto()
+    """It starts or restarts a service, installs something new, or is a step that the distribution itself documents."""
+    OWN = auto()
+    """It is a command of backstay, which has a plan and a way back if it changes anything."""
+
+
+READ_ONLY, ROUTINE, OWN = CommandKind.READ_ONLY, CommandKind.ROUTINE, CommandKind.OWN
+
+
 class Command(str):
     """Text that a shell can run. As a value in another command it is inserted unchanged, without being quoted again."""
 
     __slots__ = ()
 
 
-def suggest(template: str, *values: Word, note: str = "") -> Command:
+def suggest(kind: CommandKind, template: str, *values: Word, note: str = "") -> Command:
     """`template` with each `{}` replaced by a quoted value, and `note` as a comment after it."""
+    del kind  # a test compares it with the template, in the source
+    return fragment(template, *values, note=note)
+
+
+def fragment(template: str, *values: Word, note: str = "") -> Command:
+    """Like `suggest`, for text that names no program: an option (`--at {}`), or finished commands in a row (`{} && {}`)."""
     first, *rest = template.split("{}")
     assert len(rest) == len(values), f"{template!r} does not take {len(values)} values"
     line = first
@@ -43,18 +70,18 @@ def suggest(template: str, *values: Word, note: str = "") -> Command:
 
 def options(name: str, values: Iterable[Word]) -> Command:
     """An option that is repeated for each value, with a blank before each; empty if there are no values."""
-    return Command("".join(suggest(f" {name} {{}}", value) for value in values))
+    return Command("".join(fragment(f" {name} {{}}", value) for value in values))
 
 
 def arguments(values: Iterable[Word]) -> Command:
     """Several arguments separated by blanks."""
-    return Command(" ".join(suggest("{}", value) for value in values))
+    return Command(" ".join(fragment("{}", value) for value in values))
 
 
 def on_host(host: Word, line: Command) -> Command:
     """`line` to run on another host with ssh. The remote shell parses it again, so special characters are quoted again."""
     typed, note = split_note(line)
-    return Command(suggest("ssh {} {}", host, typed if _PLAIN.fullmatch(typed) else str(typed)) + note)
+    return Command(fragment("ssh {} {}", host, typed if _PLAIN.fullmatch(typed) else str(typed)) + note)
 
 
 def split_note(line: str) -> tuple[Command, str]:

@@ -10,7 +10,7 @@ from __future__ import annotations
 from enum import Enum
 from pathlib import Path
 
-from backstay.errors.suggest import Command, suggest
+from backstay.errors.suggest import READ_ONLY, ROUTINE, Command, suggest
 
 
 class ServiceManager(Enum):
@@ -37,8 +37,8 @@ def manager_of(root: Path) -> ServiceManager:
 def control(manager: ServiceManager, action: str, service: str) -> Command:
     """The command that starts, stops or restarts a service; `action` is `start`, `stop` or `restart`."""
     if manager is ServiceManager.SYSTEMD:
-        return suggest("sudo systemctl {} {}", action, service)
-    return suggest("sudo {} {} {}", manager.value, _name(service), action)
+        return suggest(ROUTINE, "sudo systemctl {} {}", action, service)
+    return suggest(ROUTINE, "sudo {} {} {}", manager.value, _name(service), action)
 
 
 def restart_changed(manager: ServiceManager, service: str, *, waits: bool = True) -> Command:
@@ -49,15 +49,18 @@ def restart_changed(manager: ServiceManager, service: str, *, waits: bool = True
     if manager is not ServiceManager.SYSTEMD:
         return control(manager, "restart", service)
     return suggest(
-        "sudo systemctl daemon-reload && sudo systemctl restart {}{}", Command("" if waits else "--no-block "), service
+        ROUTINE,
+        "sudo systemctl daemon-reload && sudo systemctl restart {}{}",
+        Command("" if waits else "--no-block "),
+        service,
     )
 
 
 def show_log(manager: ServiceManager, service: str) -> Command:
     """The command that shows the newest lines in the log of a service."""
     if manager is ServiceManager.SYSTEMD:
-        return suggest("sudo journalctl --no-pager -n 50 -u {}", _name(service))
-    return suggest("sudo tail -n 50 {}", Path(f"/var/log/{_name(service)}.log"))
+        return suggest(READ_ONLY, "sudo journalctl --no-pager -n 50 -u {}", _name(service))
+    return suggest(READ_ONLY, "sudo tail -n 50 {}", Path(f"/var/log/{_name(service)}.log"))
 
 
 def _name(service: str) -> str:

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from backstay import errors
 from backstay.errors import BackstayError
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import OWN, suggest
 from backstay.lab.cluster.scene import Scene
 from backstay.lab.cluster.settings import LabSettings, read_settings
 from backstay.lab.definition import Lab
@@ -33,7 +33,8 @@ class Current:
             raise errors.LAB_FAILED.error(
                 f"the files of {self.lab.name} are incomplete",
                 where=str(self.place.behind),
-                next_step=f"`{suggest('backstay lab reset {}', self.lab.name)}` creates the lab again; your files in notes/ stay",
+                next_step=f"`{suggest(OWN, 'backstay lab reset {}', self.lab.name)}` creates the lab again; "
+                "your files in notes/ stay",
             )
         return found
 

@@ -16,7 +16,7 @@ from backstay import errors
 from backstay.cluster.etcd_binary import EtcdProgram
 from backstay.durable import translated
 from backstay.errors import BackstayError
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import OWN, suggest
 from backstay.lab.cluster.launcher import Supervisor, find_supervisor, start_supervisor, stop_supervisor
 from backstay.lab.cluster.scene import Scene
 from backstay.lab.cluster.settings import free_ports, make_settings, write_settings
@@ -161,7 +161,7 @@ class Practice:
             if name not in self.left():
                 raise errors.LAB_ABSENT.error(
                     f"{name} has no unfinished attempt",
-                    next_step=f"start the lab with `{suggest('backstay lab start {}', name)}`",
+                    next_step=f"start the lab with `{suggest(OWN, 'backstay lab start {}', name)}`",
                 )
             self.pause()
             self._make_current(name)

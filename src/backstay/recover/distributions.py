@@ -22,7 +22,7 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 from backstay.durable import Disk, durable_file, scratch_directory, translated
-from backstay.errors.suggest import Command, suggest
+from backstay.errors.suggest import OWN, READ_ONLY, ROUTINE, Command, fragment, suggest
 from backstay.formats.membership import Member
 from backstay.host.discovery import EtcdHost, HostFiles, InstallationKind, k3s_rke2
 from backstay.host.service_commands import ServiceManager, control
@@ -159,12 +159,12 @@ def joining_steps(
         Step("here", _stop(program, services), "its etcd must end first"),
         Step(
             "a server that still runs",
-            suggest("kubectl delete node {}", node),
+            suggest(ROUTINE, "kubectl delete node {}", node),
             "removes its old member; otherwise the cluster refuses this server: `duplicate node name found`",
         ),
         Step(
             "here",
-            suggest("sudo mv {} {}.before-recover-$(date +%s)", data, data),
+            suggest(ROUTINE, "sudo mv {} {}.before-recover-$(date +%s)", data, data),
             "keeps the old data, because local snapshots are in there",
         ),
         Step("here", control(services, "start", unit), f"it copies everything from {url}"),
@@ -227,7 +227,7 @@ def _unit(program: str) -> str:
 def _stop(program: str, services: ServiceManager) -> Command:
     """Stop a server and its etcd. The etcd of RKE2 runs in a container, which does not end with the service."""
     more = Command(" && sudo rke2-killall.sh" if program == "rke2" else "")
-    return suggest("{}{}", control(services, "stop", _unit(program)), more)
+    return fragment("{}{}", control(services, "stop", _unit(program)), more)
 
 
 def _rancher(
@@ -243,21 +243,21 @@ def _rancher(
         )
     yield Step(first, control(services, "stop", unit), "the reset itself ends processes that still run")
     for path in settings:
-        yield Step(first, suggest(_PUT_ASIDE, path), "the reset does not start while `server:` is set")
+        yield Step(first, suggest(ROUTINE, _PUT_ASIDE, path), "the reset does not start while `server:` is set")
     reset = suggest(
-        "sudo {} server --cluster-reset --cluster-reset-restore-path={}{}", program, file, _more_flags(server)
+        ROUTINE, "sudo {} server --cluster-reset --cluster-reset-restore-path={}{}", program, file, _more_flags(server)
     )
     yield Step(first, reset, "wait until it says that it can be restarted without the flag")
     yield Step(first, control(services, "start", unit), "its API server is ready when `kubectl get nodes` answers")
     for name, _ in others:
         yield Step(
             name,
-            suggest("sudo backstay recover --join {}", f"https://{_in_url(address)}:2379"),
+            suggest(OWN, "sudo backstay recover --join {}", f"https://{_in_url(address)}:2379"),
             "writes `server:` and shows the next commands",
         )
     for path in settings:
         why = "when the others have joined: without `server:` an empty disk founds an empty cluster"
-        yield Step(first, suggest(_PUT_BACK, path), why)
+        yield Step(first, suggest(ROUTINE, _PUT_BACK, path), why)
 
 
 def _more_flags(server: k3s_rke2.Server | None) -> Command:
@@ -265,7 +265,7 @@ def _more_flags(server: k3s_rke2.Server | None) -> Command:
     if server is None:
         return Command("")
     is_usual = server.data_dir == server.distribution.usual_directory
-    directory = Command("") if is_usual else suggest(" --data-dir={}", server.data_dir)
+    directory = Command("") if is_usual else fragment(" --data-dir={}", server.data_dir)
     return Command(directory + (" --etcd-s3=false" if server.settings.get("etcd-s3") == "true" else ""))
 
 
@@ -275,24 +275,30 @@ def _openshift(hosts: list[tuple[str, str]], source: Path) -> Iterator[Step]:
     patch = "oc patch etcd/cluster --type=merge -p {}"
     unsafe = override % '{"useUnsupportedUnsafeNonHANonProductionUnstableEtcd":true}'
     for name, address in hosts:
-        yield Step(name, suggest("ssh core@{}", address), "open a session to every control-plane host now, and keep it")
+        yield Step(
+            name,
+            suggest(READ_ONLY, "ssh core@{}", address),
+            "open a session to every control-plane host now, and keep it",
+        )
     for name, _ in hosts:
         yield Step(name, "sudo -E /usr/local/bin/disable-etcd.sh", "stops etcd there")
     directory = source if source.is_dir() else source.parent
     yield Step(
         first,
-        suggest("sudo -E /usr/local/bin/cluster-restore.sh {}", directory),
+        suggest(ROUTINE, "sudo -E /usr/local/bin/cluster-restore.sh {}", directory),
         "the directory has snapshot_*.db and static_kuberesources_*.tar.gz of the same z-stream; if only the quorum is lost and "
         "a host has good data, run quorum-restore.sh instead, on the host with the highest index",
     )
     yield Step(
         first,
-        suggest(patch, unsafe),
+        suggest(ROUTINE, patch, unsafe),
         "when the API answers; clusters of two nodes with fencing skip this command and the last one",
     )
     yield Step(first, "oc adm wait-for-stable-cluster", "until all members are back")
     yield Step(
-        first, suggest(patch, override % "null"), "removes this override; then approve pending certificates: oc get csr"
+        first,
+        suggest(ROUTINE, patch, override % "null"),
+        "removes this override; then approve pending certificates: oc get csr",
     )
 
 
@@ -301,21 +307,21 @@ def _talos(hosts: list[tuple[str, str]], file: Path) -> Iterator[Step]:
     here = "your machine"
     yield Step(
         here,
-        suggest("talosctl -n {} service etcd", everybody),
+        suggest(READ_ONLY, "talosctl -n {} service etcd", everybody),
         "make sure that the quorum is lost, and that no host is only switched off",
     )
     yield Step(
         here,
-        suggest("talosctl -n {} get machinetype", everybody),
+        suggest(READ_ONLY, "talosctl -n {} get machinetype", everybody),
         "none may be `init`, which cannot be recovered this way",
     )
     yield Step(
         here,
-        suggest("talosctl -n {} reset --graceful=false --reboot --system-labels-to-wipe=EPHEMERAL", everybody),
+        suggest(ROUTINE, "talosctl -n {} reset --graceful=false --reboot --system-labels-to-wipe=EPHEMERAL", everybody),
         "wait until etcd says `Preparing` on all of them",
     )
     yield Step(
         here,
-        suggest("talosctl -n {} bootstrap --recover-from={}", first, file),
+        suggest(ROUTINE, "talosctl -n {} bootstrap --recover-from={}", first, file),
         "on this one alone; the others join by themselves",
     )

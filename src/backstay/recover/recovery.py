@@ -18,7 +18,7 @@ from typing import Any, TypeVar
 from backstay import errors
 from backstay.durable import Disk, target_error
 from backstay.errors import BackstayError
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import OWN, suggest
 from backstay.host import Host
 from backstay.host.control_plane import CONTROLLERS
 from backstay.recover import journal as journals
@@ -293,7 +293,7 @@ class Recovery:
                 if found is not None
                 else "this host has no recovery",
                 next_step="to undo that recovery, run "
-                f"`{suggest('backstay recover --rollback --before {}', found.plan.id)}`"
+                f"`{suggest(OWN, 'backstay recover --rollback --before {}', found.plan.id)}`"
                 if found is not None
                 else "",
             )

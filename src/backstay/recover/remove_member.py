@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from backstay import errors
 from backstay.cluster.membership import Membership
 from backstay.cluster.start_timeouts import WITHOUT_LEADER, after_election
-from backstay.errors.suggest import Command, suggest
+from backstay.errors.suggest import OWN, ROUTINE, Command, suggest
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions, Credentials
 from backstay.etcd.health import check_health
@@ -55,8 +55,8 @@ def plan_leave(facts: HostFacts, name: str, clock: Clock) -> LeavePlan:
             where=facts.etcd.endpoint,
             why=problem.what,
             next_step=f"repair {name}; if {name} is lost for good, create a new cluster from the data of this host: "
-            f"`{suggest('sudo backstay recover --stand-by --for {}', facts.cluster_name)}`, then "
-            f"`{suggest('sudo backstay recover --from {} --gone {}', facts.data_directory, name)}`",
+            f"`{suggest(OWN, 'sudo backstay recover --stand-by --for {}', facts.cluster_name)}`, then "
+            f"`{suggest(OWN, 'sudo backstay recover --from {} --gone {}', facts.data_directory, name)}`",
         ) from problem
     leaving = next((member for member in members if name in (member.name, hex_id(member.member_id))), None)
     if leaving is None:
@@ -112,7 +112,7 @@ def _serving(members: list[Member], credentials: Credentials, clock: Clock) -> l
 
 
 def _notices(leaving: Member, voters: int) -> list[str]:
-    delete = suggest("kubectl delete node {}", leaving.name or Command("NAME"))
+    delete = suggest(ROUTINE, "kubectl delete node {}", leaving.name or Command("NAME"))
     notices = [f"when the member has left the cluster, delete its Kubernetes node too: {delete}"]
     if voters == 1:
         notices.append("only one member remains, and if its disk fails, all data is lost: let another host join soon")

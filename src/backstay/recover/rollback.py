@@ -9,7 +9,7 @@ from collections.abc import Iterable
 
 from backstay import errors
 from backstay.errors import BackstayError
-from backstay.errors.suggest import Command, suggest
+from backstay.errors.suggest import OWN, Command, suggest
 from backstay.etcd.client import Client
 from backstay.recover.bootstrap.old_cluster import accepts, with_short_deadline
 from backstay.recover.bootstrap.plan import RecoverPlan
@@ -36,7 +36,7 @@ def refuse_going_back_alone(plan: HostPlan, clock: Clock, next_step: str = "") -
             f"`{plan.cluster_name}` was removed from its cluster for good, so etcd cannot start here with the old data",
             where=plan.endpoints[0],
             next_step="let this host join the cluster as a new member: "
-            f"`{suggest('sudo backstay recover --join {}', plan.endpoints[0])}`",
+            f"`{suggest(OWN, 'sudo backstay recover --join {}', plan.endpoints[0])}`",
         )
     for url in _other_hosts(plan):
         listed = _members_at(url, plan, clock)
@@ -60,7 +60,7 @@ def ambiguous_rollback(plan: HostPlan, *, has_ended: bool) -> BackstayError:
         where=str(plan.data_directory),
         why=f"its present data, or the data from before the recovery {plan.id}, which lacks everything written since",
         next_step=f"to {now}, run `backstay recover --resume`; to return to the older data, run "
-        f"`{suggest('backstay recover --rollback --before {}', plan.id)}` here, and roll back all other hosts too",
+        f"`{suggest(OWN, 'backstay recover --rollback --before {}', plan.id)}` here, and roll back all other hosts too",
     )
 
 
@@ -76,7 +76,7 @@ def what_remains(plan: HostPlan) -> tuple[str, ...]:
     """
     if not is_of_several(plan) or has_log(plan):
         return ()
-    join = suggest("sudo backstay recover --join {}", next(iter(_other_hosts(plan)), Command("URL")))
+    join = suggest(OWN, "sudo backstay recover --join {}", next(iter(_other_hosts(plan)), Command("URL")))
     return (
         f"{plan.cluster_name} had no data before the recovery, so its etcd cannot start yet: when the other hosts have gone back "
         f"too, type `{join}` here",

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from backstay import errors
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import OWN, suggest
 from backstay.recover.bootstrap.old_cluster import known_members, name_of, stored
 from backstay.recover.bootstrap.survivors import BOUND, RECOVERING, STANDING_BY, Survivor
 from backstay.recover.host.facts import HostFacts, of_host
@@ -108,7 +108,7 @@ def _rollback_notice(recovered: str, founder: str) -> str:
     stands = "the control plane of this host stays stopped until this host creates or joins a cluster"
     if not recovered:
         return f"{stands}; to start it again with its old data, run `backstay recover --rollback`"
-    back = suggest("backstay recover --rollback --before {}", recovered)
+    back = suggest(OWN, "backstay recover --rollback --before {}", recovered)
     return (
         f"{stands}; to start it again with its present data, run `backstay recover --resume`, and with the data from before the "
         f"recovery, `{back}`"

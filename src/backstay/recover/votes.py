@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from backstay import errors
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import OWN, fragment, suggest
 from backstay.host import Host
 from backstay.host.control_plane import ETCD
 from backstay.recover import journal_lines
@@ -90,8 +90,8 @@ def refuse_bound(voter: Voter, votes: Collection[Vote], gone: Collection[str], n
     founder = bound_to(voter, votes, gone, now)
     if not founder:
         return
-    answer = suggest("sudo backstay recover --stand-by --for {}", voter.name)
-    typed = suggest("--stand-by --for {}", founder)
+    answer = suggest(OWN, "sudo backstay recover --stand-by --for {}", voter.name)
+    typed = fragment("--stand-by --for {}", founder)
     raise errors.HOST_BOUND.error(
         f"this host has to wait for {founder}, where the new cluster may already exist",
         where=voter.name,
@@ -99,7 +99,7 @@ def refuse_bound(voter: Voter, votes: Collection[Vote], gone: Collection[str], n
         next_step=f"check whether {founder} has created the new cluster. If it has, this host must join it: the command is at the "
         f"end of the recovery report on {founder}. If it has not, run `{answer}` on {founder}. That command prints a --seen "
         f"option: repeat the refused command on this host with this option. Only if {founder} is lost for good, add "
-        f"`{suggest('--gone {}', founder)}` instead of --seen",
+        f"`{fragment('--gone {}', founder)}` instead of --seen",
     )
 
 

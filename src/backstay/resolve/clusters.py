@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from backstay import errors
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import READ_ONLY, ROUTINE, fragment, suggest
 from backstay.etcd.connection_options import ConnectionOptions, Credentials, Endpoint
 from backstay.resolve.connection_options import ConnectionSettings
 from backstay.runtime.quick_dataclass import dataclass
@@ -159,7 +159,7 @@ def _use_default_endpoint(
         raise errors.NO_ETCD_FOUND.error(
             f"you specified no etcd, and nothing answers at etcd's default address {options.endpoints[0].address}",
             why=f"a server on this host listens at {', '.join(elsewhere)} instead",
-            next_step=f"if that server is your etcd, add `{suggest('--endpoints {}', elsewhere[0])}`",
+            next_step=f"if that server is your etcd, add `{fragment('--endpoints {}', elsewhere[0])}`",
         )
     why, step = _without_etcd(discovery)
     raise errors.NO_ETCD_FOUND.error(
@@ -175,9 +175,9 @@ def _without_etcd(discovery: Discovery) -> tuple[str, str]:
     server = discovery.server
     if server is None:
         return "", ""
-    restart = suggest("sudo systemctl restart {}", server.unit)
+    restart = suggest(ROUTINE, "sudo systemctl restart {}", server.unit)
     if server.has_etcd:
-        log = suggest("journalctl -u {}", server.unit)
+        log = suggest(READ_ONLY, "journalctl -u {}", server.unit)
         return (
             f"{server.program} is configured for etcd, but has not started with this configuration yet",
             f"run `{restart}`; if it fails, `{log}` shows why",

@@ -11,7 +11,7 @@ from backstay import errors
 from backstay.config.model import Cluster, Configuration, Form, RepositoryEntry
 from backstay.config.parser import load
 from backstay.config.search_path import find
-from backstay.errors.suggest import Command, options, suggest
+from backstay.errors.suggest import Command, fragment, options
 from backstay.repository.object_names import DESCRIPTION
 
 if TYPE_CHECKING:
@@ -44,7 +44,7 @@ def find_configured_backups(urls: Iterable[str], environment: Mapping[str, str],
     wanted = {_plain(url) for url in urls}
     if not wanted and not configuration.clusters:
         entries = configuration.repositories.values()
-        return ConfiguredBackups(tuple(suggest("{}", entry.name) for entry in entries if _has_repository(entry)))
+        return ConfiguredBackups(tuple(fragment("{}", entry.name) for entry in entries if _has_repository(entry)))
     known = configuration.clusters.values()
     clusters = [configured for configured in known if not wanted or wanted & set(map(_plain, configured.endpoints))]
     if len(clusters) != 1:
@@ -79,7 +79,7 @@ def _remembered(
 
 def _named(configuration: Configuration, cluster: Cluster, repository: str) -> Command:
     is_shared = len(configuration.clusters_of(repository)) > 1
-    return suggest("{}{}", repository, options("--cluster", [cluster.name] if is_shared else []))
+    return fragment("{}{}", repository, options("--cluster", [cluster.name] if is_shared else []))
 
 
 def _has_repository(entry: RepositoryEntry) -> bool:

@@ -17,7 +17,7 @@ from typing import NamedTuple
 from backstay import errors
 from backstay.blobs import parse_location
 from backstay.durable.mounts import unmounted
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import OWN, fragment, suggest
 from backstay.repository.object_names import DESCRIPTION
 from backstay.resolve.identities import given_identities
 
@@ -52,7 +52,7 @@ def explain_location(problem: errors.BackstayError, location: str) -> None:
         problem.next_step = f"name `{meant}` if you mean that repository; otherwise {problem.next_step}"
     elif problem.kind is errors.REPOSITORY_MISSING and (file := _nearby_snapshot(location)):
         problem.why = "the directory has snapshot files, but no repository"
-        problem.next_step = f"restore a file with `{suggest('backstay snapshot restore {} --data-dir NEW', file)}`"
+        problem.next_step = f"restore a file with `{suggest(OWN, 'backstay snapshot restore {} --data-dir NEW', file)}`"
 
 
 def explain_missing_key(problem: errors.BackstayError, tried: TriedKeys) -> None:
@@ -88,7 +88,7 @@ def explain_signing_key(
     with suppress(KeyError, OSError):
         state = Path(pwd.getpwnam(environment["SUDO_USER"]).pw_dir) / _STATE_BELOW_HOME
         if (state / repository / "signing.key").is_file():
-            option = suggest("--state-dir {}", state)
+            option = fragment("--state-dir {}", state)
             problem.next_step = f"add `{option}`: the user who called sudo has the key of this host"
 
 

@@ -11,7 +11,7 @@ from typing import Any
 
 from backstay import errors
 from backstay.errors import ErrorKind
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import ROUTINE, suggest
 from backstay.snapshot.opened import Unpacking
 from backstay.telemetry import Progress, SilentProgress
 from backstay.text.encoding import decode_text
@@ -114,7 +114,8 @@ def with_recipient_files(texts: Sequence[str]) -> list[str]:
             raise errors.RECIPIENT_INVALID.error(
                 "gpg reads its keys only from its keyring, not from this file",
                 where=text,
-                next_step=f"run `{suggest('gpg --import {}', path)}`, and give the mail address of the key instead of the file",
+                next_step=f"run `{suggest(ROUTINE, 'gpg --import {}', path)}`, "
+                "and give the mail address of the key instead of the file",
             )
         if not inside:
             why = "no line begins with age1, ssh-ed25519 or ssh-rsa"

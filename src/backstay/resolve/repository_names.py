@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from backstay import errors
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import fragment
 from backstay.resolve.connection_options import ConnectionSettings
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.text.encoding import decode_text
@@ -87,7 +87,7 @@ def _unknown(text: str, configuration: Configuration, file: Path) -> errors.Back
         return errors.USAGE.error(
             f"`{text}` is a cluster, not a repository",
             where=str(file),
-            next_step=f"specify a repository of this cluster: {listed}, or the cluster with `{suggest('--cluster {}', text)}`",
+            next_step=f"specify a repository of this cluster: {listed}, or the cluster with `{fragment('--cluster {}', text)}`",
         )
     if text == "latest":
         return errors.USAGE.error(

@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING
 
 from backstay import errors
 from backstay.errors import FormatError, OtherDatabase
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import OWN, suggest
 from backstay.resolve.clusters import host_root, reach_and_report
 from backstay.resolve.connection_options import ConnectionSettings, password_required
 from backstay.resolve.repositories import Access, opened_repository
@@ -73,8 +73,8 @@ class Sources:
                 problem.what,
                 where=f"{source}, {problem.where}",
                 why=problem.why,
-                next_step=f"run `{suggest('backstay snapshot verify {}', source)}` to list all damage, and {other_copy(source)}; "
-                + last_resort(source),
+                next_step=f"run `{suggest(OWN, 'backstay snapshot verify {}', source)}` to list all damage, "
+                f"and {other_copy(source)}; " + last_resort(source),
             ) from problem
 
     def connect(self, reporter: Reporter) -> Client:

@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from enum import Enum
 
 from backstay import errors
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import OWN, suggest
 from backstay.etcd.client import Client
 from backstay.etcd.messages.results import RangeResult
 from backstay.etcd.messages.transactions import Compare, Operation
@@ -153,5 +153,5 @@ def _require_foreign_to_kubernetes(item: KeyValue) -> None:
     if item.key == COMPACTION_KEY or item.key.startswith(_KUBERNETES) or item.value.startswith(_KUBERNETES_VALUES):
         raise errors.KUBERNETES_KEY.error(
             f"the key {key_text(item.key)} belongs to Kubernetes, so nothing was written",
-            next_step=f"restore objects through the API server: `{suggest('backstay kube restore SOURCE TYPE/NAME')}`",
+            next_step=f"restore objects through the API server: `{suggest(OWN, 'backstay kube restore SOURCE TYPE/NAME')}`",
         )

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from backstay import errors
 from backstay.blobs.location import SCHEMES
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import fragment
 from backstay.repository.object_names import DESCRIPTION
 from backstay.snapshot.opened import Unpacking, open_store
 from backstay.sources.source import Source
@@ -52,7 +52,8 @@ def open_direct(
         raise errors.SOURCE_UNKNOWN.error(
             f"`{text}` is an address, not a file or directory",
             where=text,
-            next_step=f"to read from this etcd, write `{LIVE}` instead of the address, and add `{suggest('--endpoints {}', text)}`",
+            next_step=f"to read from this etcd, write `{LIVE}` instead of the address, "
+            f"and add `{fragment('--endpoints {}', text)}`",
         )
     return StoredSource(open_store(Path(text), unpacking=unpacking))
 

@@ -10,7 +10,18 @@ from pathlib import Path
 
 import pytest
 
-from backstay.errors.suggest import Command, arguments, on_host, options, quoted, replace_unquoted, split_note, suggest
+from backstay.errors.suggest import (
+    OWN,
+    Command,
+    arguments,
+    fragment,
+    on_host,
+    options,
+    quoted,
+    replace_unquoted,
+    split_note,
+    suggest,
+)
 from tests.support.typed_commands import arguments_of
 
 AWKWARD = (
@@ -40,7 +51,7 @@ def received(line: str, shell: str, directory: Path) -> list[bytes]:
 
 @pytest.mark.parametrize("value", AWKWARD)
 def test_a_value_stays_one_word_and_does_nothing(value: str, tmp_path: Path) -> None:
-    line = suggest("show --gone {} {} x{} end", value, value, value, note=f"on {value}")
+    line = fragment("show --gone {} {} x{} end", value, value, value, note=f"on {value}")
     assert line.isprintable() and "`" not in line.partition("   # ")[0]
     raw = os.fsencode(value)
     assert received(line, "bash", tmp_path) == [b"--gone", raw, raw, b"x" + raw, b"end"]
@@ -51,25 +62,25 @@ def test_a_value_stays_one_word_and_does_nothing(value: str, tmp_path: Path) -> 
 def test_a_shell_without_escapes_reads_one_harmless_word(tmp_path: Path) -> None:
     if (dash := shutil.which("dash")) is None:
         pytest.skip("this host has no dash")
-    assert len(received(suggest("show {}", "a\n'; touch X; '"), dash, tmp_path)) == 1
+    assert len(received(fragment("show {}", "a\n'; touch X; '"), dash, tmp_path)) == 1
 
 
 def test_a_value_is_never_taken_for_an_option() -> None:
-    assert suggest("backstay recover --gone {}", "-x") == "backstay recover --gone=-x"
-    assert suggest("kubectl delete node {}", "--all") == "kubectl delete node ./--all"
-    assert suggest("{} a-{}", Path("-x"), "-y") == "./-x a--y"
+    assert suggest(OWN, "backstay recover --gone {}", "-x") == "backstay recover --gone=-x"
+    assert fragment("kubectl delete node {}", "--all") == "kubectl delete node ./--all"
+    assert fragment("{} a-{}", Path("-x"), "-y") == "./-x a--y"
 
 
 def test_commands_are_put_together_without_a_second_quotation() -> None:
-    start = suggest("sudo systemctl start {}", "a b")
-    assert suggest("{} && {}", start, start) == "sudo systemctl start 'a b' && sudo systemctl start 'a b'"
+    start = fragment("sudo systemctl start {}", "a b")
+    assert fragment("{} && {}", start, start) == "sudo systemctl start 'a b' && sudo systemctl start 'a b'"
     assert options("--gone", ["a", "b c"]) == " --gone a --gone 'b c'" and options("--gone", []) == ""
     assert arguments([Path("a"), "b c"]) == "a 'b c'"
 
 
 def test_another_host_receives_the_same_words(tmp_path: Path) -> None:
     """ssh joins its arguments, and the shell there reads the result."""
-    line = suggest("show {} && show {}", "a b", "c'd", note="on cp2")
+    line = fragment("show {} && show {}", "a b", "c'd", note="on cp2")
     remote = on_host("cp2", line)
     assert remote.startswith("ssh cp2 '") and remote.endswith("'   # on cp2")
     sent = received(remote.replace("ssh cp2", "show", 1), "bash", tmp_path)
@@ -78,13 +89,13 @@ def test_another_host_receives_the_same_words(tmp_path: Path) -> None:
 
 
 def test_a_comment_is_distinguished_from_a_value_that_looks_like_one() -> None:
-    line = suggest("show {}", "a   # b", note="it's a note")
+    line = fragment("show {}", "a   # b", note="it's a note")
     assert split_note(line) == ("show 'a   # b'", "   # it's a note")
     assert split_note("show") == ("show", "")
 
 
 def test_the_words_of_a_value_are_not_replaced() -> None:
-    line = suggest("sudo backstay recover --gone {}", "sudo backstay x")
+    line = suggest(OWN, "sudo backstay recover --gone {}", "sudo backstay x")
     assert replace_unquoted(line, re.compile("sudo "), "") == "backstay recover --gone 'sudo backstay x'"
 
 

@@ -20,7 +20,7 @@ from asyncssh.constants import OPEN_CONNECT_FAILED
 
 from backstay import errors
 from backstay.blobs.interface import CHUNK_BYTES, not_found
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import ROUTINE, suggest
 from backstay.https.pem import tidy_pem
 from backstay.text.encoding import decode_leniently
 
@@ -158,8 +158,8 @@ class SftpConnection:
         """The next step for a server whose host key is not in `known_hosts`."""
         options = self.options
         folder = options.known_hosts.parent
-        make = "" if folder.is_dir() else suggest("mkdir -p -m 700 {} && ", folder)
-        scan = make + suggest("ssh-keyscan -p {} {} >> {}", options.port, options.host, options.known_hosts)
+        make = "" if folder.is_dir() else suggest(ROUTINE, "mkdir -p -m 700 {} && ", folder)
+        scan = make + suggest(ROUTINE, "ssh-keyscan -p {} {} >> {}", options.port, options.host, options.known_hosts)
         return f"add the key with `{scan}`, and compare its fingerprint with the one on the server"
 
     def _about_login(self) -> str:
@@ -170,7 +170,7 @@ class SftpConnection:
                 f"the SSH key `{self._locked}` has a passphrase: set BACKSTAY_SFTP_KEY_PASSPHRASE, or use an ssh-agent "
                 "(sudo passes on both only as `sudo -E`)"
             )
-        copy = suggest("ssh-copy-id -p {} {}", options.port, f"{options.user}@{options.host}")
+        copy = suggest(ROUTINE, "ssh-copy-id -p {} {}", options.port, f"{options.user}@{options.host}")
         make = "" if options.keys or options.agent else "make a key with `ssh-keygen`, then "
         return f"{make}let the server accept the SSH key of this host: `{copy}`; or set BACKSTAY_SFTP_KEY or BACKSTAY_SFTP_PASSWORD"
 

@@ -11,7 +11,7 @@ import click
 from backstay.backup.signing_keys import plan_admission, put_key
 from backstay.cli.options.repository import RepositoryCall, repository_command, root_key_option
 from backstay.cli.options.shared import switch_option
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import OWN, suggest
 from backstay.repository.trust.documents import require_label
 from backstay.resolve.repositories import read_root_key, remember_trust
 
@@ -48,7 +48,7 @@ def admit(call: RepositoryCall, *, root_key: Path, writer: str, maintainer: bool
         if plan.writer.label != label:
             call.reporting.note(
                 f"the repository has another key with the name `{label}`; if it was lost: "
-                f"`{suggest('backstay revoke REPO {} --root-key KIT', label)}`"
+                f"`{suggest(OWN, 'backstay revoke REPO {} --root-key KIT', label)}`"
             )
         if not call.dry_run:
             put_key(opened, state, root, plan, now=call.now(), entropy=os.urandom)

@@ -27,7 +27,7 @@ from backstay.crypto.signatures import SigningKey
 from backstay.durable import LocalDisk, scratch_directory
 from backstay.errors import ExitStatus
 from backstay.errors.findings import Finding
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import OWN, suggest
 from backstay.formats.hashkv import HashKV
 from backstay.repository.lineage.manifest import require_cluster
 from backstay.repository.notes.tags import require_tag
@@ -191,7 +191,7 @@ def _held(
     try:
         put_hold(repository, [point], why, None, key, now=clock.now(), entropy=os.urandom)
     except errors.BackstayError as problem:
-        hold = suggest("backstay hold add REPO --at {} --reason TEXT", point.id)
+        hold = suggest(OWN, "backstay hold add REPO --at {} --reason TEXT", point.id)
         reporting.warn(
             f"the backup was made but is NOT protected from deletion: {problem}; to protect the backup, run `{hold}`"
         )

@@ -11,7 +11,7 @@ import click
 from backstay import errors
 from backstay.cli.context import Call, own_command
 from backstay.durable import LocalDisk, durable_file, write_durable
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import OWN, suggest
 from backstay.formats.encryption_metadata import name_of
 from backstay.resolve.decryption_keys import read_text
 from backstay.store.encryption.key_file import KEY_SIZE, label_for, new_key_file, read_keys
@@ -81,7 +81,7 @@ def _text(result: NewKey) -> str:
         lines.append(f"older keys that stay in the file: {', '.join(result.older_keys)}")
         lines.append("next: reload the server (SIGHUP); it then encrypts all values with the new key")
     else:
-        lines.append(f"next: {suggest('backstay serve --encryption-config {}', result.file)}")
+        lines.append(f"next: {suggest(OWN, 'backstay serve --encryption-config {}', result.file)}")
     return "\n".join(
         [*lines, "Without this file, nobody can read the values: keep a copy, but not beside the backups."]
     )

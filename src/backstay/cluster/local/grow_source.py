@@ -14,7 +14,7 @@ from backstay.cluster.etcd_binary import EtcdProgram, version_numbers
 from backstay.cluster.hash_check import HashPromise
 from backstay.errors import FormatError
 from backstay.errors.findings import Severity
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import OWN, suggest
 from backstay.formats import membership, schema
 from backstay.formats.data_directory import MEMBER, WAL
 from backstay.formats.hashkv import rule_of
@@ -59,7 +59,7 @@ def read_directory(directory: Path, program: EtcdProgram) -> GrownDirectory:
                     where=str(directory),
                     why=f"its members are {names}; the data of one member alone may be incomplete",
                     next_step="save a snapshot of the cluster, and specify that file with --from; if only this member is left, run "
-                    f"`{suggest(_RESTORE, directory)}`, and specify --from NEW",
+                    f"`{suggest(OWN, _RESTORE, directory)}`, and specify --from NEW",
                 )
             _refuse_old_requests(directory, program)
             hashed = hash_kv_of(store, Revision(0), rule_of(program.version))
@@ -105,7 +105,7 @@ def _refuse_old_requests(directory: Path, program: EtcdProgram) -> None:
             where=str(log_directory),
             why="the log contains entries of etcd 3.5 or older, which this release does not support",
             next_step="specify an etcd 3.6 program with --etcd FILE; or create a directory with a new log, "
-            f"`{suggest(_RESTORE, directory)}`, and start the cluster with --from NEW",
+            f"`{suggest(OWN, _RESTORE, directory)}`, and start the cluster with --from NEW",
         )
 
 
@@ -115,5 +115,5 @@ def _damaged(directory: Path, why: str) -> errors.BackstayError:
         where=str(directory),
         why=why,
         next_step="specify an undamaged copy or a snapshot with --from; "
-        f"`{suggest('backstay snapshot verify {}', directory)}` lists all damage",
+        f"`{suggest(OWN, 'backstay snapshot verify {}', directory)}` lists all damage",
     )

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from backstay.cluster.local.cluster_json import LocalCluster, LocalMember
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import OWN, suggest
 
 
 def whole_members(cluster: LocalCluster, without: LocalMember | None = None) -> list[LocalMember]:
@@ -19,11 +19,12 @@ def has_quorum(cluster: LocalCluster, without: LocalMember | None = None) -> boo
 def next_command(cluster: LocalCluster, without: LocalMember | None = None) -> str:
     """The command that brings every member back. Without a majority, it creates another cluster from the remaining data."""
     if has_quorum(cluster, without):
-        return suggest("backstay cluster up --directory {}", cluster.directory)
+        return suggest(OWN, "backstay cluster up --directory {}", cluster.directory)
     left = [member for member in whole_members(cluster, without) if member.has_data]
     if not left:
         return "backstay cluster up --from BACKUP --directory NEW"
     return suggest(
+        OWN,
         "backstay cluster down --directory {} && backstay snapshot save rescued.db --from {} --adopt-log && "
         "backstay cluster up --from rescued.db --directory NEW",
         cluster.directory,

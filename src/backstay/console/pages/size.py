@@ -12,7 +12,7 @@ from backstay.console.request_context import Visit
 from backstay.console.responses import Answer, Output
 from backstay.console.text_format import span
 from backstay.console.time_scale import ruler_of
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import OWN, suggest
 from backstay.kube.objects.usage import Share, Usage, usage_of
 from backstay.kube.resources import SPECIAL
 from backstay.store.quota import DEFAULT_QUOTA_BYTES
@@ -70,7 +70,7 @@ def page(visit: Visit) -> Answer:
         heading=heading, usage=usage, largest=usage.largest[:_LARGEST], parts_of=_parts(visit, usage),
         rows=_ROWS, busiest=usage.most_written[:1],
         file_bytes=file_bytes, room=room_of(file_bytes, quota, visit.site.backups(visit.book)),
-        compaction=suggest("backstay ctl compaction {}", usage.revision),
+        compaction=suggest(OWN, "backstay ctl compaction {}", usage.revision),
     )  # fmt: skip
 
 

@@ -8,7 +8,8 @@ from backstay.doctor.check import Check
 from backstay.doctor.facts import Facts
 from backstay.errors import findings
 from backstay.errors.findings import Finding, Severity
-from backstay.errors.suggest import Command, suggest
+from backstay.errors.suggest import Command
+from backstay.errors.suggest import fragment as suggest
 from backstay.host.discovery import InstallationKind
 
 MANIFEST_COPY = findings.declare(

@@ -8,7 +8,7 @@ from backstay.doctor.check import Check
 from backstay.doctor.facts import Facts
 from backstay.errors import findings
 from backstay.errors.findings import Finding, Severity
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import fragment as suggest
 from backstay.etcd.messages.results import Member
 from backstay.snapshot.restore.members import DEFAULT_PEER_URLS
 from backstay.text.values import hex_id

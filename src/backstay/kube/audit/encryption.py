@@ -14,7 +14,7 @@ import re
 from collections.abc import Iterator
 
 from backstay.errors.findings import Finding, Severity, declare
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import ROUTINE, suggest
 from backstay.kube.audit.tally import Tallies
 from backstay.kube.encryption import Decryption
 from backstay.kube.envelope import ENCRYPTED_MAGIC
@@ -160,7 +160,7 @@ class EncryptionAudit:
 
 def rewrite_command(resource: str) -> str:
     """The command that makes the API server write every object of a resource again."""
-    return suggest("kubectl get {} --all-namespaces -o json | kubectl replace -f -", resource)
+    return suggest(ROUTINE, "kubectl get {} --all-namespaces -o json | kubectl replace -f -", resource)
 
 
 def _stays_closed(obj: KubernetesObject, writers: tuple[str, ...]) -> bool:

@@ -16,7 +16,7 @@ from datetime import datetime
 from typing import Any
 
 from backstay import errors
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import OWN, suggest
 from backstay.kube.audit.encryption import rewrite_command
 from backstay.kube.encryption.providers import KEY_SIZES
 
@@ -120,6 +120,6 @@ def _steps(resources: Sequence[str]) -> list[str]:
         "Remove the old revisions from etcd: "
         "backstay ctl compaction $(backstay ctl endpoint status -w fields | awk '/\"Revision\"/ {print $3; exit}') && "
         "backstay ctl defrag --cluster",
-        f"Check that no plain value is left: {suggest('backstay kube audit live --encryption-config {}', PLACE)}",
+        f"Check that no plain value is left: {suggest(OWN, 'backstay kube audit live --encryption-config {}', PLACE)}",
         "Delete older backups, or keep them where you keep secrets: they hold everything in plain text.",
     ]

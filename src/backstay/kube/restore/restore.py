@@ -7,7 +7,7 @@ import time
 from collections.abc import Callable, Sequence, Set
 
 from backstay import errors
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import ROUTINE, fragment, suggest
 from backstay.kube.api_server import ApiServer, Served
 from backstay.kube.compare import FieldChange, compare_objects
 from backstay.kube.export import ExportContext
@@ -115,11 +115,11 @@ class Restore:
             names = ", ".join(_name(conflict) for conflict in conflicts[:_MOST_NAMED])
             more = f" and {len(conflicts) - _MOST_NAMED} more" if len(conflicts) > _MOST_NAMED else ""
             first, kind_of_first = _name(conflicts[0]), conflicts[0].identity.group_resource
-            all_of_kind = f", or {suggest('--overwrite {}', kind_of_first)} to replace all of this type"
+            all_of_kind = f", or {fragment('--overwrite {}', kind_of_first)} to replace all of this type"
             raise errors.RESTORE_CONFLICT.error(
                 f"objects that differ from the backup, and were not replaced: {len(conflicts)}",
                 why=f"{names}{more}",
-                next_step=f"--dry-run shows the differences; add {suggest('--overwrite {}', first)} to replace {first}"
+                next_step=f"--dry-run shows the differences; add {fragment('--overwrite {}', first)} to replace {first}"
                 + (all_of_kind if len(conflicts) > 1 else ""),
             )
 
@@ -152,7 +152,11 @@ def _name(step: Step) -> str:
 def _by_deleting(step: Step) -> str:
     """What to do about fields that are fixed when an object is created."""
     name, namespace = _name(step), step.identity.namespace
-    deleting = suggest("kubectl delete {} -n {}", name, namespace) if namespace else suggest("kubectl delete {}", name)
+    deleting = (
+        suggest(ROUTINE, "kubectl delete {} -n {}", name, namespace)
+        if namespace
+        else suggest(ROUTINE, "kubectl delete {}", name)
+    )
     return f"no update can change these fields: delete the object with `{deleting}`, and run the same command again"
 
 

@@ -11,7 +11,7 @@ import time
 from collections.abc import Callable, Collection
 
 from backstay import errors
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import OWN, READ_ONLY, ROUTINE, suggest
 from backstay.kube.api_server import ApiServer, Served
 from backstay.kube.safe_access import mapping, mappings, text
 from backstay.kube.values import JsonObject
@@ -72,11 +72,14 @@ def _still_there(api: ApiServer, served: Served, name: str, said: str) -> errors
             f"the namespace {name} is still being deleted",
             why=said,
             next_step="find out what the deletion waits for with "
-            f"`{suggest('kubectl get namespace {} -o yaml', name)}`; when the namespace is gone, run the same command again",
+            f"`{suggest(READ_ONLY, 'kubectl get namespace {} -o yaml', name)}`; when the namespace is gone, "
+            "run the same command again",
         )
     objects = [f"{object_name} ({finalizers})" for object_name, finalizers in held.items()]
     more = f" and {len(held) - _MOST_NAMED} more" if len(held) > _MOST_NAMED else ""
-    removing = suggest("kubectl patch {} -n {} --type=merge -p {}", next(iter(held)), name, _WITHOUT_FINALIZERS)
+    removing = suggest(
+        ROUTINE, "kubectl patch {} -n {} --type=merge -p {}", next(iter(held)), name, _WITHOUT_FINALIZERS
+    )
     return errors.NAMESPACE_ENDING.error(
         f"the namespace {name} is still being deleted",
         why=f"finalizers keep these objects: {', '.join(objects[:_MOST_NAMED])}{more}",
@@ -93,8 +96,9 @@ def webhook_remedy(api: ApiServer, said: str) -> str:
     if not owner:
         return ""
     return (
-        f"start the server of the webhook; or delete its configuration with `{suggest('kubectl delete {}', owner)}`, run the same "
-        f"command again, and bring the configuration back with `{suggest('backstay kube restore SOURCE {}', owner)}`"
+        f"start the server of the webhook; "
+        f"or delete its configuration with `{suggest(ROUTINE, 'kubectl delete {}', owner)}`, run the same "
+        f"command again, and bring the configuration back with `{suggest(OWN, 'backstay kube restore SOURCE {}', owner)}`"
     )
 
 

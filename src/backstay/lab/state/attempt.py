@@ -14,7 +14,7 @@ from typing import Any
 
 from backstay import errors
 from backstay.durable import LocalDisk, durable_file
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import OWN, suggest
 from backstay.lab.state.directories import LabDirectory, write_whole
 
 VERSION = 1
@@ -144,5 +144,5 @@ def _unreadable(lab_dir: LabDirectory, why: str) -> errors.BackstayError:
         f"the state of {name} cannot be read",
         where=str(lab_dir.behind / FILE),
         why=why,
-        next_step=f"`{suggest('backstay lab reset {}', name)}` starts the lab again; your files in notes/ stay",
+        next_step=f"`{suggest(OWN, 'backstay lab reset {}', name)}` starts the lab again; your files in notes/ stay",
     )

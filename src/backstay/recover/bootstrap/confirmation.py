@@ -10,7 +10,7 @@ from datetime import UTC, datetime
 
 from backstay import errors
 from backstay.errors import BackstayError
-from backstay.errors.suggest import options, suggest
+from backstay.errors.suggest import OWN, fragment, options, suggest
 from backstay.recover.bootstrap.facts import RecoverFacts, refuse_healthy
 from backstay.recover.bootstrap.old_cluster import FRESH_SHARE, client_url_of, name_of
 from backstay.recover.bootstrap.survivors import Survivor, best
@@ -54,16 +54,16 @@ def refuse_living_majority(facts: RecoverFacts) -> None:
             "created a new cluster",
             next_step=f"run `{_vote_here(facts)}` on each of these hosts, then start the recovery on this host again, with the "
             "--seen option that each of them printed; or, to discard their data, add "
-            f"{suggest('--cluster-name {}', facts.cluster_name)}",
+            f"{fragment('--cluster-name {}', facts.cluster_name)}",
         )
     raise errors.CLUSTER_HEALTHY.error(
         f"no data is lost: the cluster still works on {names}",
         where=url,
         why="etcd there answers requests that need a majority of the members",
-        next_step=f"to keep all data, let this host join the cluster: `{suggest('sudo backstay recover --join {}', url)}`. "
+        next_step=f"to keep all data, let this host join the cluster: `{suggest(OWN, 'sudo backstay recover --join {}', url)}`. "
         f"To return all hosts to older data instead, run `{_vote_here(facts)}` on each of the other hosts, then repeat this "
         "command with the --seen option that each of them printed. If you cannot run it there, repeat this command with "
-        f"`{suggest('--cluster-name {}', facts.cluster_name)}`; the newest writes of the other hosts are then lost",
+        f"`{fragment('--cluster-name {}', facts.cluster_name)}`; the newest writes of the other hosts are then lost",
     )
 
 
@@ -75,7 +75,7 @@ def _refuse_running(facts: RecoverFacts) -> None:
             where=client_url_of(facts.running[0].member, facts.etcd),
             next_step=f"run `{_vote_here(facts)}` on each of these hosts, then start the recovery on this host again, with the "
             "--seen option that each of them printed; or, to discard their newest writes, add "
-            f"{suggest('--cluster-name {}', facts.cluster_name)}",
+            f"{fragment('--cluster-name {}', facts.cluster_name)}",
         )
 
 
@@ -143,12 +143,12 @@ def _vote_commands(facts: RecoverFacts, missing: tuple[str, ...], gone: set[str]
 
 def _vote_here(facts: RecoverFacts) -> str:
     """The command by which another host votes for this host."""
-    return suggest("sudo backstay recover --stand-by --for {}", facts.voter.name)
+    return suggest(OWN, "sudo backstay recover --stand-by --for {}", facts.voter.name)
 
 
 def _vote_for(other: Survivor) -> str:
     """The commands by which another host founds the cluster."""
-    vote = suggest("sudo backstay recover --stand-by --for {}", other.name)
+    vote = suggest(OWN, "sudo backstay recover --stand-by --for {}", other.name)
     return (
         f"run `{vote}` here, then `sudo backstay recover --from DATA-DIRECTORY --seen 'LINE'` on {other.name}, with the "
         "--seen option that the first command printed"
@@ -176,7 +176,7 @@ def _better(facts: RecoverFacts) -> BackstayError | None:
         where=other.name,
         why=why,
         next_step=f"create the new cluster on {other.name}: {_vote_for(other)}; to recover the older data anyway, add "
-        f"{suggest('--cluster-name {}', facts.cluster_name)}",
+        f"{fragment('--cluster-name {}', facts.cluster_name)}",
     )
 
 
@@ -197,5 +197,5 @@ def _disagreement(facts: RecoverFacts) -> BackstayError | None:
         where=facts.source.description,
         why="one of these copies was already wrong before the cluster was lost, and backstay cannot find out which copy",
         next_step="compare the data (`backstay kube diff A B`, `backstay keys FILE`), then recover from the right data, and add "
-        f"{suggest('--cluster-name {}', facts.cluster_name)}",
+        f"{fragment('--cluster-name {}', facts.cluster_name)}",
     )

@@ -15,7 +15,7 @@ from backstay.cluster.etcd_binary import EtcdProgram
 from backstay.cluster.hash_check import REFUSED_AND_ALIVE
 from backstay.cluster.start_timeouts import ELECTION_SECONDS, lasts, seconds_to_start
 from backstay.errors import BackstayError
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import OWN, fragment, suggest
 from backstay.etcd.health import check_health
 from backstay.host import Host
 from backstay.host.control_plane import is_locked
@@ -168,7 +168,7 @@ def _refuse_running(found: HostFacts, clock: Clock) -> None:
     healthy = _why_healthy(found.etcd, found.data_directory, clock)
     if not healthy and not is_locked(found.data_directory / "member" / "snap" / "db"):
         return  # etcd has crashed again
-    stand_by = suggest("sudo backstay recover --stand-by --for {}", found.cluster_name)
+    stand_by = suggest(OWN, "sudo backstay recover --stand-by --for {}", found.cluster_name)
     raise errors.DIRECTORY_IN_USE.error(
         f"cannot recover from `{found.data_directory}` while etcd uses this directory",
         where=str(found.data_directory),
@@ -253,5 +253,5 @@ def refuse_healthy(facts: RecoverFacts, cluster_name: str) -> None:
         f"the cluster of `{facts.cluster_name}` is healthy",
         where=facts.etcd.endpoint,
         why=f"{typed}{facts.why_healthy}",
-        next_step=f"to replace its data anyway, add {suggest('--cluster-name {}', facts.cluster_name)}",
+        next_step=f"to replace its data anyway, add {fragment('--cluster-name {}', facts.cluster_name)}",
     )

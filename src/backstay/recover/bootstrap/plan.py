@@ -14,7 +14,7 @@ from typing import Any
 
 from backstay import errors
 from backstay.cluster.etcd_binary import EtcdProgram
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import OWN, suggest
 from backstay.host.control_plane import API_SERVER, CONTROLLERS, ETCD, Supervisor
 from backstay.recover.bootstrap.facts import RecoverFacts, RecoverOptions
 from backstay.recover.bootstrap.old_cluster import client_url_of, ignores_strangers, name_of
@@ -99,7 +99,7 @@ class RecoverPlan(HostPlan):
     @property
     def join_command(self) -> str:
         """The command with which each other host joins the new cluster."""
-        return suggest("sudo backstay recover --join {} --founder {}", self.join_url, self.founder)
+        return suggest(OWN, "sudo backstay recover --join {} --founder {}", self.join_url, self.founder)
 
 
 def make_plan(facts: RecoverFacts, options: RecoverOptions, began: datetime, host_root: Path) -> RecoverPlan:

@@ -11,7 +11,7 @@ from dataclasses import asdict
 
 from backstay import errors
 from backstay.durable import remove_leftovers
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import OWN, suggest
 from backstay.host.control_plane import API_SERVER, ETCD, Supervisor
 from backstay.recover.bootstrap import verify
 from backstay.recover.bootstrap.facts import unpacking_for
@@ -106,7 +106,7 @@ def exchange(work: Work[RecoverPlan]) -> Result:
     others = {host.url: host.name for host in plan.addresses if host.name not in plan.given_up}
     if url := first_answering(tuple(others), work.clock):
         name = others[url]
-        vote = suggest("sudo backstay recover --stand-by --for {}", plan.cluster_name)
+        vote = suggest(OWN, "sudo backstay recover --stand-by --for {}", plan.cluster_name)
         raise errors.MEMBERS_RUNNING.error(
             f"etcd on {name} has started in the meantime, so the data of this host was not replaced",
             where=url,

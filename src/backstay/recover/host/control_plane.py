@@ -12,7 +12,7 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.durable import translated
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import READ_ONLY, suggest
 from backstay.host import Process, services, static_pods
 from backstay.host.api_server_readiness import readiness
 from backstay.host.control_plane import (
@@ -202,7 +202,7 @@ def refuse_locked(work: Work[HostPlan]) -> None:
                 f"a process still uses `{work.plan.data_directory}`, although etcd was stopped",
                 where=str(database),
                 why="the process holds the lock of this file",
-                next_step=f"find the process with `{suggest('fuser {}', database)}` and end it, then continue with "
+                next_step=f"find the process with `{suggest(READ_ONLY, 'fuser {}', database)}` and end it, then continue with "
                 "`backstay recover --resume`",
             )
         work.clock.sleep(_POLL_SECONDS)

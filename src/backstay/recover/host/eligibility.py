@@ -10,7 +10,7 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.errors import BackstayError
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import fragment
 from backstay.host.discovery import EtcdHost, Installation, InstallationKind
 
 OPENSHIFT_MANIFEST = "etcd-pod.yaml"
@@ -53,7 +53,7 @@ def choose_etcd(found: EtcdHost, named: Path | None) -> Installation:
             where=", ".join(str(installation.data_dir) for installation in with_data),
             why="; ".join(f"{installation} keeps its data in {installation.data_dir}" for installation in with_data),
             next_step="specify the directory to recover: "
-            + " or ".join(suggest("--data-dir {}", str(installation.data_dir)) for installation in with_data),
+            + " or ".join(fragment("--data-dir {}", str(installation.data_dir)) for installation in with_data),
         )
     return (with_data or own)[0]
 

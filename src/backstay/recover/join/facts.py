@@ -15,7 +15,7 @@ from backstay.cluster.etcd_binary import version_numbers
 from backstay.cluster.hash_check import agreed
 from backstay.cluster.start_timeouts import WITHOUT_LEADER, after_election
 from backstay.errors import BackstayError
-from backstay.errors.suggest import Command, suggest
+from backstay.errors.suggest import OWN, Command, fragment, suggest
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions, Credentials
 from backstay.etcd.health import check_health
@@ -109,7 +109,7 @@ def refuse_healthy_member(facts: JoinFacts, cluster_name: str) -> None:
             f"the member `{facts.cluster_name}` is healthy",
             where=facts.etcd.endpoint,
             why=facts.why_healthy,
-            next_step=f"to replace its data anyway, add {suggest('--cluster-name {}', facts.cluster_name)}",
+            next_step=f"to replace its data anyway, add {fragment('--cluster-name {}', facts.cluster_name)}",
         )
 
 
@@ -179,7 +179,7 @@ def _replaced(options: JoinOptions, old: OldCluster, members: Sequence[Member]) 
             f"the cluster already has a member `{name}` with another address",
             where=", ".join(named.peer_urls),
             why=f"the etcd of this host is also called `{name}`, but has the address {', '.join(old.own.peer_urls)}",
-            next_step=f"if this host replaces the member with the other address, add {suggest('--replaces {}', name)}; if not, "
+            next_step=f"if this host replaces the member with the other address, add {fragment('--replaces {}', name)}; if not, "
             "change the --name of the etcd on this host",
         )
     if named is None and options.replaces:
@@ -192,7 +192,7 @@ def _replaced(options: JoinOptions, old: OldCluster, members: Sequence[Member]) 
 
 
 def _leave(member: Member) -> Command:
-    return suggest("sudo backstay recover --leave {}", member.name or hex_id(member.member_id))
+    return suggest(OWN, "sudo backstay recover --leave {}", member.name or hex_id(member.member_id))
 
 
 def _refuse_halving(replaced: Member | None, others: Sequence[Member]) -> None:

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from backstay import errors
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import OWN, suggest
 from backstay.host.control_plane import API_SERVER, CONTROLLERS, ETCD
 from backstay.recover.bootstrap.old_cluster import name_of
 from backstay.recover.bootstrap.plan import LOG_BYTES, guard_step, target_directories
@@ -43,7 +43,7 @@ class JoinPlan(HostPlan):
 
     def join_command(self, member: str) -> str:
         """The command for the next host. `member` is the id of any member, which is used if the founder was not named."""
-        return suggest("sudo backstay recover --join {} --founder {}", self.url, self.founder or member)
+        return suggest(OWN, "sudo backstay recover --join {} --founder {}", self.url, self.founder or member)
 
 
 def plan_join(facts: JoinFacts, began: datetime, host_root: Path) -> JoinPlan:

@@ -19,7 +19,7 @@ from backstay.cluster.hash_check import agreed
 from backstay.cluster.learner_directory import write_joining_directory
 from backstay.cluster.membership import Membership
 from backstay.cluster.start_timeouts import newest_write
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import OWN, suggest
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.etcd.messages.results import Member
@@ -166,7 +166,7 @@ def _refuse_removed(membership: Membership, plan: JoinPlan) -> None:
         f"somebody has removed {plan.cluster_name} from the cluster while this host was joining",
         where=plan.url,
         next_step="do not use `--resume`, which would wait forever; join again: `sudo backstay recover --stand-by`, then "
-        f"`{suggest('sudo backstay recover --join {} --founder {}', plan.url, founder)}`",
+        f"`{suggest(OWN, 'sudo backstay recover --join {} --founder {}', plan.url, founder)}`",
     )
 
 

@@ -20,7 +20,7 @@ from functools import cached_property
 from typing import NamedTuple
 
 from backstay import errors
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import fragment
 from backstay.repository.archive.reader import ArchiveReader, has_taken_over
 from backstay.repository.archive.windows import Window
 from backstay.repository.lineage.manifest import Manifest, PointFacts
@@ -338,7 +338,7 @@ def _seen(state: State) -> datetime:
 
 
 def _rolled_back(window: Window, revision: int) -> str:
-    other = suggest("--at {}", f"{window.point.id}@{window.end}")
+    other = fragment("--at {}", f"{window.point.id}@{window.end}")
     return (
         f"the archive of another host has revisions after {revision}, but its clock dates them before this state: either etcd "
         f"was restored since, or the clocks of the hosts differ; to restore those revisions, use `{other}`"

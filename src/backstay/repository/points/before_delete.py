@@ -10,7 +10,7 @@ from __future__ import annotations
 import re
 
 from backstay import errors
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import fragment
 from backstay.formats.deletion_timestamp import is_terminating
 from backstay.formats.kubernetes_storage import KUBERNETES_PREFIXES
 from backstay.formats.mvcc import KeyValue
@@ -69,7 +69,7 @@ def _doubt(timeline: Timeline, name: str, item: KeyValue, state: State) -> str:
     other = f"before-delete:{namespace.key.decode('utf-8', 'surrogateescape')}"
     return (
         f"the namespace of `{name}` {'is' if is_terminating(namespace) else 'may be'} Terminating in this state, "
-        f"and Kubernetes deletes the objects of such a namespace; to restore all of it, use `{suggest('--at {}', other)}`"
+        f"and Kubernetes deletes the objects of such a namespace; to restore all of it, use `{fragment('--at {}', other)}`"
     )
 
 
@@ -101,7 +101,7 @@ def _unreadable(timeline: Timeline, name: str, item: KeyValue, versions: list[Ve
     listed = ", ".join(f"version {number} until {at}" for number, at in list(states.items())[:_SHOWN])
     step = "choose a time before the deletion; `backstay kube history` with --encryption-config shows when it began"
     if 1 in states:
-        step += f"; `{suggest('--at {}', states[1])}` is certainly before it"
+        step += f"; `{fragment('--at {}', states[1])}` is certainly before it"
     return errors.POINT_NOT_FOUND.error(
         f"backstay cannot tell when the deletion of `{name}` began",
         why=f"Kubernetes marks such an object as Terminating first, but the value is encrypted or damaged: {listed}",

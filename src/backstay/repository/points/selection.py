@@ -26,7 +26,7 @@ from datetime import datetime, timedelta
 from math import ceil
 
 from backstay import errors
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import fragment
 from backstay.formats.times import Span, read_relative, read_time
 from backstay.repository.archive.timeline import Newest, State, Timeline, time_of
 from backstay.repository.lineage.catalogue import facts_of
@@ -204,7 +204,7 @@ def _at_time(points: Sequence[Manifest], wanted: str, span: Span, timeline: Time
     ]
     if not step:
         side = "last backup before" if around[0].time < begin else "first backup after"
-        step = f"for the {side} this time, write `{suggest('--at {}', around[0].id)}`"
+        step = f"for the {side} this time, write `{fragment('--at {}', around[0].id)}`"
     raise _not_found(f"there is no backup {'of' if width else 'before'} {wanted}", around, step)
 
 
@@ -231,7 +231,7 @@ def _in_archive(
     problem = _problem_text(timeline)
     if not step and not problem and after is None and span.begin <= now <= span.begin + _SOON:
         step = "wait ten seconds and try again: the newest changes are still on their way into the archive"
-    other_time = f"choose one of these times: `{suggest('--at {}', near[0])}`"
+    other_time = f"choose one of these times: `{fragment('--at {}', near[0])}`"
     raise errors.POINT_NOT_FOUND.error(
         f"neither a backup nor the archive covers the time {wanted}",
         why=f"nearest: {', '.join(near)}{problem}",
@@ -273,7 +273,7 @@ def _at_revision(repository: Repository, points: Sequence[Manifest], revision: i
     step = _BACK_UP if problem else ""
     if revision in _SECONDS:
         meant = f"before {time_of(revision + 1):%Y-%m-%dT%H:%M:%S}"  # needs no backup in this very second
-        step = f"if this number is a time in seconds, write `{suggest('--at {}', meant)}`"
+        step = f"if this number is a time in seconds, write `{fragment('--at {}', meant)}`"
     raise errors.POINT_NOT_FOUND.error(
         f"there is no backup of revision {revision}", why=f"nearest: {near}{problem}", next_step=step
     )

@@ -20,7 +20,7 @@ from datetime import datetime, timedelta
 
 from backstay import errors
 from backstay.blobs.interface import Blob, BlobStore
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import OWN, suggest
 from backstay.repository.lineage.commit import put_once
 from backstay.repository.retention.reserved_space import with_room
 from backstay.runtime.clock import Clock
@@ -150,7 +150,7 @@ def break_lease(store: BlobStore, number: int, *, now: datetime) -> None:
 
 
 def _held(store: BlobStore, number: int) -> errors.BackstayError:
-    end = suggest("backstay retention break-lease {} {}", store.location, number)
+    end = suggest(OWN, "backstay retention break-lease {} {}", store.location, number)
     return errors.LEASE_HELD.error(
         f"another host has locked the repository (lease {number}) to delete or merge old backups",
         where=store.location,

@@ -13,7 +13,7 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-from backstay.errors.suggest import Word, suggest
+from backstay.errors.suggest import OWN, Word, suggest
 
 HEAD_BYTES = 512
 """How many bytes of a file are needed to recognise it. The signature of a tar archive begins at byte 257."""
@@ -120,7 +120,7 @@ def other_copy(name: str) -> str:
 
 def last_resort(path: Word) -> str:
     """The next step for a damaged store if there is no other copy or backup."""
-    command = suggest("backstay snapshot salvage {} --to NEW", path)
+    command = suggest(OWN, "backstay snapshot salvage {} --to NEW", path)
     return f"if you have no good backup, save the readable part of the file with `{command}`"
 
 

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import BinaryIO, NamedTuple, cast
 
 from backstay import errors
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import OWN, suggest
 from backstay.repository import object_names
 from backstay.snapshot.opened.file_type import (
     ARCHIVES,
@@ -65,7 +65,7 @@ def snapshot_of(folder: Path) -> Path:
         raise errors.SOURCE_UNKNOWN.error(
             f"`{folder}` is a repository of backups",
             where=str(folder),
-            next_step=f"write one of its backups to a file: `{suggest('backstay restore {} --to FILE', folder)}`",
+            next_step=f"write one of its backups to a file: `{suggest(OWN, 'backstay restore {} --to FILE', folder)}`",
         )
     folders, found = [], []
     for path in sorted(folder.iterdir()):

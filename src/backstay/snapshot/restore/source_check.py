@@ -14,7 +14,7 @@ from types import TracebackType
 
 from backstay import errors
 from backstay.errors.findings import Finding, Severity
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import OWN, suggest
 from backstay.formats import schema
 from backstay.formats.hashkv import RecordPage, user_key
 from backstay.formats.kubernetes_storage import KUBERNETES_PREFIXES
@@ -207,7 +207,7 @@ def _refuse_damaged(path: Path, found: Iterable[Finding]) -> None:
         "the source is damaged, so it was not restored",
         where=str(path),
         why=listed + more,
-        next_step=f"`{suggest('backstay snapshot verify {}', path)}` lists all damage; "
+        next_step=f"`{suggest(OWN, 'backstay snapshot verify {}', path)}` lists all damage; "
         + (other_copy(path.name) if is_unfinished(path.name) else damage[0].remedy)
         + f"; {last_resort(path)}",
     )

@@ -23,7 +23,7 @@ from backstay import errors
 from backstay.durable import translated
 from backstay.errors import FormatError
 from backstay.errors.findings import Finding, Severity
-from backstay.errors.suggest import options, suggest
+from backstay.errors.suggest import OWN, options, suggest
 from backstay.formats.bbolt import Database
 from backstay.formats.data_directory import DATABASE, FIRST_SEGMENT, MEMBER, SNAP, WAL
 from backstay.formats.encryption_metadata import name_of
@@ -256,7 +256,7 @@ def _refuse_damage(directory: Path, database: Database, log: Log) -> None:
 def _without_log(directory: Path) -> str:
     """The next step if the database is usable, but not together with the log."""
     database = directory / MEMBER / SNAP / DATABASE
-    command = suggest("backstay snapshot restore {} --skip-hash-check --data-dir NEW/", database)
+    command = suggest(OWN, "backstay snapshot restore {} --skip-hash-check --data-dir NEW/", database)
     return f"restore the database without the log into a new directory: `{command}`"
 
 

@@ -19,7 +19,7 @@ from backstay.cluster.local import UpOptions, UpPlan, UpReport, bring_up, plan_u
 from backstay.cluster.local.plan import DEFAULT_MEMBERS
 from backstay.cluster.local.up import UpTools
 from backstay.durable import LocalDisk
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import OWN, READ_ONLY, suggest
 from backstay.resolve.connection_options import ConnectionSettings
 from backstay.snapshot.opened import Unpacking
 
@@ -94,7 +94,7 @@ def command(
         report = bring_up(plan, tools, user=user, password=password)
     except KeyboardInterrupt:
         progress.finish()
-        stop = suggest("backstay cluster down --directory {}", cluster_dir)
+        stop = suggest(OWN, "backstay cluster down --directory {}", cluster_dir)
         call.reporting.warn(f"interrupted: run the same command again to continue, or `{stop}` to stop all members")
         raise
     finally:
@@ -151,7 +151,7 @@ def report_text(report: UpReport) -> str:
         ("MEMBER", "ENDPOINT", "DIRECTORY"),
         [(member.name, member.client_url, member.data_directory) for member in cluster.members],
     )
-    exports = "\n".join(suggest("export {}={}", name, value) for name, value in report.environment.items())
-    status = suggest("backstay cluster status --directory {}", cluster.directory)
-    after = f"Then: {status}\n      {suggest('backstay cluster down --directory {}', cluster.directory)}"
+    exports = "\n".join(suggest(READ_ONLY, "export {}={}", name, value) for name, value in report.environment.items())
+    status = suggest(OWN, "backstay cluster status --directory {}", cluster.directory)
+    after = f"Then: {status}\n      {suggest(OWN, 'backstay cluster down --directory {}', cluster.directory)}"
     return "\n\n".join([head, members, exports, after])

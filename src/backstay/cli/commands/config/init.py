@@ -23,7 +23,7 @@ from backstay.config.parser import read
 from backstay.config.search_path import NAME
 from backstay.config.template import ClusterSettings, text_of
 from backstay.durable import LocalDisk, write_durable
-from backstay.errors.suggest import Command, options, suggest
+from backstay.errors.suggest import OWN, Command, fragment, options, suggest
 from backstay.host import systemd
 from backstay.host.discovery.installation import InstallationKind
 from backstay.policy.tiers import BUILT_IN
@@ -98,7 +98,7 @@ def command(
     if not places and (file.is_dir() or ("/" in str(file) and not file.suffix)):
         raise errors.USAGE.error(
             f"`{file}` would be the name of the configuration file",
-            next_step=f"name a place for backups with `{suggest('--to {}', file)}`",
+            next_step=f"name a place for backups with `{fragment('--to {}', file)}`",
         )
     if file.exists():
         raise errors.TARGET_EXISTS.error(
@@ -253,6 +253,6 @@ def next_commands(file: Path, cluster: str) -> tuple[Command, ...]:
     """The command that makes all backups from now on: by systemd, or by itself on a host without systemd."""
     config = options("--config", [] if str(file) == NAME else [file])
     if systemd.running_systemd() is None:
-        return (suggest("backstay run --cluster {}{}", cluster, config, note="makes backups as long as it runs"),)
+        return (suggest(OWN, "backstay run --cluster {}{}", cluster, config, note="makes backups as long as it runs"),)
     note = "the first backup now, and all later ones by systemd"
-    return (suggest("sudo backstay deploy systemd --start{}", config, note=note),)
+    return (suggest(OWN, "sudo backstay deploy systemd --start{}", config, note=note),)

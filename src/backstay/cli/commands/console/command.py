@@ -14,7 +14,7 @@ import click
 from backstay import errors
 from backstay.cli.commands.kube.options import KubeSettings, kube_options
 from backstay.cli.context import Call, own_command
-from backstay.errors.suggest import Command, suggest
+from backstay.errors.suggest import READ_ONLY, Command, fragment, suggest
 from backstay.text.values import Revision
 
 if TYPE_CHECKING:
@@ -132,8 +132,8 @@ def _tunnel(call: Call, port: int) -> Command:
     import socket
 
     if call.environment.get("KUBERNETES_SERVICE_HOST"):
-        return suggest("kubectl port-forward -n NAMESPACE {} {}", socket.gethostname(), port)
+        return suggest(READ_ONLY, "kubectl port-forward -n NAMESPACE {} {}", socket.gethostname(), port)
     connection = call.environment.get("SSH_CONNECTION", "").split()  # its last word is the port of this host's sshd
-    option = suggest("-p {} ", connection[-1]) if connection and connection[-1] != "22" else Command("")
+    option = fragment("-p {} ", connection[-1]) if connection and connection[-1] != "22" else Command("")
     user = call.environment.get("SUDO_USER") or call.environment.get("USER") or getpass.getuser()
-    return suggest("ssh -N -L {} {}{}", f"{port}:127.0.0.1:{port}", option, f"{user}@{socket.gethostname()}")
+    return suggest(READ_ONLY, "ssh -N -L {} {}{}", f"{port}:127.0.0.1:{port}", option, f"{user}@{socket.gethostname()}")

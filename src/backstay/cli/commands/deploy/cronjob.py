@@ -16,7 +16,7 @@ from backstay.config.parser import load
 from backstay.deploy.deployment import Deployment
 from backstay.deploy.kubernetes import cronjob_objects
 from backstay.deploy.pod import SYSTEM, PodOptions
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import ROUTINE, suggest
 from backstay.formats.cron import first_times, longest_pause, read_schedule
 from backstay.formats.sizes import kubernetes_quantity
 from backstay.resolve.deployments import deployment_of
@@ -170,7 +170,7 @@ def cronjob(
         return
     documents["cronjob.yaml"] = heading + documents["cronjob.yaml"]
     click.echo(deliver(documents, directory, ""))
-    click.echo(f"\nNext: {suggest('kubectl apply -f {}', directory)}")
+    click.echo(f"\nNext: {suggest(ROUTINE, 'kubectl apply -f {}', directory)}")
 
 
 def _schedule(text: str) -> str:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from backstay.deploy.deployment import Deployment
 from backstay.deploy.pod import KubernetesObject, PodOptions
-from backstay.errors.suggest import Command, suggest
+from backstay.errors.suggest import OWN, ROUTINE, Command, fragment, suggest
 
 
 def manifest_name(manifest: KubernetesObject, deployment: Deployment) -> str:
@@ -29,29 +29,27 @@ def manifest_text(manifest: KubernetesObject) -> str:
 
 def manifests_heading(deployment: Deployment, options: PodOptions) -> str:
     """The steps before `kubectl apply`, as comments."""
-    where = suggest("-n {}", options.namespace)
+    where = fragment("-n {}", options.namespace)
     lines = [
         f"Written by `backstay deploy cronjob`: {deployment.cluster}, checked "
         + (f"at `{options.schedule}`." if options.schedule else f"every {_minutes(deployment.minutes)}.")
     ]
     if options.secret:
-        literals = Command("".join(suggest(" --from-literal={}=...", name) for name in deployment.variables))
+        literals = Command("".join(fragment(" --from-literal={}=...", name) for name in deployment.variables))
         lines += [
             "First create this Secret with the keys of your storage (other variables: docs/guide/storages.md):",
-            suggest("  kubectl create secret generic {} {}{}", options.secret, where, literals),
+            _create_secret(options.secret, where, literals),
         ]
     if options.signing_key_secret:
-        make = "  kubectl create secret generic {} {} --from-file=signing.key"
-        lines.append(suggest(make, options.signing_key_secret, where))
+        lines.append(_create_secret(options.signing_key_secret, where, Command(" --from-file=signing.key")))
     else:
         lines += [
             "Each repository must trust the key of the node: run "
-            f"`{suggest('backstay init REPO --state-dir {}', deployment.state)}` there, or",
+            f"`{suggest(OWN, 'backstay init REPO --state-dir {}', deployment.state)}` there, or",
             "`backstay admit`; or give one key to every node with --signing-key-secret.",
         ]
     if options.identity_secret:
-        make = "  kubectl create secret generic {} {} --from-file=operator.key"
-        lines.append(suggest(make, options.identity_secret, where))
+        lines.append(_create_secret(options.identity_secret, where, Command(" --from-file=operator.key")))
     if "sftp" in deployment.credentials:
         lines.append(
             "The image of `make image` does not support SFTP: add backstay's extra `sftp` to it, or use `deploy systemd`."
@@ -60,9 +58,13 @@ def manifests_heading(deployment: Deployment, options: PodOptions) -> str:
         lines.append(
             "With several control-plane nodes use --node: on another node, the first backup is a full one again."
         )
-    now = suggest("kubectl create job {} --from=cronjob/{} {}-now", where, deployment.name, deployment.name)
+    now = suggest(ROUTINE, "kubectl create job {} --from=cronjob/{} {}-now", where, deployment.name, deployment.name)
     lines.append(f"Try it at once:  {now}")
     return "".join(f"# {line}\n" for line in lines)
+
+
+def _create_secret(name: str, namespace: Command, contents: Command) -> Command:
+    return suggest(ROUTINE, "  kubectl create secret generic {} {}{}", name, namespace, contents)
 
 
 def _minutes(minutes: int) -> str:

@@ -12,7 +12,7 @@ from backstay.cli.commands.serve.dry_run import program_of
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.shared import Format, chosen_file, config_option
 from backstay.deploy.systemd import systemd_units
-from backstay.errors.suggest import arguments, suggest
+from backstay.errors.suggest import ROUTINE, arguments, suggest
 from backstay.resolve.deployments import deployment_of, host_path
 
 
@@ -106,7 +106,7 @@ def systemd(
         return
     click.echo(deliver(units, directory, ""))
     started = arguments(name for name, text in units.items() if "[Install]" in text)
-    click.echo(f"\nNext: {suggest('systemctl daemon-reload && systemctl enable --now {}', started)}")
+    click.echo(f"\nNext: {suggest(ROUTINE, 'systemctl daemon-reload && systemctl enable --now {}', started)}")
 
 
 def _here(config: str) -> PurePosixPath:

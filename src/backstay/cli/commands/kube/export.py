@@ -19,7 +19,7 @@ from backstay.cli.context import Call, own_command
 from backstay.cli.output.reporter import Reporting
 from backstay.cli.output.terminal import terminal_text
 from backstay.errors import ExitStatus
-from backstay.errors.suggest import Command, suggest
+from backstay.errors.suggest import ROUTINE, Command, suggest
 from backstay.text.plural import counted
 
 if TYPE_CHECKING:
@@ -125,7 +125,7 @@ def command(
             if advice.needs_stages:
                 how = 'for stage in {}/*; do kubectl apply -R -f "$stage"; done'
             call.reporting.note(
-                f"{counted(count, 'object')} written to `{output}`; to apply: `{suggest(how, Path(output))}`",
+                f"{counted(count, 'object')} written to `{output}`; to apply: `{suggest(ROUTINE, how, Path(output))}`",
                 count=count,
             )
             advice.warn_of_plain_apply(call.reporting)
@@ -151,7 +151,7 @@ def _say_left_out(export: Export, reporting: Reporting) -> None:
         )
     for remark, subjects in export.remarks.items():
         more = f" and {len(subjects) - _NAMED} more" if len(subjects) > _NAMED else ""
-        free = suggest(_FREE_VOLUME, subjects[0] if len(subjects) == 1 else Command("NAME"))
+        free = suggest(ROUTINE, _FREE_VOLUME, subjects[0] if len(subjects) == 1 else Command("NAME"))
         remedy = f"; free each volume with `{free}`" if remark is Remark.WAITS else ""
         reporting.note(
             printable(f"{remark}: {', '.join(subjects[:_NAMED])}{more}{remedy}"),

@@ -14,7 +14,7 @@ from backstay.cli.context import Call, own_command
 from backstay.cli.options.shared import Format
 from backstay.cli.output.terminal import wants_colours
 from backstay.errors import ExitStatus
-from backstay.errors.suggest import Command, suggest
+from backstay.errors.suggest import OWN, Command, fragment, suggest
 
 if TYPE_CHECKING:
     from backstay.cli.output.json_yaml import Plain
@@ -104,10 +104,10 @@ def lost(
 
 def _restoring(first: str, last: str, namespace: str | None) -> Command:
     """The command that restores what was deleted between the two states."""
-    line = suggest("backstay kube restore {}", first)
+    line = suggest(OWN, "backstay kube restore {}", first)
     if last != _LIVE:
-        line = suggest("{} --missing-in {}", line, last)
-    return line if namespace is None else suggest("{} -n {}", line, namespace)
+        line = fragment("{} --missing-in {}", line, last)
+    return line if namespace is None else fragment("{} -n {}", line, namespace)
 
 
 def _ending(answer: Lost, counts: Counter[Change]) -> str:

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from backstay import errors
 from backstay.cli.output.reporter import Reporting
 from backstay.cli.output.tables import printable
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import fragment
 from backstay.runtime.quick_dataclass import dataclass
 
 if TYPE_CHECKING:
@@ -131,7 +131,7 @@ def _hint(resource: Resource, name: str, namespace: str | None, objects: Objects
     for head in objects.heads(Choice(resource)):
         identity = head.identity
         if identity.name == name:
-            return f"it is in namespace {identity.namespace}: {suggest('-n {}', identity.namespace)}"
+            return f"it is in namespace {identity.namespace}: {fragment('-n {}', identity.namespace)}"
         if namespace is None or identity.namespace == namespace:
             others.append(identity.name)
     for prefix in objects.layout.prefixes if namespace is not None or not resource.namespaced else ():
@@ -140,7 +140,7 @@ def _hint(resource: Resource, name: str, namespace: str | None, objects: Objects
         if deleted:
             is_held = deleted[-1] > objects.source.compact_revision
             way = (
-                f": {suggest('--revision {}', deleted[-1] - 1)} shows it"
+                f": {fragment('--revision {}', deleted[-1] - 1)} shows it"
                 if is_held
                 else ", and its last state is compacted: look in an older backup"
             )
@@ -212,7 +212,7 @@ def _type(word: str, objects: Objects) -> Resource:
         if objects.get(objects.find("namespaces"), word) is None:
             raise
         raise errors.RESOURCE_UNKNOWN.error(
-            problem.what, why=f"{word} is a namespace", next_step=f"choose the namespace with {suggest('-n {}', word)}"
+            problem.what, why=f"{word} is a namespace", next_step=f"choose the namespace with {fragment('-n {}', word)}"
         ) from problem
 
 

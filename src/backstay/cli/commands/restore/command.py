@@ -19,7 +19,7 @@ from backstay.cli.output.reporter import Reporting
 from backstay.cli.output.tables import bullets, pairs
 from backstay.durable import LocalDisk
 from backstay.errors import ExitStatus
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import OWN, fragment, suggest
 from backstay.formats.times import lacks_offset, read_time
 from backstay.recover.host.ownership import give_restored
 from backstay.repository.archive.moments import open_chosen
@@ -240,7 +240,7 @@ def say_zone(at: str, reporting: Reporting) -> None:
     span = read_time(at) if lacks_offset(at) else None
     local = None if span is None else span.begin.replace(tzinfo=None).astimezone()
     if local is not None and local.utcoffset():
-        wanted = suggest("--at {}", f"{at}{local:%z}")
+        wanted = fragment("--at {}", f"{at}{local:%z}")
         reporting.note(f"`{at}` is a time in UTC; for the local time of this host, write `{wanted}`")
 
 
@@ -312,8 +312,8 @@ def as_text(restored: RestoredPoint, state: State) -> str:
 
         parts.append(next_steps(directory_plan))
     else:
-        recover = suggest("sudo backstay recover --from {}", plan.target)
-        unpack = suggest("backstay snapshot restore {} --data-dir NEW", plan.target)
+        recover = suggest(OWN, "sudo backstay recover --from {}", plan.target)
+        unpack = suggest(OWN, "backstay snapshot restore {} --data-dir NEW", plan.target)
         for_etcd = f"on a control plane, `{recover}`; elsewhere, `{unpack}` makes a data directory for etcd"
         parts.append(f"Next: `{unpack}` makes a data directory for `backstay serve`" if keys else f"Next: {for_etcd}")
     return "\n\n".join(parts)

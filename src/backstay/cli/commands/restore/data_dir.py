@@ -15,7 +15,7 @@ import click
 from backstay import errors
 from backstay.cli.command_groups import Option, SwitchOption
 from backstay.cli.options.option_groups import CommandBody, Family, attach
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import fragment
 from backstay.restore.restore import DataDirOptions, is_directory_target
 from backstay.snapshot.restore import Changes, LeaseTreatment, members
 from backstay.snapshot.restore.targets import all_targets, own_target
@@ -82,8 +82,8 @@ class DirectoryOptions:
             raise errors.USAGE.error(
                 f"--to names a snapshot file, but these options work only for a data directory: {', '.join(options)}",
                 where=target,
-                next_step=f"to restore a data directory, write `{suggest('--to {}/', Path(target))}`; to restore a file, leave out "
-                "these options",
+                next_step=f"to restore a data directory, write `{fragment('--to {}/', Path(target))}`; "
+                "to restore a file, leave out these options",
             )
 
 

@@ -12,7 +12,7 @@ from backstay.cli.output.backups import time_plain
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import columns
 from backstay.errors import ExitStatus
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import fragment
 from backstay.policy.retention.guards import Guard
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.retention.plan import HEAD_LEVEL, Plan, lost_archive, policy_text
@@ -113,7 +113,7 @@ def as_text(plan: Plan, policy_source: str) -> str:
         f"{len(decision.keep)} backups stay, {f'{len(fading)} of them without their history, ' if fading else ''}"
         f"{len(decision.drop)} can be deleted; that frees {len(plan.frees)} objects, {size_text(plan.freed_bytes)}",
         *_links(plan),
-        *(f"refused: {WHY_REFUSED[guard]} ({suggest('--allow {}', guard.value)})" for guard in plan.refused),
+        *(f"refused: {WHY_REFUSED[guard]} ({fragment('--allow {}', guard.value)})" for guard in plan.refused),
         f"policy {', '.join(map(str, plan.policy.rules))}, from {policy_source}",
         f"plan {plan.hash}",
     ]

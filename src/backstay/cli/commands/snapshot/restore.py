@@ -26,7 +26,7 @@ from backstay.cli.output.reporter import Reporting
 from backstay.cli.output.result import show
 from backstay.cli.output.tables import bullets, columns, pairs, printable
 from backstay.durable import LocalDisk
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import OWN, ROUTINE, suggest
 from backstay.recover.host.ownership import give_restored
 from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.opened import Unpacking
@@ -195,14 +195,14 @@ def next_steps(plan: RestorePlan) -> str:
     """How to start etcd on the restored data."""
     (first, *others) = plan.members
     if plan.encrypted_with:
-        serve = suggest("backstay serve --data-dir {} --encryption-config FILE", first.directory or "DIR")
+        serve = suggest(OWN, "backstay serve --data-dir {} --encryption-config FILE", first.directory or "DIR")
         return f"Next: start it with `{serve}`, where FILE contains {' and '.join(plan.encrypted_with)}"
     if others or not first.directory:
         return "Next: start etcd on each directory"
-    start = f"start it with `{suggest('etcd --name {} --data-dir {}', first.name, first.directory)}`"
+    start = f"start it with `{suggest(ROUTINE, 'etcd --name {} --data-dir {}', first.name, first.directory)}`"
     if not plan.kubernetes_prefix:
         return f"Next: {start}"
-    recover = suggest("sudo backstay recover --from {}", first.directory)
+    recover = suggest(OWN, "sudo backstay recover --from {}", first.directory)
     return f"Next: on a control plane, `{recover}` puts the data in place and restarts everything; elsewhere, {start}"
 
 

@@ -20,7 +20,7 @@ from backstay.cli.output.reporter import Reporting
 from backstay.crypto import read_recipients
 from backstay.durable import LocalDisk, scratch_place
 from backstay.errors import ExitStatus
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import fragment
 from backstay.formats.sizes import read_size
 from backstay.policy.plain_retention import DEFAULT_KEEP_LAST, Reason, Retention
 from backstay.policy.retention.periods import Period
@@ -233,7 +233,7 @@ def _kept_for(text: str, reporting: Reporting) -> timedelta:
     if re.fullmatch(r"\d+m", text, re.ASCII):
         reporting.warn(
             f"--keep {text} can mean minutes or months: no old backup is deleted until you write "
-            f"`{suggest('--keep {}', text + 'in')}` or `{suggest('--keep {}', text + 'o')}`",
+            f"`{fragment('--keep {}', text + 'in')}` or `{fragment('--keep {}', text + 'o')}`",
             code="keep-unclear",
         )
         return _FOREVER

@@ -14,7 +14,7 @@ from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import columns, pairs, printable
 from backstay.durable import LocalDisk
 from backstay.errors import ExitStatus
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import OWN, suggest
 from backstay.snapshot.opened import Unpacking
 from backstay.snapshot.salvage import Missing, Origin, Salvage, examine, open_damaged, write
 from backstay.snapshot.save.target import check_target
@@ -125,7 +125,7 @@ def as_text(salvage: Salvage, target: Path, *, is_written: bool) -> str:
     )
     parts = [head, _lost(salvage), _doubtful(salvage), "\n".join(printable(f"Note: {note}") for note in salvage.notes)]
     verdict = "Nothing seems to be missing. " if salvage.is_complete else ""
-    keys, restore = suggest("backstay keys {}", target), suggest("backstay snapshot restore {}", target)
+    keys, restore = suggest(OWN, "backstay keys {}", target), suggest(OWN, "backstay snapshot restore {}", target)
     next_step = f"`{keys}` lists the keys; `{restore}` creates a data directory."
     if not is_written:
         next_step = "Nothing was written."

@@ -12,7 +12,7 @@ from backstay.cli.command_groups import etcd_command
 from backstay.cli.options.packed_snapshots import unpacking_options
 from backstay.cli.options.shared import EtcdFormat, etcd_output_option, reporting_options
 from backstay.cli.output.reporter import Reporting
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import OWN, suggest
 from backstay.snapshot.inspect import inspect
 from backstay.snapshot.opened import Unpacking, open_store, refuse_living
 from backstay.snapshot.opened.file_type import last_resort, other_copy
@@ -65,7 +65,7 @@ def status(*, file: Path, release: str, unpacking: Unpacking, output: EtcdFormat
             f"snapshot file integrity check failed. {len(damage)} errors found.",
             where=str(file),
             why="\n".join(lines),
-            next_step=f"run `{suggest('backstay snapshot verify {}', file)}` for all findings, and {other_copy(file.name)}; "
+            next_step=f"run `{suggest(OWN, 'backstay snapshot verify {}', file)}` for all findings, and {other_copy(file.name)}; "
             + last_resort(file),
         )
     from backstay.cli.output.terminal import terminal_text

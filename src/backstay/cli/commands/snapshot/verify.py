@@ -15,7 +15,7 @@ from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.line_wrap import paragraph
 from backstay.cli.output.tables import columns, pairs
 from backstay.errors.findings import Severity, worst
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import OWN, suggest
 from backstay.snapshot.opened import Unpacking, open_store, refuse_living
 from backstay.snapshot.opened.file_type import last_resort
 from backstay.snapshot.verify import Check, Level, Verification, verify
@@ -121,7 +121,9 @@ def verdict(file: Path, verification: Verification) -> str:
         return paragraph(f"DAMAGED: do not restore {file} before you have read the errors above.")
     if severity is Severity.WARNING:
         return paragraph(f"USABLE, with warnings: read them before you restore {file}.")
-    return paragraph(f"GOOD: every check passed. `{suggest('backstay drill {}', file)}` restores it into a real etcd.")
+    return paragraph(
+        f"GOOD: every check passed. `{suggest(OWN, 'backstay drill {}', file)}` restores it into a real etcd."
+    )
 
 
 def result_of(check: Check) -> str:

@@ -5,7 +5,7 @@ Each condition is a function. It returns "" if the condition holds, otherwise on
 
 from __future__ import annotations
 
-from backstay.errors.suggest import suggest
+from backstay.errors.suggest import OWN, suggest
 from backstay.lab.cluster.control_plane import DATA
 from backstay.lab.cluster.restore_check import lasting, why_not_on, why_not_state_of
 from backstay.lab.cluster.scene import Scene
@@ -24,7 +24,7 @@ def answer(scene: Scene, word: str) -> str:
     if name == "monday":
         return "It is complete, but three days old. There is a newer one."
     if name in ("12", "18"):
-        look = suggest("backstay snapshot verify backup/{}.db", name)
+        look = suggest(OWN, "backstay snapshot verify backup/{}.db", name)
         return f"{name}.db is damaged, although its status looks fine:  {look}"
     return "One of the four in backup/, for example monday.db"
 
