@@ -23,7 +23,6 @@ from backstay.doctor.facts import (
     PathFact,
     StoredFacts,
 )
-from backstay.doctor.silent_mounts import Mount
 from backstay.doctor.start_facts import ClosedPath, History, LastWords, StartFacts
 from backstay.errors import findings
 from backstay.errors.findings import Severity
@@ -35,6 +34,7 @@ from backstay.formats.wal import Metadata
 from backstay.host import ClockState, Connection, Listener, LockHolder, Process
 from backstay.host.discovery import Discovery, InstallationKind, KubernetesServer, StaticPod
 from backstay.host.discovery.search import INSTALLATION_UNREADABLE
+from backstay.host.silent_mounts import Mount
 from backstay.snapshot.contents import Contents
 from backstay.snapshot.inspect import Inspection
 from backstay.text.values import ClusterId, MemberId

@@ -15,7 +15,6 @@ from types import MappingProxyType
 
 from backstay import errors
 from backstay.cluster.certificates.inspect import CertificateFile
-from backstay.doctor.silent_mounts import Mount
 from backstay.doctor.start_facts import NOTHING_SEEN, StartFacts
 from backstay.errors import BackstayError
 from backstay.errors.findings import Finding, Severity
@@ -24,7 +23,10 @@ from backstay.etcd.messages.results import HashKV, Member
 from backstay.host import ClockState, Connection, DiskSpace, Listener, Process, UnitState
 from backstay.host.discovery import Discovery, Installation, InstallationKind
 from backstay.host.service_commands import ServiceManager
+from backstay.host.silent_mounts import Mount
 from backstay.recover.bootstrap.survivors import Survivor
+from backstay.restore.backup_files import BackupFacts as BackupFacts
+from backstay.restore.backup_files import BackupFile as BackupFile
 from backstay.snapshot.inspect import Inspection
 from backstay.text.values import hex_id
 
@@ -102,31 +104,6 @@ class LiveFacts:
         voters = [health for health in self.healths if health.status is not None and not health.status.is_learner]
         has_leader = [bool(voter.status.leader) for voter in voters if voter.status is not None]
         return self.serves and any(has_leader) and not all(has_leader)
-
-
-@dataclass(frozen=True, slots=True)
-class BackupFile:
-    """A file that looks like a snapshot. `problem` is the first problem that the quick check has found, "" if there is none."""
-
-    path: Path
-    modified: datetime
-    size: int
-    problem: str = ""
-    revision: int | None = None
-    """None if the file is packed and has no `.json` with the revision."""
-    cluster: str = ""
-    """The id of its cluster from the `.json` beside it, "" if unknown."""
-    saved: datetime | None = None
-    """When the backup was saved, from the `.json`. `modified` may be later, because copying a file can change that time."""
-
-
-@dataclass(frozen=True, slots=True)
-class BackupFacts:
-    """The backups in one directory, newest first, and the disk they are on."""
-
-    directory: Path
-    files: tuple[BackupFile, ...]
-    disk: DiskSpace | None
 
 
 @dataclass(frozen=True, slots=True)

@@ -17,7 +17,6 @@ from typing import TYPE_CHECKING
 from backstay.cluster.certificates import inspect as certificate_files
 from backstay.cluster.certificates.inspect import CertificateFile, CertificatePaths
 from backstay.doctor import (
-    backup_files,
     emptied_disk,
     host_search,
     large_keys,
@@ -42,7 +41,6 @@ from backstay.doctor.facts import (
     StoredFacts,
 )
 from backstay.doctor.other_members import look_at_others
-from backstay.doctor.silent_mounts import Mount
 from backstay.doctor.start_facts import StartFacts
 from backstay.errors.findings import Severity, worst
 from backstay.etcd.connection_options import ConnectionOptions, Endpoint
@@ -51,7 +49,9 @@ from backstay.host import Host, UnitState
 from backstay.host.control_plane import KUBELET, is_locked
 from backstay.host.discovery import EtcdHost, Installation, InstallationKind
 from backstay.host.service_commands import manager_of
+from backstay.host.silent_mounts import Mount
 from backstay.recover.bootstrap.survivors import NO_LOG, Survivor, end_of_log, look
+from backstay.restore import backup_files
 from backstay.runtime.clock import Clock
 from backstay.snapshot.opened import Unpacking
 from backstay.store.quota import quota_in

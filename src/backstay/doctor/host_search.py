@@ -12,7 +12,6 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 from backstay.doctor.facts import OtherStore
-from backstay.doctor.silent_mounts import Mount, is_below
 from backstay.durable import LocalDisk
 from backstay.errors import BackstayError
 from backstay.host import Host
@@ -20,6 +19,7 @@ from backstay.host.discovery import EtcdHost, HostFiles, KubernetesServer, disco
 from backstay.host.discovery.manual_start import read_process
 from backstay.host.discovery.pod_manifest import read_pod
 from backstay.host.discovery.systemd import UNIT
+from backstay.host.silent_mounts import Mount, is_below
 from backstay.runtime.clock import Clock
 from backstay.snapshot.opened import open_file
 

@@ -3,6 +3,7 @@
     interface                 the interface of a host; `local` implements it for this machine
     discovery/                finds the etcd of a host, from its files
     procfs                    processes and sockets; `systemd`, `journald`, `containers` and `accounts` read the other parts
+    silent_mounts             file systems whose server does not answer
     control_plane             the programs of a control plane, and the supervisor of each
     static_pods               stops and starts static pods; `services` does the same for units
     bootstrap_guard_manifest  keeps etcd from creating a cluster on an empty disk; `bootstrap_guard_unit` does the same for a unit

@@ -3,6 +3,7 @@
 restore             writes a snapshot file or data directories
 rebuild             builds the database of a backup, and compares it with the recorded hashes
 keys                puts single keys back into a running etcd
+backup_files        finds the snapshot files on this host
 companions          restores certificates and configuration
 forecast            predicts the content and the duration of a restore
 verify              verifies backups: `verify_levels` checks one backup, and `verify_archive` the archive

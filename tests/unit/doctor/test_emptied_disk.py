@@ -13,12 +13,12 @@ import pytest
 import trustme
 
 from backstay import errors
-from backstay.doctor import backup_files
 from backstay.doctor.emptied_disk import AUTHORITY_FLAG, earlier_history
 from backstay.doctor.facts import ApiServerFacts, EarlierHistory, LiveFacts
 from backstay.etcd.messages.results import Header
 from backstay.host import LocalHost
 from backstay.repository.points.writer_state import RememberedPoint
+from backstay.restore import backup_files
 from backstay.rotate.file_names import record_name
 from backstay.text.values import ClusterId, MemberId, Revision
 from tests.support.emptied_disk import authority_of, kubernetes_backup

@@ -10,10 +10,11 @@ from pathlib import Path
 
 import pytest
 
-from backstay.doctor import backup_files, host_search, silent_mounts
+from backstay.doctor import host_search
 from backstay.doctor.facts import Facts
-from backstay.doctor.silent_mounts import Mount
-from backstay.host import LocalHost
+from backstay.host import LocalHost, silent_mounts
+from backstay.host.silent_mounts import Mount
+from backstay.restore import backup_files
 from tests.support.doctor_units import said
 from tests.unit.doctor.healthy import NOW
 

@@ -16,7 +16,7 @@ from backstay.cli.output.findings import exit_status, findings_plain, findings_t
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.line_wrap import paragraph
 from backstay.cli.output.sudo import as_typed
-from backstay.doctor import repair, silent_mounts
+from backstay.doctor import repair
 from backstay.doctor.check import Check, run_checks
 from backstay.doctor.checks import ALL, mounts, upgrade
 from backstay.doctor.checks.installation import NO_INSTALLATION
@@ -25,7 +25,7 @@ from backstay.doctor.etcd_flags import minor_of
 from backstay.doctor.facts import Facts
 from backstay.doctor.gather import Search, gather
 from backstay.errors.findings import Finding
-from backstay.host import LocalHost
+from backstay.host import LocalHost, silent_mounts
 from backstay.recover.bootstrap.survivors import parse as parse_survivor
 from backstay.resolve.clusters import host_root
 from backstay.resolve.connection_options import ConnectionSettings

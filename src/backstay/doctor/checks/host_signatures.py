@@ -13,8 +13,8 @@ from backstay.doctor.checks.directories import LOG_DIRECTORY_MOUNTED
 from backstay.doctor.checks.log_signature import Refusal
 from backstay.doctor.facts import Facts
 from backstay.doctor.log_tail import BEGINS
-from backstay.doctor.silent_mounts import WITH_SERVER
 from backstay.errors.findings import Severity, declare
+from backstay.host.silent_mounts import WITH_SERVER
 
 FILE_SYSTEM_UNSUITABLE = declare(
     "file-system-unsuitable",

@@ -6,9 +6,9 @@ from collections.abc import Iterator
 
 from backstay.doctor.check import Check
 from backstay.doctor.facts import Facts
-from backstay.doctor.silent_mounts import ANSWER_SECONDS
 from backstay.errors import findings
 from backstay.errors.findings import Finding, Severity
+from backstay.host.silent_mounts import ANSWER_SECONDS
 
 MOUNT_SILENT = findings.declare(
     "mount-silent",

@@ -1,4 +1,4 @@
-"""Finds mounted file systems whose server does not answer, and keeps doctor from waiting for them for ever.
+"""Finds mounted file systems whose server does not answer, and keeps `doctor` and `recover` from waiting for them for ever.
 
 A call on such a file system cannot be interrupted. So it runs in a thread of its own, which is left behind if it does not return.
 Called by the command line, before anything else is read. Only Linux lists its mounts in /proc; on other systems, none are found.

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from backstay.doctor import backup_files
 from backstay.host import LocalHost
+from backstay.restore import backup_files
 from tests.support import golden
 
 SNAPSHOTS = "var/lib/rancher/k3s/server/db/snapshots"

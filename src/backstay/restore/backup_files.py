@@ -1,6 +1,6 @@
 """Finds the snapshots on this host, newest first. Checks each file quickly, and the SHA-256 of the newest file.
 
-Called by `gather`. Searches the usual and the specified directories, and dated folders in them. Scripts use many names,
+For `doctor` and `recover`. Searches the usual and the specified directories, and dated folders in them. Scripts use many names,
 so the first bytes of a file decide whether it is a snapshot. Changes nothing.
 """
 
@@ -8,13 +8,13 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 
-from backstay.doctor.facts import BackupFacts, BackupFile
-from backstay.doctor.silent_mounts import Mount, is_below
 from backstay.errors import BackstayError
-from backstay.host import Host
+from backstay.host import DiskSpace, Host
+from backstay.host.silent_mounts import Mount, is_below
 from backstay.rotate.file_names import record_name
 from backstay.rotate.metadata_file import LONGEST_BYTES, BackupRecord, decode_record, origin_of
 from backstay.snapshot.opened import open_file
@@ -38,6 +38,31 @@ MOST_FILES = 200
 _ARCHIVES = (".tar", ".tar.gz", ".tgz", ".tar.zst", ".tar.xz", ".tar.bz2")
 """The suffixes of archives with several files, which do not count as snapshots. Often they contain manifests and certificates."""
 _CHUNK_BYTES = 1 << 20
+
+
+@dataclass(frozen=True, slots=True)
+class BackupFile:
+    """A file that looks like a snapshot. `problem` is the first problem that the quick check has found, "" if there is none."""
+
+    path: Path
+    modified: datetime
+    size: int
+    problem: str = ""
+    revision: int | None = None
+    """None if the file is packed and has no `.json` with the revision."""
+    cluster: str = ""
+    """The id of its cluster from the `.json` beside it, "" if unknown."""
+    saved: datetime | None = None
+    """When the backup was saved, from the `.json`. `modified` may be later, because copying a file can change that time."""
+
+
+@dataclass(frozen=True, slots=True)
+class BackupFacts:
+    """The backups in one directory, newest first, and the disk they are on."""
+
+    directory: Path
+    files: tuple[BackupFile, ...]
+    disk: DiskSpace | None
 
 
 def look(
