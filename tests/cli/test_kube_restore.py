@@ -164,7 +164,22 @@ def test_a_field_that_no_update_can_change_needs_a_deletion(
     other = {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "db"}, "spec": {"clusterIP": "10.0.0.9"}}
     server.store.create(other, "shop")
     assert restore(server, source, "-n", "shop", "-y", "--overwrite", "svc/db") == 3
-    assert "kubectl delete services/db -n shop" in capsys.readouterr().err
+    said = " ".join(capsys.readouterr().err.split())
+    assert "keep services/db in the namespace shop" in said and "you lose its present addresses" in said
+
+
+def test_the_data_of_a_claim_is_named_before_anybody_deletes_it(
+    server: SmallApiServer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    source = backup(tmp_path, ROOT, SHOP, made("PersistentVolumeClaim", "db", spec={"storageClassName": "slow"}))
+    server.store.create(
+        {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop", "labels": {"team": "shop"}}}, ""
+    )
+    again = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "db"}}
+    server.store.create({**again, "spec": {"storageClassName": "fast"}}, "shop")
+    assert restore(server, source, "-n", "shop", "-y", "--overwrite", "pvc/db") == 3
+    said = " ".join(capsys.readouterr().err.split())
+    assert "you lose the data on its volume" in said and "kubectl" not in said
 
 
 def test_only_a_namespace_that_gets_objects_is_waited_for(

@@ -385,7 +385,7 @@ def test_a_world_readable_identity_gets_a_warning(cli: RepositoryCli) -> None:
     assert "everybody" not in cli.err
     cli.key.chmod(0o644)
     assert cli.run("list", cli.place, "-i", cli.key) == 0
-    assert f"chmod 600 {cli.key}" in cli.err
+    assert f"`{cli.key}`; to prevent that, give the file the mode 0600" in cli.err
 
 
 @pytest.mark.parametrize("said", ["flags", "configuration"])

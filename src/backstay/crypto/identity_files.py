@@ -107,7 +107,7 @@ def _ssh_identity(content: bytes, where: str) -> Any:
     except (ValueError, UnsupportedAlgorithm, pyrage.IdentityError):
         pass
     step = (
-        "copy the key file, remove the passphrase of the copy with `ssh-keygen -p -N '' -f COPY`, and specify the copy"
+        "copy the key file, remove the passphrase of the copy (ssh-keygen has the option -p for that), and specify the copy"
         if "pass" in why or "crypt" in why
         else ""
     )

@@ -11,7 +11,6 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.durable import Disk, write_durable
-from backstay.errors.suggest import ROUTINE, arguments, suggest
 from backstay.host.systemd import Systemd
 
 UNITS = "etc/systemd/system"
@@ -28,7 +27,8 @@ def install(units: Mapping[str, str], directory: Path, disk: Disk) -> None:
         raise errors.TARGET_EXISTS.error(
             f"{len(others)} of these units exist, with another text",
             where=", ".join(map(str, others)),
-            next_step=f"to replace them, run `{suggest(ROUTINE, 'sudo rm {}', arguments(others))}`, then this command again",
+            next_step="to replace them, move these files out of the directory, and run this command again; "
+            "the new units do not have the changes that somebody made in them",
         )
     directory.mkdir(parents=True, exist_ok=True)
     for name, text in units.items():

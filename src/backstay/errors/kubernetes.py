@@ -81,7 +81,8 @@ NAMESPACE_ENDING = declare(
     ExitStatus.TRANSIENT,
     Side.CLUSTER,
     "The namespace is still being deleted, and the API server refuses new objects in the namespace until the deletion ends.",
-    "start the controller that removes the finalizers, or remove the finalizers yourself; then run the same command again",
+    "decide about the finalizers, then run the same command again. If their controller runs, it deletes what these objects "
+    "stand for, such as the applications of Argo CD or the disks of a cloud. If you remove the finalizers, that cleanup is skipped",
     retryable=True,
 )
 RESTORE_INCOMPLETE = declare(

@@ -142,8 +142,8 @@ def _step(text: str) -> str:
         return "this release of etcd does not support the request: connect to a member with a newer release"
     if "database space exceeded" in text:
         return (
-            "the database has reached its size limit: compact and defragment etcd, then run `etcdctl alarm disarm`; if you need "
-            "all the data, raise etcd's --quota-backend-bytes"
+            "the database has reached its size limit: compact and defragment etcd, then run `backstay ctl alarm disarm`; "
+            "if you need all the data, raise etcd's --quota-backend-bytes"
         )
     if "corrupt cluster" in text:
         return "the data of a member is corrupt: find this member with `backstay ctl endpoint hashkv --cluster`"

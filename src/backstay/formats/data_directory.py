@@ -72,7 +72,7 @@ DIRECTORY_MODE_WRONG = findings.declare(
     Severity.WARNING,
     "Other users have access to the data directory, which contains every secret of the cluster. etcd 3.4.10 to 3.4.12 "
     "refuse to start.",
-    "run `chmod 0700 DIRECTORY`",
+    "give the directory the mode 0700; `sudo backstay doctor --fix` does that for the etcd of this host",
 )
 DIRECTORY_RECEIVED_DATABASE = findings.declare(
     "directory-received-database",

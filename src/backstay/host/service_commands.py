@@ -38,7 +38,9 @@ def control(manager: ServiceManager, action: str, service: str) -> Command:
     """The command that starts, stops or restarts a service; `action` is `start`, `stop` or `restart`."""
     if manager is ServiceManager.SYSTEMD:
         return suggest(ROUTINE, "sudo systemctl {} {}", action, service)
-    return suggest(ROUTINE, "sudo {} {} {}", manager.value, _name(service), action)
+    if manager is ServiceManager.OPENRC:
+        return suggest(ROUTINE, "sudo rc-service {} {}", _name(service), action)
+    return suggest(ROUTINE, "sudo service {} {}", _name(service), action)
 
 
 def restart_changed(manager: ServiceManager, service: str, *, waits: bool = True) -> Command:

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from backstay import errors
-from backstay.errors.suggest import ROUTINE, arguments, suggest
+from backstay.errors.suggest import arguments
 from backstay.host.interface import UnitState
 from backstay.host.journald import read_run
 from backstay.runtime.child_processes import environment_for
@@ -76,7 +76,7 @@ class Systemd:
             pass
         if done.returncode != 0:
             raise errors.HOST_REFUSED.error(
-                f"`{suggest(ROUTINE, 'systemctl {}', arguments(words))}` failed",
+                f"`{arguments(['systemctl', *words])}` failed",
                 where=words[-1],
                 why=done.stderr.strip(),
             )

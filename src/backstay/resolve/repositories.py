@@ -15,7 +15,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from backstay import errors
-from backstay.errors.suggest import ROUTINE, suggest
 from backstay.resolve.identities import given_identities, read_identity, readable_by_others, unpacking_with
 from backstay.resolve.repository_names import Named
 from backstay.runtime.clock import SystemClock
@@ -212,7 +211,7 @@ def opened_repository(
         for name in readable_by_others(access.identity_files):
             reporter.warn(
                 f"every user of this host can read the secret key in `{name}`; "
-                f"to prevent that, run `{suggest(ROUTINE, 'chmod 600 {}', name)}`"
+                "to prevent that, give the file the mode 0600"
             )
         identities = access.given or access.identities()
         try:

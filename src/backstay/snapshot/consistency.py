@@ -61,7 +61,7 @@ REACHABLE_FEW = findings.declare(
     "Only a small part of the file is in use. Either most keys were deleted, or the file was copied while etcd was writing "
     "to it.",
     "check with `backstay snapshot status FILE` that the revision and the number of keys are plausible; after many "
-    "deletions, `etcdctl defrag` makes the database smaller",
+    "deletions, `backstay defragment` makes the database smaller",
 )
 COMPACTION_MARKERS = findings.declare(
     "compaction-markers-inverted",
@@ -116,7 +116,7 @@ ALARM_INSIDE = findings.declare(
     "alarm-inside",
     Severity.WARNING,
     "The file contains an active alarm: a cluster restored from it refuses writes until the alarm is cleared.",
-    "restore with `--clear-alarms`, or run `etcdctl alarm disarm` after the start; then fix the cause of the alarm",
+    "restore with `--clear-alarms`, or run `backstay ctl alarm disarm` after the start; then fix the cause of the alarm",
 )
 AUTH_ENABLED = findings.declare(
     "auth-enabled",

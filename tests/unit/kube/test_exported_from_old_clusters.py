@@ -105,10 +105,13 @@ def test_a_free_volume_is_not_called_taken(tmp_path: Path, capsys: pytest.Captur
         ])  # fmt: skip
 
     assert run(["kube", "export", str(store()), "-o", "-"], {}) == 0
-    assert "kubectl patch pv" not in capsys.readouterr().err
+    assert "spec.claimRef" not in capsys.readouterr().err
     held = {"namespace": "shop", "name": "data", "uid": "old"}
     assert run(["kube", "export", str(store(claimRef=held)), "-o", "-"], {}) == 0
-    assert "kubectl patch pv disk" in capsys.readouterr().err
+    assert (
+        "waits: disk; a volume goes to its new claim when you remove the uid from its spec.claimRef"
+        in capsys.readouterr().err
+    )
 
 
 def test_an_object_is_found_by_its_type_after_its_definition_was_deleted(

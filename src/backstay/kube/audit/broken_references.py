@@ -19,7 +19,7 @@ ORPHAN = declare(
     "kube-orphan",
     Severity.WARNING,
     "The owner that these objects name in ownerReferences does not exist: the garbage collector will delete the objects.",
-    "to keep an object, remove its ownerReferences with `kubectl edit`; delete the other objects",
+    "decide which of these objects you need: an object stays only if you remove its ownerReferences",
 )
 NO_NAMESPACE = declare(
     "kube-no-namespace",

@@ -7,7 +7,7 @@ import time
 from collections.abc import Callable, Sequence, Set
 
 from backstay import errors
-from backstay.errors.suggest import ROUTINE, fragment, suggest
+from backstay.errors.suggest import fragment
 from backstay.kube.api_server import ApiServer, Served
 from backstay.kube.compare import FieldChange, compare_objects
 from backstay.kube.export import ExportContext
@@ -33,6 +33,12 @@ _FIRST_NAMESPACE = Reference("", "Namespace", "", "kube-system")
 _MOST_NAMED = 10
 _UNCHANGEABLE = re.compile(r"immutable|may not change|updates to .* are forbidden")
 """The server's words about fields that are fixed when the object is created."""
+_LOST_BY_DELETION = {
+    "persistentvolumeclaims": "the data on its volume, unless the reclaim policy is Retain; no backup of etcd has that data",
+    "persistentvolumes": "the data on the volume, unless the reclaim policy is Retain; no backup of etcd has that data",
+    "services": "its present addresses, and its load balancer if it has one",
+    "customresourcedefinitions.apiextensions.k8s.io": "every object of this type, in all namespaces",
+}
 
 
 class Restore:
@@ -150,14 +156,14 @@ def _name(step: Step) -> str:
 
 
 def _by_deleting(step: Step) -> str:
-    """What to do about fields that are fixed when an object is created."""
-    name, namespace = _name(step), step.identity.namespace
-    deleting = (
-        suggest(ROUTINE, "kubectl delete {} -n {}", name, namespace)
-        if namespace
-        else suggest(ROUTINE, "kubectl delete {}", name)
+    """The decision about fields that are fixed when an object is created."""
+    namespace = step.identity.namespace
+    place = f" in the namespace {namespace}" if namespace else ""
+    loss = _LOST_BY_DELETION.get(step.identity.group_resource, "its present contents, and the objects that it owns")
+    return (
+        f"no update can change these fields. Decide whether to keep {_name(step)}{place} as it is. If you delete it, "
+        f"the same command creates it from the backup, but you lose {loss}"
     )
-    return f"no update can change these fields: delete the object with `{deleting}`, and run the same command again"
 
 
 # --- verification ---

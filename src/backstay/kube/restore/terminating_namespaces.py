@@ -11,14 +11,13 @@ import time
 from collections.abc import Callable, Collection
 
 from backstay import errors
-from backstay.errors.suggest import OWN, READ_ONLY, ROUTINE, suggest
+from backstay.errors.suggest import OWN, READ_ONLY, suggest
 from backstay.kube.api_server import ApiServer, Served
 from backstay.kube.safe_access import mapping, mappings, text
 from backstay.kube.values import JsonObject
 
 _REMAINING = re.compile(r"([a-z0-9-]+)\.([a-z0-9.-]*) has \d+ resource")
 _WEBHOOK = re.compile(r'failed calling webhook "([^"]+)"')
-_WITHOUT_FINALIZERS = '{"metadata":{"finalizers":null}}'
 _PAUSE_SECONDS = 0.5
 _MOST_NAMED = 5
 
@@ -77,15 +76,9 @@ def _still_there(api: ApiServer, served: Served, name: str, said: str) -> errors
         )
     objects = [f"{object_name} ({finalizers})" for object_name, finalizers in held.items()]
     more = f" and {len(held) - _MOST_NAMED} more" if len(held) > _MOST_NAMED else ""
-    removing = suggest(
-        ROUTINE, "kubectl patch {} -n {} --type=merge -p {}", next(iter(held)), name, _WITHOUT_FINALIZERS
-    )
     return errors.NAMESPACE_ENDING.error(
         f"the namespace {name} is still being deleted",
         why=f"finalizers keep these objects: {', '.join(objects[:_MOST_NAMED])}{more}",
-        next_step="start the controller that removes the finalizers; or remove the finalizers yourself, which skips "
-        "the controller's cleanup: "
-        f"`{removing}`; then run the same command again",
     )
 
 
@@ -96,9 +89,9 @@ def webhook_remedy(api: ApiServer, said: str) -> str:
     if not owner:
         return ""
     return (
-        f"start the server of the webhook; "
-        f"or delete its configuration with `{suggest(ROUTINE, 'kubectl delete {}', owner)}`, run the same "
-        f"command again, and bring the configuration back with `{suggest(OWN, 'backstay kube restore SOURCE {}', owner)}`"
+        f"start the server of the webhook, and run the same command again. If it cannot start, decide whether to delete {owner}: "
+        "the cluster then accepts objects without the checks and changes of its webhooks, until "
+        f"`{suggest(OWN, 'backstay kube restore SOURCE {}', owner)}` brings it back"
     )
 
 

@@ -15,7 +15,7 @@ from typing import Any
 import yaml
 
 from backstay.errors import BackstayError
-from backstay.errors.suggest import ROUTINE, suggest
+from backstay.errors.suggest import Command
 from backstay.lab.cluster.launcher import wait_for
 from backstay.lab.cluster.object_store import ObjectStore, Refused
 from backstay.lab.cluster.scene import Scene
@@ -126,7 +126,9 @@ def _write(store: ObjectStore, verb: str, arguments: list[str]) -> Iterator[str]
     if verb == "create" and words[:1] in (["namespace"], ["ns"]) and len(words) == 2:
         documents = [{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": words[1]}}]
     elif not options["files"]:
-        raise Refused(f"error: the kubectl of this lab needs a file: {suggest(ROUTINE, 'kubectl {} -f FILE', verb)}")
+        raise Refused(
+            f"error: the kubectl of this lab needs a file: {arguments(['kubectl', verb, Command('-f'), 'FILE'])}"
+        )
     else:
         documents = list(_given(options))
     act = {"apply": store.apply, "create": store.create, "replace": store.replace}[verb]

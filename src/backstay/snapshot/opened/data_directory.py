@@ -51,7 +51,7 @@ PASSWORD_LOST = findings.declare(
     Severity.WARNING,
     "A user cannot log in: etcd 3.4 wrote the user's new password into the log as plain text, without the hash that a "
     "server needs.",
-    "set the password again with `etcdctl user passwd USER`",
+    "set the password again with `backstay ctl user passwd USER`",
 )
 
 

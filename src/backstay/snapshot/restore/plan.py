@@ -220,7 +220,7 @@ def _notices(
         notices.append("authentication is on: you need the password of root that was valid when the snapshot was made")
     if facts.alarms and not changes.clear_alarms:
         notices.append(
-            f"alarms are kept ({', '.join(facts.alarms)}): writes are refused until `etcdctl alarm disarm`; "
+            f"alarms are kept ({', '.join(facts.alarms)}): writes are refused until `backstay ctl alarm disarm`; "
             "--clear-alarms restores without them"
         )
     if facts.lease_count and changes.leases in _WITH_LEASES:

@@ -136,7 +136,7 @@ def _size(sizes: dict[str, _Size], load: str) -> _Size:
 def _refuse_keys(client: Client, prefix: str) -> None:
     request = rpc.RangeRequest(key=prefix.encode(), range_end=prefix_end(prefix.encode()), limit=1)
     if client.exchange(methods.RANGE, request).kvs:
-        refusal = f'prefix "{prefix}" has keys. Delete with etcdctl del --prefix {prefix} first'  # house: allow-command
+        refusal = f'prefix "{prefix}" has keys. The check would delete them: specify another --prefix'
         raise EtcdctlFailure(refusal, INVALID_INPUT)
 
 

@@ -19,7 +19,7 @@ from backstay.cli.context import Call, own_command
 from backstay.cli.output.reporter import Reporting
 from backstay.cli.output.terminal import terminal_text
 from backstay.errors import ExitStatus
-from backstay.errors.suggest import ROUTINE, Command, suggest
+from backstay.errors.suggest import ROUTINE, suggest
 from backstay.text.plural import counted
 
 if TYPE_CHECKING:
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 _STREAM = "-"
 _NAMED = 10
-_FREE_VOLUME = """kubectl patch pv {} --type json -p '[{"op":"remove","path":"/spec/claimRef/uid"}]'"""
+_FREE_VOLUME = "; a volume goes to its new claim when you remove the uid from its spec.claimRef, and keeps its data"
 _LONGEST = 220
 """A longer file name is shortened to this number of characters and a hash, because file systems allow only 255 bytes."""
 
@@ -121,13 +121,10 @@ def command(
             count = _write(
                 advice.watched(export), Path(output), [side for side in (objects, target) if side is not None]
             )
-            how = "kubectl apply -R -f {}"
+            apply = suggest(ROUTINE, "kubectl apply -R -f {}", Path(output))
             if advice.needs_stages:
-                how = 'for stage in {}/*; do kubectl apply -R -f "$stage"; done'
-            call.reporting.note(
-                f"{counted(count, 'object')} written to `{output}`; to apply: `{suggest(ROUTINE, how, Path(output))}`",
-                count=count,
-            )
+                apply = suggest(ROUTINE, 'for stage in {}/*; do kubectl apply -R -f "$stage"; done', Path(output))
+            call.reporting.note(f"{counted(count, 'object')} written to `{output}`; to apply: `{apply}`", count=count)
             advice.warn_of_plain_apply(call.reporting)
         is_absent = not (advice.count or export.left) and warn_if_absent(
             [objects], wanted.resources, namespace, call.reporting
@@ -151,8 +148,7 @@ def _say_left_out(export: Export, reporting: Reporting) -> None:
         )
     for remark, subjects in export.remarks.items():
         more = f" and {len(subjects) - _NAMED} more" if len(subjects) > _NAMED else ""
-        free = suggest(ROUTINE, _FREE_VOLUME, subjects[0] if len(subjects) == 1 else Command("NAME"))
-        remedy = f"; free each volume with `{free}`" if remark is Remark.WAITS else ""
+        remedy = _FREE_VOLUME if remark is Remark.WAITS else ""
         reporting.note(
             printable(f"{remark}: {', '.join(subjects[:_NAMED])}{more}{remedy}"),
             count=len(subjects), reason=remark.name.lower(),
