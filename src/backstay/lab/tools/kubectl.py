@@ -15,7 +15,7 @@ from typing import Any
 import yaml
 
 from backstay.errors import BackstayError
-from backstay.errors.suggest import Command
+from backstay.errors.suggest import quoted
 from backstay.lab.cluster.launcher import wait_for
 from backstay.lab.cluster.object_store import ObjectStore, Refused
 from backstay.lab.cluster.scene import Scene
@@ -127,7 +127,7 @@ def _write(store: ObjectStore, verb: str, arguments: list[str]) -> Iterator[str]
         documents = [{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": words[1]}}]
     elif not options["files"]:
         raise Refused(
-            f"error: the kubectl of this lab needs a file: {arguments(['kubectl', verb, Command('-f'), 'FILE'])}"
+            f"error: the kubectl of this lab needs a file: kubectl {quoted(verb)} -f FILE"  # house: allow-command
         )
     else:
         documents = list(_given(options))
