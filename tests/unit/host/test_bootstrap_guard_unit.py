@@ -1,4 +1,4 @@
-"""However a unit tells etcd its settings, a seal counts, and the unit's own files stay as they are."""
+"""However a unit tells etcd its settings, a seal counts, and the unit's own file stays as it is."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ import pytest
 from backstay.durable import LocalDisk
 from backstay.host.bootstrap_guard_unit import DROP_IN, guard_unit
 from backstay.host.discovery import HostFiles, discover, etcd_flags, systemd_unit
+from tests.support import kubespray
 
 UNIT = "etcd.service"
 PLACE = f"etc/systemd/system/{UNIT}"
@@ -23,10 +24,13 @@ SETTINGS = f"name: cp1\ndiscovery-srv: example.com\ninitial-cluster: {THREE}  # 
     ("service", "expected"),
     [
         ("Environment=ETCD_NAME=cp1\nExecStart=/usr/bin/etcd", "Environment="),
-        ("EnvironmentFile=-/etc/default/etcd\nExecStart=/usr/bin/etcd", "ExecStart="),
+        ("EnvironmentFile=-/etc/default/etcd\nExecStart=/usr/bin/etcd", "the environment file"),
         (f"ExecStart=/usr/bin/etcd --name=cp1 --initial-cluster {THREE} --initial-cluster-state=new", "ExecStart="),
         (f"ExecStart=/bin/bash -c \"GOMAXPROCS=2 /usr/bin/etcd --initial-cluster='{THREE}' --name=cp1\"", "ExecStart="),
-        ("EnvironmentFile=/etc/default/etcd\nExecStart=/usr/bin/env FOO=100%% etcd --data-dir etcd", "ExecStart="),
+        (
+            "EnvironmentFile=/etc/default/etcd\nExecStart=/usr/bin/env FOO=100%% etcd --initial-cluster-state=new",
+            "ExecStart=",
+        ),
         (
             "ExecStart=/usr/bin/etcd --initial-cluster=cp1=https://10.0.0.1:2380 --initial-cluster-state=existing",
             "nothing, as it is sealed",
@@ -67,8 +71,33 @@ def test_a_seal_counts_and_is_made_twice_as_once(service: str, expected: str, tm
     assert drop_in.exists() == expected.endswith("=")
     if drop_in.exists():
         assert expected in drop_in.read_text()
-        assert (tmp_path / "etc/default/etcd").read_text() == VARIABLES
+    assert ((tmp_path / "etc/default/etcd").read_text() != VARIABLES) == (expected == "the environment file")
     assert (tmp_path / PLACE).read_text() == f"[Service]\n{service}\n"
+
+
+@pytest.mark.parametrize("deployment", kubespray.DEPLOYMENTS)
+def test_kubespray_is_guarded_in_the_file_that_docker_reads_and_that_its_reset_deletes(
+    deployment: str, tmp_path: Path
+) -> None:
+    """Flags would conflict with the variables of --env-file, and a drop-in would stop the next installation."""
+    kubespray.write(tmp_path, kubespray.etcd_files(deployment, "etcd1", "10.0.0.1", THREE))
+    before = kubespray.read(tmp_path)
+    guard_unit(HostFiles(tmp_path), UNIT, "etcd1", URLS, LocalDisk())
+    after = kubespray.read(tmp_path)
+    assert {path for path in after if after[path] != before.get(path)} == {kubespray.ENVIRONMENT}
+    assert set(after[kubespray.ENVIRONMENT].splitlines()) ^ set(before[kubespray.ENVIRONMENT].splitlines()) == {
+        f"ETCD_INITIAL_CLUSTER={THREE}",
+        "ETCD_INITIAL_CLUSTER=etcd1=https://10.0.0.1:2380",
+        "ETCD_INITIAL_CLUSTER_STATE=new",
+        "ETCD_INITIAL_CLUSTER_STATE=existing",
+    }
+
+
+def test_flags_are_not_added_to_a_script_that_sets_their_variables(tmp_path: Path) -> None:
+    script = '#!/bin/sh\nexport ETCD_INITIAL_CLUSTER_STATE=new\nexec /opt/etcd --name cp1 "$@"\n'
+    kubespray.write(tmp_path, {f"/{PLACE}": "[Service]\nExecStart=/usr/bin/etcd\n", "/usr/bin/etcd": script})
+    with pytest.raises(ValueError, match="by hand"):
+        guard_unit(HostFiles(tmp_path), UNIT, "cp1", URLS, LocalDisk())
 
 
 def test_an_ineffective_bootstrap_guard_leaves_no_files(tmp_path: Path) -> None:

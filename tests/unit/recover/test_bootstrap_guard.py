@@ -13,6 +13,7 @@ from backstay.host.bootstrap_guard_manifest import guarded_manifest
 from backstay.host.bootstrap_guard_unit import DROP_IN
 from backstay.host.control_plane import ETCD, Component, Supervisor
 from backstay.recover.host.bootstrap_guard import install_guard, remove_guard, update_guard
+from tests.support import kubespray
 
 KUBEADM = """\
 apiVersion: v1
@@ -88,16 +89,49 @@ def test_a_unit_gets_its_original_settings_back(has_drop_in: bool, tmp_path: Pat
     if has_drop_in:
         drop_in.write_text("[Service]\nEnvironment=ETCD_INITIAL_CLUSTER_STATE=existing\n")
     before = {path: path.read_text() for path in unit.parent.rglob("*") if path.is_file()}
-    component, reloads = Component(ETCD, Supervisor.UNIT, "etcd.service", True), []
-    work: Any = SimpleNamespace(
-        plan=SimpleNamespace(component=lambda name: component, cluster_name="cp1"),
-        host=SimpleNamespace(root=tmp_path, units=SimpleNamespace(reload=lambda: reloads.append(1))),
-        disk=LocalDisk(),
-        journal=SimpleNamespace(path=tmp_path / "journal.jsonl"),
-    )
+    reloads: list[int] = []
+    work = work_on_unit(tmp_path, tmp_path, reloads)
     for _ in range(2):  # as after an interruption
         assert install_guard(work, URLS) == {"notes": []}
     assert "cp1=https://10.0.0.1:2380" in drop_in.read_text()
     remove_guard(work)
     assert {path: path.read_text() for path in unit.parent.rglob("*") if path.is_file()} == before
     assert len(reloads) == 3
+
+
+@pytest.mark.parametrize("deployment", kubespray.DEPLOYMENTS)
+@pytest.mark.parametrize("has_drop_in", [False, True])
+def test_an_environment_file_gets_its_original_content_back(deployment: str, has_drop_in: bool, tmp_path: Path) -> None:
+    """Earlier releases guarded kubespray with a drop-in, whose flags keep an etcd in docker from starting."""
+    root, drop_in = tmp_path / "host", f"{kubespray.UNIT}.d/{DROP_IN}"
+    kubespray.write(root, kubespray.etcd_files(deployment, "cp1", "10.0.0.1", "cp1=a,cp2=b"))
+    if has_drop_in:
+        flags = "ExecStart=\nExecStart=/usr/local/bin/etcd --initial-cluster-state=existing"
+        kubespray.write(root, {drop_in: f"[Service]\nUnsetEnvironment=ETCD_INITIAL_CLUSTER_STATE\n{flags}\n"})
+    before, work = kubespray.read(root), work_on_unit(root, tmp_path, [])
+    for _ in range(2):  # as after an interruption
+        assert install_guard(work, URLS) == {"notes": []}
+    assert drop_in not in kubespray.read(root)
+    assert "ETCD_INITIAL_CLUSTER_STATE=existing" in kubespray.read(root)[kubespray.ENVIRONMENT]
+    remove_guard(work)
+    assert kubespray.read(root) == before
+
+
+def test_the_rollback_of_an_earlier_release_removes_its_drop_in_and_keeps_the_environment_file(tmp_path: Path) -> None:
+    root = tmp_path / "host"
+    kubespray.write(root, kubespray.etcd_files("host", "cp1", "10.0.0.1", "cp1=a,cp2=b"))
+    before = kubespray.read(root)
+    kubespray.write(root, {f"{kubespray.UNIT}.d/{DROP_IN}": "[Service]\nUnsetEnvironment=ETCD_INITIAL_CLUSTER\n"})
+    (tmp_path / "etcd.yaml.before").touch()
+    remove_guard(work_on_unit(root, tmp_path, []))
+    assert kubespray.read(root) == before
+
+
+def work_on_unit(root: Path, journal: Path, reloads: list[int]) -> Any:
+    component = Component(ETCD, Supervisor.UNIT, "etcd.service", True)
+    return SimpleNamespace(
+        plan=SimpleNamespace(component=lambda name: component, cluster_name="cp1"),
+        host=SimpleNamespace(root=root, units=SimpleNamespace(reload=lambda: reloads.append(1))),
+        disk=LocalDisk(),
+        journal=SimpleNamespace(path=journal / "journal.jsonl"),
+    )

@@ -54,6 +54,8 @@ class UnitService:
     type: str = ""
     output: str = ""
     """The file to which the service writes its output, "" for the journal."""
+    environment_files: Sequence[str] = ()
+    """The files of EnvironmentFile=. A later file overrides an earlier one."""
 
     @property
     def words(self) -> list[str]:
@@ -158,10 +160,9 @@ def read_service(files: HostFiles, path: str) -> UnitService:
         for word in systemd_syntax.words(_specified(line, unit, files)):
             if assignment := _ASSIGNMENT.fullmatch(word):
                 variables[assignment[1]] = assignment[2]
-    for line in lines.files:
-        for source in _environment_files(files, _specified(line, unit, files)):
-            variables.update(systemd_syntax.variables(files.read_bytes(source)))
-            sources.append(source)
+    environment = [found for line in lines.files for found in _environment_files(files, _specified(line, unit, files))]
+    for source in environment:
+        variables.update(systemd_syntax.variables(files.read_bytes(source)))
     for name in " ".join(lines.unset).split():
         variables.pop(name, None)
 
@@ -171,7 +172,7 @@ def read_service(files: HostFiles, path: str) -> UnitService:
     directory, user, group = map(last, (lines.working_directories, lines.users, lines.groups))
     output = last(lines.outputs).partition(":")
     return UnitService(
-        sources,
+        [*sources, *environment],
         last(lines.commands),
         variables,
         directory.lstrip("-"),
@@ -180,6 +181,7 @@ def read_service(files: HostFiles, path: str) -> UnitService:
         open_files=last(lines.open_files),
         type=last(lines.types),
         output=output[2] if output[0] in _TO_FILES else "",
+        environment_files=environment,
     )
 
 

@@ -177,7 +177,7 @@ def target_directories(facts: HostFacts, identifier: str) -> tuple[Path, Path | 
 
 def guard_step(facts: HostFacts) -> PlannedStep:
     """The step that prevents etcd on this host from founding a new cluster if its disk is empty."""
-    where = f"in {facts.etcd.manifest}" if facts.etcd.manifest is not None else f"in a drop-in of {facts.etcd.unit}"
+    where = f"in {facts.etcd.manifest}" if facts.etcd.manifest is not None else f"in the settings of {facts.etcd.unit}"
     return PlannedStep("seal", f"set {where} that etcd must never create a new cluster on an empty disk", 1.0)
 
 

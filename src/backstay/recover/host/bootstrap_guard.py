@@ -13,11 +13,14 @@ from pathlib import Path
 from backstay import errors
 from backstay.durable import rewrite, translated, write_durable
 from backstay.host.bootstrap_guard_manifest import guarded_manifest
-from backstay.host.bootstrap_guard_unit import guard_file, guard_unit
+from backstay.host.bootstrap_guard_unit import DROP_IN, environment_file, guard_file, guard_unit
 from backstay.host.control_plane import ETCD, Component, Supervisor
 from backstay.host.discovery import HostFiles
 from backstay.recover.host.plan import HostPlan
 from backstay.recover.step_context import Result, Work
+
+_ORIGINAL, _ORIGINAL_ENVIRONMENT = "etcd.yaml.before", "etcd.env.before"
+"""The names of the originals. An empty original stands for a file that did not exist."""
 
 
 def install_guard(work: Work[HostPlan], peer_urls: tuple[str, ...]) -> Result:
@@ -30,7 +33,7 @@ def install_guard(work: Work[HostPlan], peer_urls: tuple[str, ...]) -> Result:
             _guard_unit(work, component.place, peer_urls)
         elif (waiting := _waiting(work.plan, component)).exists():
             with translated(waiting):
-                before = _keep_original(work, waiting)
+                before = _keep_original(work, _ORIGINAL, waiting).decode()
                 rewrite(work.disk, waiting, guarded_manifest(before, work.plan.cluster_name, peer_urls).encode())
     except (OSError, ValueError, errors.TargetUnwritable) as problem:  # a link may lead to a read-only place
         return {
@@ -47,24 +50,16 @@ def remove_guard(work: Work[HostPlan]) -> None:
     component = work.plan.component(ETCD)
     if component is None:
         return
-    is_unit = component.supervisor is Supervisor.UNIT
+    if component.supervisor is not Supervisor.UNIT:
+        _put_back(work, _ORIGINAL, _waiting(work.plan, component))
+        return
     try:
-        path = guard_file(_files(work), component.place) if is_unit else _waiting(work.plan, component)
+        guarded = _files_of_unit(work, component.place)
     except (OSError, ValueError):  # `install_guard` has failed with the same error, and has changed nothing
         return
-    original = _original(work)
-    if not (original.exists() and path.exists()):
-        return
-    before = original.read_text(encoding="utf-8")
-    if before:
-        if path.read_bytes() != before.encode():
-            rewrite(work.disk, path, before.encode())
-    else:
-        path.unlink()
-        with contextlib.suppress(OSError):  # the directory may have other drop-ins
-            path.parent.rmdir()
-    if is_unit:
-        _reload(work)
+    for name, path in guarded.items():
+        _put_back(work, name, path)
+    _reload(work)
 
 
 def update_guard(work: Work[HostPlan], peer_urls: tuple[str, ...]) -> None:
@@ -81,11 +76,19 @@ def has_log(plan: HostPlan) -> bool:
 
 
 def _guard_unit(work: Work[HostPlan], unit: str, peer_urls: tuple[str, ...]) -> None:
-    _keep_original(work, guard_file(_files(work), unit))
+    for name, path in _files_of_unit(work, unit).items():
+        _keep_original(work, name, path)
     try:
         guard_unit(_files(work), unit, work.plan.cluster_name, peer_urls, work.disk)
     finally:
         _reload(work)
+
+
+def _files_of_unit(work: Work[HostPlan], unit: str) -> dict[str, Path]:
+    """The files that the guard of `unit` may change, by the names of their originals."""
+    files = _files(work)
+    found = {_ORIGINAL: guard_file(files, unit), _ORIGINAL_ENVIRONMENT: environment_file(files, unit)}
+    return {name: path for name, path in found.items() if path is not None}
 
 
 def _reload(work: Work[HostPlan]) -> None:
@@ -101,13 +104,26 @@ def _waiting(plan: HostPlan, component: Component) -> Path:
     return plan.aside / Path(component.place).name
 
 
-def _keep_original(work: Work[HostPlan], path: Path) -> str:
-    """The content of `path`, "" if it does not exist. The first call saves this content beside the journal."""
-    before = path.read_text(encoding="utf-8") if path.exists() else ""
-    if not _original(work).exists():
-        write_durable(work.disk, _original(work), before.encode())
+def _keep_original(work: Work[HostPlan], name: str, path: Path) -> bytes:
+    """The content of `path`, empty if it does not exist. The first call saves this content beside the journal."""
+    before, original = path.read_bytes() if path.exists() else b"", work.journal.path.with_name(name)
+    if not original.exists():
+        write_durable(work.disk, original, before)
     return before
 
 
-def _original(work: Work[HostPlan]) -> Path:
-    return work.journal.path.with_name("etcd.yaml.before")
+def _put_back(work: Work[HostPlan], name: str, path: Path) -> None:
+    """Give `path` the content that `_keep_original` has saved, if it has saved any."""
+    original = work.journal.path.with_name(name)
+    if not original.exists():
+        return
+    before = original.read_bytes()
+    if not path.exists():
+        if before and path.name == DROP_IN:  # the guard of an earlier recovery, which this one has replaced
+            rewrite(work.disk, path, before)
+    elif not before and path.name == DROP_IN:
+        path.unlink()
+        with contextlib.suppress(OSError):  # the directory may have other drop-ins
+            path.parent.rmdir()
+    elif path.read_bytes() != before:
+        rewrite(work.disk, path, before)

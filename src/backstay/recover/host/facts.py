@@ -29,6 +29,7 @@ from backstay.runtime.clock import Clock
 
 DATA_MODE = 0o700
 _LOOPBACK = ("127.0.0.1", "localhost", "::1")
+_EVERYWHERE = ("0.0.0.0", "::")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -63,7 +64,9 @@ class HostFacts:
         urls = _urls(self.etcd, "advertise-client-urls")
         own = Endpoint.parse(self.etcd.endpoint)
         peers = [Endpoint.parse(url).host for url in _urls(self.etcd, "initial-advertise-peer-urls")]
-        guessed = [str(replace(own, host=host)) for host in peers if not own.is_unix]
+        listening = {Endpoint.parse(url).host for url in _urls(self.etcd, "listen-client-urls")}
+        reachable = [host for host in peers if not listening.isdisjoint({host, *_EVERYWHERE})]
+        guessed = [str(replace(own, host=host)) for host in reachable if not own.is_unix]
         outside = [url for url in (*urls, *guessed) if Endpoint.parse(url).host not in _LOOPBACK]
         return (*outside, *urls, self.etcd.endpoint)[0]
 
