@@ -11,6 +11,7 @@ import pytest
 
 from backstay.cli.app import run
 from backstay.testing import Etcd
+from tests.support import distribution_hosts
 from tests.support.terminal import on_a_terminal
 
 
@@ -51,6 +52,28 @@ def test_the_generated_configuration_is_enough_to_save_and_restore(host: Host) -
         host.run("restore", name, "--to", f"{name}.db")
         assert run(["get", f"{name}.db", "color"], host.environment) == 0
         assert "blue" in host.capsys.readouterr().out
+
+
+def test_init_and_status_say_what_a_restore_would_lack(host: Host, etcd: Etcd) -> None:
+    installed = distribution_hosts.units()
+    root = installed.write(host.directory / "host")
+    unit, encryption = root / "etc/systemd/system/etcd.service", root / installed.encryption.lstrip("/")
+    unit.write_text(unit.read_text().replace("https://127.0.0.1:2379", etcd.environment["ETCDCTL_ENDPOINTS"]))
+    encryption.unlink()
+
+    def lacking(status: int) -> list[tuple[str, str]]:
+        findings = host.run("status", status=status)[0]["findings"]
+        return [(found["code"], found["subject"]) for found in findings if found["code"].startswith("companion")]
+
+    made = host.run("config", "init", "--to", "backups", "--to", "elsewhere")
+    assert tomllib.loads(made["text"])["clusters"]["etcd"]["companions"] == ["etcd"]
+    assert [found["subject"] for found in made["findings"]] == [installed.encryption]
+    assert lacking(5) == [("companion-left-out", installed.encryption)]
+    encryption.write_text("kind: EncryptionConfiguration\n")
+    host.run("run", "--once", "--cluster", "etcd")
+    assert lacking(0) == []
+    Path("backstay.toml").write_text(made["text"].replace("companions =", "# companions ="))
+    assert lacking(3) == [("companions-not-configured", "etcd")]
 
 
 def test_a_dry_run_shows_the_file_and_makes_nothing(host: Host) -> None:

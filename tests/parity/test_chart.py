@@ -13,6 +13,7 @@ import pytest
 import yaml
 
 import backstay
+from backstay.backup.companions.paths import LAYOUTS
 from backstay.cli.app import run
 from backstay.config import sections
 from tests.support import peers
@@ -133,6 +134,34 @@ def test_the_chart_creates_the_objects_of_deploy(
     namespace = words[words.index("--namespace") + 1] if "--namespace" in words else "kube-system"
     expected = deployed(tmp_path, configuration, words, capsys)
     assert objects(package, values | {"configuration": configuration}, namespace) == expected
+
+
+@pytest.mark.parametrize(
+    ("layouts", "cacert", "mounted"),
+    [
+        (["k3s"], "/srv/k3s/server/tls/etcd/server-ca.crt", {"path": "/srv/k3s/server", "type": "Directory"}),
+        (["k0s"], "/srv/k0s/pki/etcd/ca.crt", {"path": "/srv/k0s/pki", "type": "Directory"}),
+        (["/system/secrets/kubernetes"], "/system/secrets/etcd/ca.crt", {"path": "/system/secrets/etcd/ca.crt"}),
+        (["kubespray"], "/etc/ssl/etcd/ssl/ca.pem", {"path": "/etc/etcd.env", "type": "File"}),
+        (list(LAYOUTS), "/ca.crt", {"path": "/var/lib/k0s/pki", "type": "Directory"}),
+    ],
+    ids=["k3s", "k0s", "talos", "kubespray", "all"],
+)
+def test_a_pod_mounts_the_files_where_its_distribution_has_them(
+    layouts: list[str],
+    cacert: str,
+    mounted: dict[str, str],
+    package: Path,
+    tmp_path: Path,
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    """--data-dir moves the files, and the kubelet of Talos refuses a type that it cannot check."""
+    cluster = f'endpoints = ["https://127.0.0.1:2379"]\ncacert = "{cacert}"\ncompanions = {json.dumps(layouts)}'
+    text = f'[repositories.a]\nlocation = "/srv/a"\n[clusters.b]\n{cluster}\nrepositories = ["a"]\ntier = "staging"'
+    made = objects(package, {"configuration": text})
+    assert made == deployed(tmp_path, text, [], capsys)
+    volumes = made["CronJob/backstay-b"]["spec"]["jobTemplate"]["spec"]["template"]["spec"]["volumes"]
+    assert mounted in [volume.get("hostPath") for volume in volumes]
 
 
 @pytest.mark.parametrize("tier", TIERS, ids=range(len(TIERS)))

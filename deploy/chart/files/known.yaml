@@ -5,28 +5,51 @@ tiers:
   staging: {every: 6h, rpo: 6h}
   production: {every: 1h, rpo: 1h}
   critical: {every: 15m, rpo: 15m}
+# DATA stands for the data directory of the distribution: `dataDir`, unless `cacert` is `authority` below another directory.
 companions:
   kubeadm:
-    /etc/kubernetes: DirectoryOrCreate
-    /var/lib/kubelet/config.yaml: File
-    /var/lib/kubelet/kubeadm-flags.env: File
+    mounts:
+      /etc/kubernetes: DirectoryOrCreate
+      /var/lib/kubelet/config.yaml: File
+      /var/lib/kubelet/kubeadm-flags.env: File
+      /var/lib/kubelet/pki: DirectoryOrCreate
   k3s:
-    /etc/rancher/k3s: DirectoryOrCreate
-    /etc/systemd/system: DirectoryOrCreate
-    /var/lib/rancher/k3s/agent/pod-manifests: DirectoryOrCreate
-    /var/lib/rancher/k3s/server/agent-token: File
-    /var/lib/rancher/k3s/server/cred: DirectoryOrCreate
-    /var/lib/rancher/k3s/server/manifests: DirectoryOrCreate
-    /var/lib/rancher/k3s/server/node-token: File
-    /var/lib/rancher/k3s/server/tls: DirectoryOrCreate
-    /var/lib/rancher/k3s/server/token: File
+    dataDir: /var/lib/rancher/k3s
+    authority: /server/tls/etcd/server-ca.crt
+    mounts:
+      /etc/rancher: DirectoryOrCreate
+      /etc/systemd/system: DirectoryOrCreate
+      DATA/server: Directory
+      DATA/agent/pod-manifests: DirectoryOrCreate
   rke2:
-    /etc/rancher/rke2: DirectoryOrCreate
-    /etc/systemd/system: DirectoryOrCreate
-    /var/lib/rancher/rke2/agent/pod-manifests: DirectoryOrCreate
-    /var/lib/rancher/rke2/server/agent-token: File
-    /var/lib/rancher/rke2/server/cred: DirectoryOrCreate
-    /var/lib/rancher/rke2/server/manifests: DirectoryOrCreate
-    /var/lib/rancher/rke2/server/node-token: File
-    /var/lib/rancher/rke2/server/tls: DirectoryOrCreate
-    /var/lib/rancher/rke2/server/token: File
+    dataDir: /var/lib/rancher/rke2
+    authority: /server/tls/etcd/server-ca.crt
+    mounts:
+      /etc/rancher: DirectoryOrCreate
+      /etc/systemd/system: DirectoryOrCreate
+      DATA/server: Directory
+      DATA/agent/pod-manifests: DirectoryOrCreate
+  k0s:
+    dataDir: /var/lib/k0s
+    authority: /pki/etcd/ca.crt
+    mounts:
+      /etc/k0s: DirectoryOrCreate
+      /etc/systemd/system: DirectoryOrCreate
+      DATA/pki: Directory
+      DATA/manifests: Directory
+  kubespray:
+    mounts:
+      /etc/kubernetes: DirectoryOrCreate
+      /etc/etcd.env: File
+      /etc/ssl/etcd: Directory
+      /etc/systemd/system: DirectoryOrCreate
+      /var/lib/kubelet/pki: DirectoryOrCreate
+  openshift:
+    mounts:
+      /etc/kubernetes: DirectoryOrCreate
+  microk8s:
+    mounts:
+      /var/snap/microk8s: Directory
+  etcd:
+    mounts:
+      /etc/systemd/system: DirectoryOrCreate

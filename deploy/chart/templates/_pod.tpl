@@ -114,7 +114,15 @@ tolerations:
 {{- if not .maintains -}}
   {{- $layouts := get (.root.Files.Get "files/known.yaml" | fromYaml) "companions" -}}
   {{- range .description.companions -}}
-    {{- $companions = merge $companions (get $layouts . | default (dict (clean .) "")) -}}
+    {{- $layout := get $layouts . | default (dict "mounts" (dict (clean .) "")) -}}
+    {{- /* The data directory of a distribution follows from the path of etcd's CA. */ -}}
+    {{- $data := $layout.dataDir | default "DATA" -}}
+    {{- range $description.pki -}}
+      {{- if and $layout.authority (hasSuffix ($layout.authority | default "") .) }}{{ $data = trimSuffix $layout.authority . }}{{ end -}}
+    {{- end -}}
+    {{- range $path, $type := $layout.mounts -}}
+      {{- $companions = merge $companions (dict (replace "DATA" $data $path) $type) -}}
+    {{- end -}}
   {{- end -}}
 {{- end -}}
 {{- $seen := include "backstay.outermost" (keys $companions) | fromJsonArray -}}
@@ -124,7 +132,9 @@ tolerations:
 {{- $number := 0 -}}
 {{- range $files -}}
   {{- if has . (include "backstay.outermost" (append $seen .) | fromJsonArray) -}}
-    {{- $found = append $found (dict "name" (include "backstay.numbered" (list "pki" $number)) "path" . "readOnly" true "source" (dict "hostPath" (dict "path" . "type" "File"))) -}}
+    {{- /* The kubelet checks the type, but on Talos it cannot see /system, which has etcd's certificates. */ -}}
+    {{- $source := ternary (dict "path" .) (dict "path" . "type" "File") (hasPrefix "/system/" .) -}}
+    {{- $found = append $found (dict "name" (include "backstay.numbered" (list "pki" $number)) "path" . "readOnly" true "source" (dict "hostPath" $source)) -}}
     {{- $number = add1 $number -}}
   {{- end -}}
 {{- end -}}

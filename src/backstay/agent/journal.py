@@ -59,6 +59,8 @@ class CopyMemory:
     """When this host last made a point itself."""
     location: str = ""
     """Where the copy is. Empty in files of earlier releases."""
+    left_out: tuple[tuple[str, str], ...] = ()
+    """The companions that the last backup of this host lacks, each with the reason."""
 
     @property
     def last_good(self) -> Run | None:
@@ -267,6 +269,7 @@ def encode(memory: RunMemory) -> bytes:
                 "disputed": copy.disputed,
                 "own": _text(copy.own),
                 "location": copy.location,
+                "left_out": copy.left_out,
             }
             for name, copy in memory.copies.items()
         },
@@ -311,6 +314,7 @@ def _copy(value: Mapping[str, Any]) -> CopyMemory:
         int(value.get("disputed", 0)),
         _time(value.get("own")),
         str(value.get("location", "")),
+        tuple((str(path), str(why)) for path, why in value.get("left_out", ())),
     )
 
 

@@ -22,6 +22,7 @@ from backstay import errors
 from backstay.agent.destination import Care, Copy, Stored, compared
 from backstay.agent.journal import CopyMemory, RunMemory
 from backstay.agent.objectives import LEAST_PATIENCE, Promised
+from backstay.backup.companions.collect import LACKS
 from backstay.errors import ExitStatus
 from backstay.errors.findings import Finding, Severity, worst
 from backstay.policy.schedule import NextRun, Run, Why, exposure, next_run
@@ -325,7 +326,9 @@ def _updated_memory(
     ended = taken + timedelta(seconds=outcome.seconds if outcome is not None and problem is None else seconds)
     memory = memory.after(Run(taken, ended, good=problem is None), "" if problem is None else problem.kind.code)
     if problem is None:
-        memory = replace(memory, own=taken)
+        found = outcome.findings if outcome is not None else ()
+        left_out = tuple((finding.subject, finding.evidence) for finding in found if finding.code in LACKS)
+        memory = replace(memory, own=taken, left_out=left_out)
     if outcome is None or outcome.care is None:
         return memory
     care = outcome.care

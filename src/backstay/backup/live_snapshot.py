@@ -7,9 +7,8 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from backstay import errors
 from backstay.backup.changed_records import Computing
-from backstay.backup.companions.collect import COMPANION_LEFT_OUT, collect
+from backstay.backup.companions.collect import collect_available
 from backstay.durable import Disk, scratch_directory
 from backstay.errors.findings import Finding
 from backstay.etcd.connection_options import ConnectionOptions
@@ -47,13 +46,8 @@ class CompanionOptions:
     recipients: tuple[str, ...]
 
     def collected(self) -> tuple[CompanionSet | None, tuple[Finding, ...]]:
-        """Read the files. If none can be read, that is only a finding: a backup without companions is better than none."""
-        if not self.wanted:
-            return None, ()
-        try:
-            return collect(self.root, self.wanted, self.recipients)
-        except errors.CompanionUnreadable as problem:
-            return None, (COMPANION_LEFT_OUT.at(problem.where or "companions", str(problem)),)
+        """Read the files. A missing one is only a finding: a backup without it is better than none."""
+        return collect_available(self.root, self.wanted, self.recipients) if self.wanted else (None, ())
 
 
 @contextmanager

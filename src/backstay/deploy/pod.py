@@ -21,7 +21,7 @@ from dataclasses import dataclass
 from pathlib import PurePosixPath
 from typing import Any, NamedTuple
 
-from backstay.backup.companions.paths import LAYOUTS
+from backstay.backup.companions.paths import DATA, LAYOUTS
 from backstay.deploy.deployment import Deployment, outermost
 
 KubernetesObject = dict[str, Any]
@@ -31,6 +31,8 @@ CONFIGURATION = PurePosixPath("/etc/backstay")
 SIGNING_KEY = PurePosixPath("/run/secrets/backstay/signing.key")
 IDENTITY = PurePosixPath("/run/secrets/backstay-identity/operator.key")
 SCRATCH = PurePosixPath("/scratch")
+_HIDDEN_FROM_KUBELET = PurePosixPath("/system")
+"""Talos has etcd's certificates below this directory. Its kubelet runs in a container without it; the container runtime sees it."""
 _GRACE_SECONDS = 30
 _ROLE = "node-role.kubernetes.io"
 _ETCD, _CONTROL_PLANE, _MASTER = (f"{_ROLE}/{role}" for role in ("etcd", "control-plane", "master"))
@@ -88,17 +90,26 @@ class HostPath(NamedTuple):
     kind: str
 
 
-def companion_paths(companions: Sequence[str]) -> tuple[HostPath, ...]:
-    """The paths to mount for `companions`, which are names of layouts or absolute paths. Omits paths inside other paths."""
+def companion_paths(companions: Sequence[str], pki: Sequence[PurePosixPath]) -> tuple[HostPath, ...]:
+    """The paths to mount for `companions`, which are names of layouts or absolute paths. Omits paths inside other paths.
+
+    The manifests may be made on another machine, so the data directory of a distribution follows from the path of etcd's CA.
+    """
     kinds: dict[PurePosixPath, str] = {}
     for word in companions:
-        patterns = [pattern for pattern, _ in LAYOUTS[word].places] if word in LAYOUTS else [word]
-        for pattern in patterns:
-            if "*" in pattern:
-                kinds[PurePosixPath(pattern.partition("*")[0].rpartition("/")[0])] = "DirectoryOrCreate"
-            else:
-                kinds[PurePosixPath(pattern)] = "File" if word in LAYOUTS else ""
+        if (layout := LAYOUTS.get(word)) is None:
+            kinds.setdefault(PurePosixPath(word), "")
+            continue
+        authorities = [str(path) for path in pki if layout.authority and str(path).endswith(layout.authority)]
+        data_dir = authorities[0].removesuffix(layout.authority) if authorities else layout.data_dir
+        kinds |= {PurePosixPath(path.replace(DATA, data_dir)): kind for path, kind in layout.mounts.items()}
     return tuple(HostPath(path, kinds[path]) for path in outermost(kinds))
+
+
+def _host_volume(path: PurePosixPath, kind: str) -> dict[str, Any]:
+    """A hostPath volume. The kubelet checks its type, so a path that the kubelet cannot see gets none."""
+    is_checked = kind and not path.is_relative_to(_HIDDEN_FROM_KUBELET)
+    return {"hostPath": {"path": str(path)} | ({"type": kind} if is_checked else {})}
 
 
 def pod_spec(
@@ -165,21 +176,20 @@ def _volumes(
     def add_host(name: str, paths: Sequence[PurePosixPath], kind: str, *, is_read_only: bool = False) -> None:
         for number, path in enumerate(paths):
             own = f"{name}-{number}" if number else name
-            add(own, path, {"hostPath": {"path": str(path), "type": kind}}, is_read_only=is_read_only)
+            add(own, path, _host_volume(path, kind), is_read_only=is_read_only)
 
     def add_secret(name: str, file: PurePosixPath, secret: str) -> None:
         if secret:
             add(name, file.parent, {"secret": {"secretName": secret, "defaultMode": 0o400}}, is_read_only=True)
 
     add("configuration", CONFIGURATION, {"configMap": {"name": deployment.name}}, is_read_only=True)
-    companions = () if maintains else companion_paths(deployment.companions)
+    companions = () if maintains else companion_paths(deployment.companions, deployment.pki)
     seen = [path.path for path in companions]
     # Mount only these files, and not their directory, because the directory also has the keys of the CA and of the server.
     files = dict.fromkeys((*(() if maintains else deployment.pki), *deployment.authorities))
     add_host("pki", [path for path in files if path in outermost([path, *seen])], "File", is_read_only=True)
     for number, companion in enumerate(companions):
-        source = {"path": str(companion.path)} | ({"type": companion.kind} if companion.kind else {})
-        add(f"companions-{number}", companion.path, {"hostPath": source}, is_read_only=True)
+        add(f"companions-{number}", companion.path, _host_volume(*companion), is_read_only=True)
     add_host("state", [deployment.state], "DirectoryOrCreate")
     # With the type `Directory`, the pod fails if the disk is not mounted. Otherwise it would fill the root file system of the host.
     inside = outermost([*deployment.places, deployment.state])

@@ -171,7 +171,11 @@ def _use_default_endpoint(
 
 
 def _without_etcd(discovery: Discovery) -> tuple[str, str]:
-    """Why the k3s or RKE2 server of this host has no etcd, and the next step; both are empty on other hosts."""
+    """Why the k3s, RKE2 or MicroK8s of this host has no etcd, and the next step; both are empty on other hosts."""
+    from backstay.host.discovery import microk8s
+
+    if discovery.has_dqlite:
+        return microk8s.WHY, microk8s.NEXT_STEP
     server = discovery.server
     if server is None:
         return "", ""

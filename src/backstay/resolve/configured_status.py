@@ -12,15 +12,19 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.agent.destination import CopyState
-from backstay.agent.journal import CopyMemory, RunJournal
+from backstay.agent.journal import CopyMemory, RunJournal, RunMemory
 from backstay.agent.objectives import Promised
 from backstay.agent.scheduler import plans_of
 from backstay.agent.status import ClusterStatus, CopyStatus, FailedAttempts, judge
 from backstay.backup.archive.status_files import present_problems
+from backstay.backup.companions.collect import COMPANION_LEFT_OUT
+from backstay.backup.companions.gaps import gaps
 from backstay.config.model import Cluster
 from backstay.config.objectives import Copy, promise_of
 from backstay.config.parser import load
 from backstay.durable import LocalDisk
+from backstay.errors.findings import Finding
+from backstay.resolve.clusters import host_root
 from backstay.resolve.destinations import ConfiguredCopy, Wiring, promised_to, usual_tools
 from backstay.resolve.repositories import Access
 from backstay.resolve.repository_names import named_cluster
@@ -74,7 +78,24 @@ def _of_cluster(cluster: Cluster, promise: Promised, wiring: Wiring) -> ClusterS
     else:
         newest = max((status.state.newest for status in statuses if status.state and status.state.newest), default=None)
         next_start = None if newest is None else newest + promise.interval
-    return replace(judge(cluster.name, promise, statuses, now, next_start), is_running=journal.is_running)
+    status = judge(cluster.name, promise, statuses, now, next_start)
+    lacking = _lacking(cluster, memory, host_root(wiring.access.environment))
+    return replace(status, findings=(*status.findings, *lacking), is_running=journal.is_running)
+
+
+def _lacking(cluster: Cluster, memory: RunMemory, root: Path) -> list[Finding]:
+    """The companions that the next backup would lack, and those that the last one lacks: a pod sees fewer files than its host."""
+    found = gaps(root, cluster.endpoints, cluster.cacert, cluster.companions)
+    known = {finding.subject for finding in found}
+    last = dict.fromkeys(left for entry in cluster.repositories for left in memory.of(entry.name).left_out)
+    return [
+        *found,
+        *(
+            COMPANION_LEFT_OUT.at(subject, f"in the last backup: {why}")
+            for subject, why in last
+            if subject not in known
+        ),
+    ]
 
 
 def _with_attempts(copy: CopyStatus, memory: CopyMemory) -> CopyStatus:

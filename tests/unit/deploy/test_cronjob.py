@@ -108,6 +108,7 @@ def test_companions_are_seen_and_nothing_is_mounted_twice() -> None:
     paths = [each["mountPath"] for each in container["volumeMounts"] if each.get("readOnly")]
     assert paths == [
         "/etc/backstay", "/etc/kubernetes", "/opt/audit.yaml", "/var/lib/kubelet/config.yaml", "/var/lib/kubelet/kubeadm-flags.env",
+        "/var/lib/kubelet/pki",
     ]  # fmt: skip
     kinds = {each["hostPath"]["path"]: each["hostPath"].get("type") for each in pod["volumes"] if "hostPath" in each}
     assert kinds["/etc/kubernetes"] == "DirectoryOrCreate"

@@ -1,4 +1,8 @@
 """Companions of a backup: the certificates and the configuration that a restore needs beside etcd's data.
 
-`collect` reads them from the host, at the `paths` of its distribution. `recovery_kit` reports missing ones in advance.
+paths         the layouts, one for each distribution
+places        finds the files of a layout on a host, by its flags and settings
+collect       reads them
+gaps          compares a configuration with its host, for `config init` and `status`
+recovery_kit  compares a backup with what a restore needs
 """

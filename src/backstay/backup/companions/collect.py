@@ -1,7 +1,6 @@
 """Reads the companions of a backup from the host: the files of a layout, or those at specified paths.
 
-Symbolic links are stored as links and not followed. The static manifests of kubeadm name more files, such as the
-EncryptionConfiguration, in the flags of the API server; these are included.
+Symbolic links are stored as links. If a setting names a link, its target is stored too.
 """
 
 from __future__ import annotations
@@ -9,37 +8,39 @@ from __future__ import annotations
 import grp
 import hashlib
 import os
+import posixpath
 import pwd
 import stat
 from collections.abc import Iterator, Sequence
 from pathlib import Path
-from typing import Any
 
 from backstay import errors
-from backstay.backup.companions.paths import CONFIGURATION, ENCRYPTION, LAYOUTS, OTHER
+from backstay.backup.companions.paths import ENCRYPTION, LAYOUTS, OTHER
+from backstay.backup.companions.places import Place, places_of
 from backstay.errors.findings import Finding, Severity, declare
-from backstay.formats.go_yaml import load_yaml
+from backstay.host.discovery import EtcdHost, HostFiles, discover
 from backstay.repository.points.companions import LARGEST_FILE, Companion, CompanionFile, CompanionSet
 
 COMPANION_LEFT_OUT = declare(
     "companion-left-out",
     Severity.WARNING,
     "A file that a restore of the control plane may need was not stored with the backup.",
-    "allow the user who runs the backup to read the file; if the file is too large, save a copy yourself",
+    "allow the user who runs the backup to read the file; for a pod, add its path to `companions` in backstay.toml, so that it is "
+    "mounted; if the file is too large, save a copy yourself",
 )
 LAYOUT_INCOMPLETE = declare(
     "companions-incomplete",
     Severity.WARNING,
     "This host lacks files that a restore of the control plane needs, such as certificates, manifests or tokens.",
     "run the backup on a control-plane node (in a container, mount the directories of the host); or name another "
-    "distribution with --with-companions: kubeadm, k3s or rke2",
+    f"layout with --with-companions, or in `companions` in backstay.toml: {', '.join(LAYOUTS)}",
 )
+LACKS = (COMPANION_LEFT_OUT.code, LAYOUT_INCOMPLETE.code)
+"""The codes of all findings of this module."""
 
 MOST_FILES = 2000
 MOST_BYTES = 64 << 20
-_FLAGS = {"encryption-provider-config": ENCRYPTION}
-_FLAG_SUFFIXES = ("-config-file", "-config", "-policy-file", "-kubeconfig")
-_MANIFESTS = "/etc/kubernetes/manifests"
+_MOST_LINKS = 8
 
 
 def collect(root: Path, wanted: Sequence[str], recipients: Sequence[str]) -> tuple[CompanionSet, tuple[Finding, ...]]:
@@ -48,113 +49,164 @@ def collect(root: Path, wanted: Sequence[str], recipients: Sequence[str]) -> tup
     `wanted` has names of layouts, and absolute paths of files or directories on the host below `root`. Raises
     `COMPANION_UNREADABLE` for a path that does not exist, a layout without any file on this host, and too many files.
     """
-    collector = _Collector(root)
+    finder = _Finder(root)
     for word in wanted:
+        finder.add(word)
+    return _read(finder, wanted, recipients, must=wanted)
+
+
+def collect_available(
+    root: Path, wanted: Sequence[str], recipients: Sequence[str]
+) -> tuple[CompanionSet | None, tuple[Finding, ...]]:
+    """Like `collect`, for a scheduled backup: each problem is only a finding, and the other files are stored."""
+    finder = _Finder(root)
+    finder.add_available(wanted)
+    try:
+        companions, findings = _read(finder, wanted, recipients)
+    except errors.CompanionUnreadable as problem:
+        return None, (*finder.findings, _left_out(problem))
+    return companions if companions.files else None, findings
+
+
+def survey(root: Path, wanted: Sequence[str], found: EtcdHost) -> tuple[dict[str, str], tuple[Finding, ...]]:
+    """The kinds of the companions by path, and findings about missing ones. Reads none of them, so any user can call it."""
+    finder = _Finder(root, found)
+    finder.add_available(wanted)
+    return finder.kinds, () if finder.is_forbidden else tuple(finder.findings)
+
+
+def _left_out(problem: errors.BackstayError) -> Finding:
+    return COMPANION_LEFT_OUT.at(problem.where or "companions", str(problem))
+
+
+class _Finder:
+    """Finds the paths of companions. `is_forbidden` is true if this user may not look into one of their places."""
+
+    def __init__(self, root: Path, found: EtcdHost | None = None) -> None:
+        self.files = HostFiles(root)
+        self.kinds: dict[str, str] = {}
+        self.findings: list[Finding] = []
+        self.is_forbidden = False
+        self._found = found
+
+    def add_available(self, wanted: Sequence[str]) -> None:
+        for word in wanted:
+            try:
+                self.add(word)
+            except errors.CompanionUnreadable as problem:
+                self.findings.append(_left_out(problem))
+
+    def add(self, word: str) -> None:
         if word in LAYOUTS:
-            collector.add_layout(word)
+            self._add_layout(word)
         elif word.startswith("/"):
-            collector.add_path(word)
+            self._add_path(posixpath.normpath(word))
         else:
             raise errors.COMPANION_UNREADABLE.error(
                 f"`{word}` is neither a supported distribution nor an absolute path",
                 next_step=f"specify {', '.join(LAYOUTS)}, or the absolute path of a file or directory",
             )
-    files = tuple(collector.files[path] for path in sorted(collector.files, key=str.encode))
-    return CompanionSet(tuple(wanted), tuple(recipients), files), tuple(collector.findings)
 
-
-class _Collector:
-    def __init__(self, root: Path) -> None:
-        self._root = root
-        self._bytes = 0
-        self.files: dict[str, CompanionFile] = {}
-        self.findings: list[Finding] = []
-
-    def add_layout(self, name: str) -> None:
-        layout, before = LAYOUTS[name], set(self.files)
-        for pattern, kind in layout.places:
-            for path in self._matches(pattern):
-                self._add(path, kind)
-        if name == "kubeadm":
-            for path, kind in self._flagged():
-                self._add(path, kind)
-        found = {self.files[path].listed.kind for path in self.files.keys() - before}
-        if not found:
+    def _add_layout(self, name: str) -> None:
+        self._found = self._found or discover(self.files.root)
+        places, found, missing = places_of(name, self.files, self._found), dict[str, str](), dict[str, Place]()
+        for place in places:
+            for path in self._matches(place.pattern):
+                found.setdefault(path, place.kind)
+            if place.named_by and not self.files.is_file(self._with_targets(place.pattern)[-1]):
+                missing.setdefault(place.pattern, place)
+        examples = {place.kind: place.pattern for place in reversed(places)}
+        lacking = [kind for kind in LAYOUTS[name].needed if kind not in found.values()]
+        if len(lacking) == len(LAYOUTS[name].needed):
             raise errors.COMPANION_UNREADABLE.error(
                 f"this host has no files of a control plane that was installed with {name}",
-                where=str(self._root),
-                why=f"for example, no file matches {layout.places[0][0]}",
+                where=str(self.files.root),
+                why=f"for example, no file matches {examples.get(lacking[0], 'the settings of an etcd')}",
             )
-        for kind in layout.needed:
-            if kind not in found:
-                self.findings.append(LAYOUT_INCOMPLETE.at(name, f"no {kind}"))
+        # A path that the user names has the kind `other`, but a restore looks for the real kind.
+        self.kinds |= {path: kind for path, kind in found.items() if self.kinds.get(path, OTHER) == OTHER}
+        self.findings += [LAYOUT_INCOMPLETE.at(name, f"no {kind} ({examples.get(kind)})") for kind in lacking]
+        self.findings += map(_of_missing, missing.values())
 
-    def add_path(self, word: str) -> None:
-        host = self._host(word)
-        if not os.path.lexists(host):
+    def _add_path(self, word: str) -> None:
+        host = self.files.path(word)
+        if not self._exists(word):
             raise errors.COMPANION_UNREADABLE.error(
                 f"cannot store `{word}` with the backup: this path does not exist", where=str(host)
             )
-        if host.is_dir() and not host.is_symlink():
-            for path in self._below(word):
-                self._add(path, OTHER)
-        else:
-            self._add(word, OTHER, must=True)
+        for path in self._below(word) if host.is_dir() and not host.is_symlink() else [word]:
+            self.kinds.setdefault(path, OTHER)
 
     def _matches(self, pattern: str) -> Iterator[str]:
-        """The paths on the host that match `pattern`, in order. A pattern `DIRECTORY/**` matches everything below the directory."""
-        if pattern.endswith("/**"):
-            yield from self._below(pattern.removesuffix("/**"))
-            return
-        directory, name = pattern.rsplit("/", 1)
-        for found in sorted(self._host(directory).glob(name)):
-            yield f"{directory}/{found.name}"
+        """The paths on the host that match `pattern`, in order."""
+        directory, name = posixpath.split(pattern)
+        if name == "**":
+            yield from self._below(directory)
+        elif "*" in name:
+            self._exists(f"{directory}/{name}")  # notices a forbidden directory
+            yield from self.files.names(directory, name)
+        else:
+            yield from filter(self._exists, self._with_targets(posixpath.normpath(pattern)))
+
+    def _with_targets(self, path: str) -> list[str]:
+        """`path` and, if it is a link, each link that follows and the file at the end."""
+        chain = [path]
+        while len(chain) <= _MOST_LINKS and os.path.islink(link := self.files.path(chain[-1])):
+            chain.append(posixpath.normpath(posixpath.join(posixpath.dirname(chain[-1]), os.readlink(link))))
+        return chain
 
     def _below(self, directory: str) -> Iterator[str]:
-        for parent, names, files in os.walk(self._host(directory)):
+        for parent, names, files in os.walk(self.files.path(directory), onerror=self._notice):
             names.sort()
-            inside = (
-                "" if Path(parent) == self._host(directory) else f"/{Path(parent).relative_to(self._host(directory))}"
-            )
             links = [name for name in names if (Path(parent) / name).is_symlink()]
             for name in sorted((*files, *links)):
-                yield f"{directory}{inside}/{name}"
+                yield self.files.host_path(Path(parent) / name)
 
-    def _flagged(self) -> Iterator[tuple[str, str]]:
-        """The files that flags in static manifests name, each with its kind."""
-        for path in self._matches(f"{_MANIFESTS}/*"):
-            try:
-                document = load_yaml(self._host(path).read_bytes())
-            except (OSError, ValueError):
-                continue
-            words = list(_command_words(document))
-            for word, following in zip(words, (*words[1:], ""), strict=True):
-                flag, equals, value = word.removeprefix("--").partition("=")
-                value = value if equals else following  # `--flag=value` or `--flag value`
-                if (
-                    word.startswith("--")
-                    and value.startswith("/")
-                    and (flag in _FLAGS or flag.endswith(_FLAG_SUFFIXES))
-                ):
-                    kind = _FLAGS.get(flag, CONFIGURATION)
-                    if self._host(value).is_file():
-                        # If this file is in /etc/kubernetes/pki, it was already added as a certificate. Remove it, so that
-                        # the caller adds it with its real kind, by which a restore finds it.
-                        self.files.pop(value, None)
-                        yield value, kind
-                    elif kind == ENCRYPTION:
-                        self.findings.append(
-                            COMPANION_LEFT_OUT.at(
-                                value,
-                                "a flag of the API server names this file, but the file does not exist",
-                                remedy="run the backup on the host of this API server; in a container, mount the directory "
-                                "of the file",
-                            )
-                        )
+    def _exists(self, path: str) -> bool:
+        try:
+            self.files.path(path).lstat()
+        except OSError as problem:
+            self._notice(problem)
+            return False
+        return True
 
-    def _add(self, path: str, kind: str, *, must: bool = False) -> None:
-        if path in self.files:
-            return
+    def _notice(self, problem: OSError) -> None:
+        if isinstance(problem, PermissionError):
+            self.is_forbidden = True
+            self.findings.append(COMPANION_LEFT_OUT.at(str(problem.filename), problem.strerror or str(problem)))
+
+
+def _of_missing(place: Place) -> Finding:
+    loss = "; without it, nobody can read the encrypted Secrets in the backup" if place.kind == ENCRYPTION else ""
+    return COMPANION_LEFT_OUT.at(
+        place.pattern,
+        f"{place.named_by} names this file, but the file does not exist{loss}",
+        remedy="put the file back, or run the backup on a host that has it; for a pod, add its path to `companions` in "
+        "backstay.toml, so that it is mounted",
+    )
+
+
+def _read(
+    finder: _Finder, wanted: Sequence[str], recipients: Sequence[str], must: Sequence[str] = ()
+) -> tuple[CompanionSet, tuple[Finding, ...]]:
+    """Read the files that `finder` has found. Raises `COMPANION_UNREADABLE` for too many, and for an unreadable one in `must`."""
+    reader = _Reader(finder.files)
+    # A restore writes no file through a link, so a link is left out if files below it are stored.
+    directories = {str(parent) for path in finder.kinds for parent in Path(path).parents}
+    for path in sorted(finder.kinds.keys() - directories, key=os.fsencode):
+        reader.add(path, finder.kinds[path], must=path in must)
+    findings = tuple(dict.fromkeys((*finder.findings, *reader.findings)))
+    return CompanionSet(tuple(wanted), tuple(recipients), tuple(reader.files)), findings
+
+
+class _Reader:
+    def __init__(self, host: HostFiles) -> None:
+        self._host = host.path
+        self._bytes = 0
+        self.files: list[CompanionFile] = []
+        self.findings: list[Finding] = []
+
+    def add(self, path: str, kind: str, *, must: bool) -> None:
         try:
             file = self._read(path, kind)
         except OSError as problem:
@@ -173,7 +225,7 @@ class _Collector:
                 why=f"at most {MOST_FILES} files with {MOST_BYTES >> 20} MiB together are allowed",
                 next_step="name fewer or smaller files with --with-companions, or in `companions` in backstay.toml",
             )
-        self.files[path] = file
+        self.files.append(file)
 
     def _read(self, path: str, kind: str) -> CompanionFile | None:
         host = self._host(path)
@@ -182,7 +234,7 @@ class _Collector:
         if stat.S_ISLNK(found.st_mode):
             link = os.readlink(host)
         elif not stat.S_ISREG(found.st_mode):
-            return None  # a socket or a pipe
+            return None  # a directory, a socket or a pipe
         elif found.st_size > LARGEST_FILE:
             self.findings.append(
                 COMPANION_LEFT_OUT.at(
@@ -198,20 +250,6 @@ class _Collector:
             _user(found.st_uid), _group(found.st_gid), len(content), hashlib.sha256(content).hexdigest(), link,
         )  # fmt: skip
         return CompanionFile(listed, content)
-
-    def _host(self, path: str) -> Path:
-        return self._root / path.lstrip("/")
-
-
-def _command_words(document: Any) -> Iterator[str]:
-    """All words of the commands of a pod's containers."""
-    spec = document.get("spec") if isinstance(document, dict) else None
-    containers = spec.get("containers") if isinstance(spec, dict) else None
-    for container in containers if isinstance(containers, list) else ():
-        if isinstance(container, dict):
-            for field in ("command", "args"):
-                words = container.get(field)
-                yield from (word for word in words if isinstance(word, str)) if isinstance(words, list) else ()
 
 
 def _user(number: int) -> str:

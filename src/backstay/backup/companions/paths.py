@@ -1,13 +1,12 @@
-"""The paths of the files that a restore of a control plane needs beside etcd's data, for each distribution.
+"""The layouts for `--with-companions`: what a restore of each distribution needs beside etcd's data.
 
-Patterns are relative to the root of the host; `**` matches everything below. If several patterns match a file, the first decides
-its kind.
+This module has only the table, because every command that reads backstay.toml loads it. `places` finds the files on a host.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from typing import NamedTuple
 
 PKI = "pki"
 ENCRYPTION = "encryption-configuration"
@@ -17,54 +16,64 @@ TOKEN = "token"
 CONFIGURATION = "configuration"
 OTHER = "other"
 
+DATA = "DATA"
+"""In `mounts`, this word stands for the data directory of the distribution."""
+_FILE, _DIRECTORY, _OPTIONAL = "File", "Directory", "DirectoryOrCreate"
+_UNITS = {"/etc/systemd/system": _OPTIONAL}
 
-@dataclass(frozen=True, slots=True)
-class CompanionLayout:
-    """One distribution: (pattern, kind) in order, and the kinds that every restore needs."""
 
-    name: str
-    places: tuple[tuple[str, str], ...]
+class CompanionLayout(NamedTuple):
+    """One distribution. `needed` are the kinds of files that every restore needs.
+
+    `mounts` are the paths that a pod must see to find the files, each with its type of hostPath volume. `data_dir` is the default
+    of the distribution's --data-dir, and `authority` is the path of etcd's CA certificate below that directory.
+    """
+
     needed: tuple[str, ...]
+    mounts: Mapping[str, str]
+    data_dir: str = ""
+    authority: str = ""
 
 
 def _rancher(name: str) -> CompanionLayout:
-    server = f"/var/lib/rancher/{name}/server"
     return CompanionLayout(
-        name,
-        (
-            (f"{server}/cred/encryption-config.json", ENCRYPTION),
-            (f"{server}/token", TOKEN),
-            (f"{server}/node-token", TOKEN),
-            (f"{server}/agent-token", TOKEN),
-            (f"{server}/tls/**", PKI),
-            (f"{server}/cred/*.kubeconfig", KUBECONFIG),
-            (f"{server}/cred/**", CONFIGURATION),
-            (f"{server}/manifests/**", MANIFEST),
-            (f"/var/lib/rancher/{name}/agent/pod-manifests/*", MANIFEST),
-            (f"/etc/rancher/{name}/{name}.yaml", KUBECONFIG),
-            (f"/etc/rancher/{name}/**", CONFIGURATION),
-            (f"/etc/systemd/system/{name}*.service*", CONFIGURATION),
-        ),
         (TOKEN, PKI),
+        {"/etc/rancher": _OPTIONAL, **_UNITS, f"{DATA}/server": _DIRECTORY, f"{DATA}/agent/pod-manifests": _OPTIONAL},
+        f"/var/lib/rancher/{name}",
+        "/server/tls/etcd/server-ca.crt",
     )
 
 
 LAYOUTS: Mapping[str, CompanionLayout] = {
-    layout.name: layout
-    for layout in (
-        CompanionLayout(
-            "kubeadm",
-            (
-                ("/etc/kubernetes/manifests/*", MANIFEST),
-                ("/etc/kubernetes/pki/**", PKI),
-                ("/etc/kubernetes/*.conf", KUBECONFIG),
-                ("/var/lib/kubelet/config.yaml", CONFIGURATION),
-                ("/var/lib/kubelet/kubeadm-flags.env", CONFIGURATION),
-            ),
-            (PKI, MANIFEST),
-        ),
-        _rancher("k3s"),
-        _rancher("rke2"),
-    )
+    "kubeadm": CompanionLayout(
+        (PKI, MANIFEST),
+        {
+            "/etc/kubernetes": _OPTIONAL,
+            "/var/lib/kubelet/config.yaml": _FILE,
+            "/var/lib/kubelet/kubeadm-flags.env": _FILE,
+            "/var/lib/kubelet/pki": _OPTIONAL,
+        },
+    ),
+    "k3s": _rancher("k3s"),
+    "rke2": _rancher("rke2"),
+    "k0s": CompanionLayout(
+        (PKI,),
+        {"/etc/k0s": _OPTIONAL, **_UNITS, f"{DATA}/pki": _DIRECTORY, f"{DATA}/manifests": _DIRECTORY},
+        "/var/lib/k0s",
+        "/pki/etcd/ca.crt",
+    ),
+    "kubespray": CompanionLayout(
+        (PKI, MANIFEST),
+        {
+            "/etc/kubernetes": _OPTIONAL,
+            "/etc/etcd.env": _FILE,
+            "/etc/ssl/etcd": _DIRECTORY,
+            **_UNITS,
+            "/var/lib/kubelet/pki": _OPTIONAL,
+        },
+    ),
+    "openshift": CompanionLayout((PKI, MANIFEST), {"/etc/kubernetes": _OPTIONAL}),
+    "microk8s": CompanionLayout((PKI,), {"/var/snap/microk8s": _DIRECTORY}),
+    "etcd": CompanionLayout((CONFIGURATION,), _UNITS),
 }
-"""The layouts by the name for `--with-companions`. `collect` adds files that flags in kubeadm's static manifests name."""
+"""The layouts by name. `etcd` is any other etcd: a unit or a container, and a control plane that runs as units beside it."""

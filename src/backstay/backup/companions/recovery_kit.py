@@ -47,14 +47,14 @@ KIT_PKI_MISSING = declare(
     Severity.WARNING,
     "The backup does not contain the certificate authorities of the cluster. If the hosts are lost, every "
     "certificate and kubeconfig must be created again.",
-    "on a control-plane node, make a backup with --with-companions kubeadm (or k3s, or rke2)",
+    "on a control-plane node, make a backup with --with-companions kubeadm (or your distribution)",
 )
 KIT_ENCRYPTION_MISSING = declare(
     "kit-encryption-missing",
     Severity.ERROR,
     "The API server encrypted values in the backup, but the backup does not contain the EncryptionConfiguration "
     "with the keys. If the hosts are lost, nobody can read these values.",
-    "on a control-plane node, make a backup with --with-companions kubeadm (or k3s, or rke2), or keep a copy of "
+    "on a control-plane node, make a backup with --with-companions kubeadm (or your distribution), or keep a copy of "
     "the EncryptionConfiguration in another safe place",
 )
 KIT_STORE_KEY = declare(
@@ -180,7 +180,7 @@ def _judge_contents(kit: Kit) -> list[Finding]:
             found.append(KIT_ENCRYPTION_MISSING.at(where, f"values are encrypted by {text}"))
         if "kms" in providers:
             found.append(KIT_NEEDS_SERVICE.at(where, f"values are encrypted by {text}"))
-    for name in sorted(layouts & {layout.name for layout in LAYOUTS.values() if TOKEN in layout.needed}):
+    for name in sorted(layouts & {name for name, layout in LAYOUTS.items() if TOKEN in layout.needed}):
         if TOKEN not in kit.kinds:
             found.append(KIT_TOKEN_MISSING.at(where, f"no token of {name} was stored with the backup"))
     if not kit.release:

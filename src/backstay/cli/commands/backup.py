@@ -13,6 +13,7 @@ import click
 from backstay import errors
 from backstay.backup import create as create_backup
 from backstay.backup.changed_records import Computing
+from backstay.backup.companions.paths import LAYOUTS
 from backstay.backup.create import BackupOptions, BackupPlan, BackupReport
 from backstay.cli import invocation
 from backstay.cli.commands.restore.companions import companion_plain
@@ -90,7 +91,7 @@ _WARNING_CODES = (create_backup.SLOT_MISSING.code, create_backup.BACKUP_NOT_REME
     "companions",
     multiple=True,
     metavar="LAYOUT|PATH",
-    help="Also store the certificates and manifests of kubeadm, k3s or rke2, or the files at PATH; may be repeated.",
+    help=f"Also store the certificates and settings of a LAYOUT ({', '.join(LAYOUTS)}), or the files at PATH; may be repeated.",
 )
 @click.option(
     "--companion-recipient",

@@ -16,6 +16,7 @@ from backstay.host.discovery.installation import (
     EtcdHost,
     Installation,
     InstallationKind,
+    K0sController,
     KubernetesServer,
     StaticPod,
 )
@@ -28,6 +29,7 @@ __all__ = [
     "HostFiles",
     "Installation",
     "InstallationKind",
+    "K0sController",
     "KubernetesServer",
     "StaticPod",
     "discover",

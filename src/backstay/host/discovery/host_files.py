@@ -59,6 +59,10 @@ class HostFiles:
         """Whether `host_path` certainly exists."""
         return self.presence(host_path) is Presence.PRESENT
 
+    def may_exist(self, host_path: str) -> bool:
+        """Whether `host_path` exists, or this user may not find out."""
+        return self.presence(host_path) is not Presence.ABSENT
+
     def read(self, host_path: str) -> str:
         """The text of a file. Raises `OSError`, and `ValueError` if the file is too large or not text."""
         return decode_text(self.read_bytes(host_path))

@@ -162,6 +162,22 @@ class KubernetesServer:
         return self.datastore == ETCD_DATASTORE
 
 
+@dataclass(frozen=True, slots=True)
+class K0sController:
+    """A k0s controller on this host. Unlike the other results, it has its paths as the host sees them.
+
+    `configuration` may not exist. `arguments` are those of `k0s controller` in its unit, and `sources` the files of that unit.
+    `peer_address` is empty if it is not known. `has_etcd` is also true if the data of its etcd is gone.
+    """
+
+    data_dir: str
+    configuration: str
+    arguments: tuple[str, ...] = ()
+    sources: tuple[str, ...] = ()
+    peer_address: str = ""
+    has_etcd: bool = True
+
+
 ETCD_DATASTORE = "etcd"
 CONTROL_PLANE = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
 
@@ -173,7 +189,8 @@ class EtcdHost:
     `found` are all installations, and `chosen` is the one that commands use, None if there is none. `reasons` are sentences for
     the user: which one was chosen, why, and what else was found. `looked_at` are the paths that were searched, and `findings`
     the files that could not be read or understood. `manifests` is the directory of the kubelet's static pods, and `static_pods`
-    are all of them, including forgotten copies. `server` is the k3s or RKE2 server, if one is installed.
+    are all of them, including forgotten copies. `server` is the k3s or RKE2 server, and `k0s` the k0s controller, if one is
+    installed. `has_dqlite` is true for MicroK8s with its default database.
     """
 
     found: tuple[Installation, ...]
@@ -184,6 +201,8 @@ class EtcdHost:
     static_pods: tuple[StaticPod, ...] = ()
     server: KubernetesServer | None = None
     manifests: Path = Path("/etc/kubernetes/manifests")
+    k0s: K0sController | None = None
+    has_dqlite: bool = False
 
     def pods_running(self, program: str) -> tuple[StaticPod, ...]:
         """The static pods that run `program`. A pod whose manifest has the usual file name comes first."""

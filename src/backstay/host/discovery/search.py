@@ -12,7 +12,17 @@ from functools import partial
 from pathlib import Path
 
 from backstay.errors.findings import Finding, Severity, declare
-from backstay.host.discovery import credentials, docker, k3s_rke2, kubelet, static_pod, systemd, systemd_unit
+from backstay.host.discovery import (
+    credentials,
+    docker,
+    k0s_snap,
+    k3s_rke2,
+    kubelet,
+    microk8s,
+    static_pod,
+    systemd,
+    systemd_unit,
+)
 from backstay.host.discovery.host_files import HostFiles, Presence
 from backstay.host.discovery.installation import CONTROL_PLANE, EtcdHost, Installation, InstallationKind, StaticPod
 
@@ -59,6 +69,9 @@ def discover(root: Path = Path("/"), *, files: HostFiles | None = None) -> EtcdH
             f"{server.program} keeps its objects in {server.datastore}, so there is no etcd on this host",
             *reasons[1:],
         )
+    has_dqlite = microk8s.has_dqlite(files)
+    if chosen is None and has_dqlite:
+        reasons = (microk8s.WHY, *reasons[1:])
     return EtcdHost(
         found=tuple(installations),
         chosen=chosen,
@@ -68,6 +81,8 @@ def discover(root: Path = Path("/"), *, files: HostFiles | None = None) -> EtcdH
         static_pods=pods,
         server=server,
         manifests=files.path(kubelet.manifests_path(files)),
+        k0s=k0s_snap.find_controller(files),
+        has_dqlite=has_dqlite,
     )
 
 
@@ -111,6 +126,8 @@ def _readers(
     found = systemd.units_of_etcd(files)
     for unit in found or [f"{systemd_unit.DIRECTORIES[0]}/{systemd.UNIT}"]:
         yield unit, partial(systemd.read_unit, files, unit) if found else None
+    if microk8s.may_have_etcd(files):
+        yield microk8s.API_SERVER_FLAGS, partial(microk8s.read_etcd, files)
     for settings in docker.containers_of_etcd(files):
         yield settings, partial(docker.read_container, files, settings)
     for settings in systemd.SETTINGS_FILES:

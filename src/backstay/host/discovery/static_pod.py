@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Mapping, Sequence
 
-from backstay.host.discovery import credentials, etcd_flags, systemd_syntax
+from backstay.host.discovery import command_lines, credentials, etcd_flags, systemd_syntax
 from backstay.host.discovery.credentials import Pair
 from backstay.host.discovery.host_files import HostFiles
 from backstay.host.discovery.installation import Installation, InstallationKind
@@ -16,6 +16,7 @@ OPENSHIFT_NAMESPACE = "openshift-etcd"
 _ANNOTATED_URLS = "kubeadm.kubernetes.io/etcd.advertise-client-urls"
 _EXPORT = re.compile(rb"^\s*export\s+", re.MULTILINE)
 _SOURCED = re.compile(r"(?:^|[\s;])(?:source|\.)\s+(/[\w./-]+)", re.MULTILINE)
+_EXPORTED = re.compile(r"""^\s*export\s+(ETCD_\w+)=(["']?)([^\s"'`(]+)\2\s*$""", re.MULTILINE)
 _API_SERVER_FILES = ("etcd-cafile", "etcd-certfile", "etcd-keyfile")
 _SERVING_FILES = ("tls-cert-file", "tls-private-key-file", "client-ca-file")
 
@@ -103,9 +104,16 @@ def _sourced(files: HostFiles, container: Container) -> dict[str, str]:
     return variables
 
 
+def _exported(container: Container, variables: Mapping[str, str]) -> dict[str, str]:
+    """The variables that the container's shell exports, as OpenShift does with etcd's name. The output of commands is unknown."""
+    found = _EXPORTED.findall("\n".join(container.words))
+    return {name: value for name, _, text in found if (value := command_lines.expand_text(text, variables))}
+
+
 def _etcd_settings(files: HostFiles, pod: Pod, container: Container) -> etcd_flags.SettingsFile:
     """etcd's settings. If --config-file is set, they come only from that file; otherwise from variables and flags."""
     variables = {**container.variables, **_sourced(files, container)}
+    variables |= _exported(container, variables)
     settings = etcd_flags.of_variables(variables) | etcd_flags.of_words(container.arguments_of("etcd") or ())
     problem = ""
     if path := settings.get("config-file"):

@@ -11,7 +11,7 @@ from pathlib import Path
 from backstay import errors
 from backstay.errors import BackstayError
 from backstay.errors.suggest import fragment
-from backstay.host.discovery import EtcdHost, Installation, InstallationKind
+from backstay.host.discovery import EtcdHost, Installation, InstallationKind, microk8s
 
 OPENSHIFT_MANIFEST = "etcd-pod.yaml"
 KUBEADM_MANIFEST = "etcd.yaml"
@@ -139,6 +139,10 @@ def _nothing_recoverable(found: EtcdHost) -> BackstayError:
             why=f"the API server of this host uses the etcd at {', '.join(external.client_urls)}",
             next_step=f"stop the API server of this host (move its manifest out of {found.manifests}), then run the command on "
             "the host where etcd runs",
+        )
+    if found.has_dqlite:
+        return errors.NO_ETCD_FOUND.error(
+            "etcd does not run on this host", why=microk8s.WHY, next_step=microk8s.NEXT_STEP
         )
     if found.server is not None and not found.server.has_etcd:
         return errors.NO_ETCD_FOUND.error(

@@ -8,7 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from backstay.host.discovery import InstallationKind
+from backstay.host.discovery import InstallationKind, discover
+from tests.support import distribution_hosts
 from tests.support.discovery_host import MANIFEST, MANIFEST_PATH, UNIT, Host
 
 K3S = "var/lib/rancher/k3s/server"
@@ -155,6 +156,23 @@ def test_the_etcd_settings_of_k0s_and_the_snap_are_known(host: Host) -> None:
     snap = {"etc/systemd/system/snap.etcd.etcd.service": "[Service]\nExecStart=/usr/bin/snap run etcd\n"}
     host.write({**snap, "var/snap/etcd/common/etcd.conf.yml": "data-dir: /var/snap/etcd/current\n"})
     assert [each.data_dir for each in host.find().found[:1]] == [host.root / "var/snap/etcd/current"]
+
+
+def test_the_name_that_the_shell_of_openshift_exports_is_the_name_of_the_member(tmp_path: Path) -> None:
+    chosen = discover(distribution_hosts.openshift().write(tmp_path)).chosen
+    assert chosen is not None
+    assert chosen.name == "cp2"
+
+
+def test_microk8s_has_dqlite_unless_its_api_server_uses_an_etcd(tmp_path: Path) -> None:
+    socket = '"unix://${SNAP_DATA}/var/kubernetes/backend/kine.sock:12379"'
+    found = discover(distribution_hosts.microk8s(socket).write(tmp_path))
+    assert (found.has_dqlite, found.chosen) == (True, None)
+    assert "dqlite" in found.reasons[0]
+    found = discover(distribution_hosts.microk8s().write(tmp_path))
+    assert found.chosen is not None
+    assert (found.has_dqlite, found.chosen.endpoint) == (False, "https://127.0.0.1:12379")
+    assert found.chosen.data_dir == tmp_path / "var/snap/microk8s/common/var/run/etcd"
 
 
 def test_environment_files_by_a_pattern_are_read(host: Host) -> None:

@@ -12,10 +12,12 @@ import click
 
 from backstay import errors
 from backstay.agent.alert_receivers import read_receiver
+from backstay.backup.companions.gaps import gaps, layout_for
 from backstay.blobs.location import parse_location
 from backstay.cli.commands.run.alerts import send_test
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.shared import connection_options
+from backstay.cli.output.findings import findings_plain
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.reporter import Reporting
 from backstay.cli.output.tables import bullets, pairs
@@ -23,9 +25,9 @@ from backstay.config.parser import read
 from backstay.config.search_path import NAME
 from backstay.config.template import ClusterSettings, text_of
 from backstay.durable import LocalDisk, write_durable
+from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import OWN, Command, fragment, options, suggest
 from backstay.host import systemd
-from backstay.host.discovery.installation import InstallationKind
 from backstay.policy.tiers import BUILT_IN
 from backstay.resolve.clusters import Reached, host_root, reach
 from backstay.resolve.connection_options import ConnectionSettings
@@ -35,11 +37,6 @@ from backstay.resolve.repositories import Access
 PLACES = ("near", "far")
 """The default names of the first and the second repository."""
 _CLUSTER, _TIER = "etcd", "production"
-_COMPANIONS = {
-    InstallationKind.STATIC_POD: "kubeadm",
-    InstallationKind.K3S: "k3s",
-    InstallationKind.RKE2: "rke2",
-}
 
 
 @own_command(
@@ -116,6 +113,7 @@ def command(
     directory = (keys or file.parent).absolute()
     kept = Keys(directory / "operator.key", {name: directory / f"recovery-{name}.txt" for name in repositories})
     settings = _cluster_settings(reached, cluster or _CLUSTER, tier or _TIER, repositories, kept.operator)
+    settings, lacking = _with_companions(settings, host_root(environment))
     access = Access.from_arguments((), environment)
     text = text_of(replace(settings, alert=alert.strip(), state_directory=access.personal_state))
     read(text.encode()).require(str(file))
@@ -132,8 +130,13 @@ def command(
         write_durable(LocalDisk(), file, text.encode(), mode=0o644)  # other users may read it: it has no secret
         if alert.strip():
             send_test(read_receiver(alert), cluster or _CLUSTER, environment, call.reporting)
+    for finding in lacking:
+        if finding.severity is Severity.NOTE:
+            call.reporting.note(f"{finding.sentence}; {finding.remedy}")
+        else:
+            call.reporting.warn(f"backups will be incomplete: {finding.sentence}; {finding.remedy}", code=finding.code)
     call.show(
-        as_data(file, text, repositories, kept, dry_run=call.dry_run),
+        {**as_data(file, text, repositories, kept, dry_run=call.dry_run), "findings": findings_plain(lacking)},
         lambda: as_text(file, text, repositories, kept, next_commands(file, cluster or _CLUSTER), dry_run=call.dry_run),
     )
 
@@ -184,9 +187,7 @@ def _named(locations: Sequence[str]) -> dict[str, str]:
 def _cluster_settings(
     reached: Reached, cluster: str, tier: str, repositories: dict[str, str], identity: Path
 ) -> ClusterSettings:
-    credentials, installation = reached.options.credentials, reached.installation
-    # If etcd uses certificates, a restored etcd needs them too.
-    layout = _COMPANIONS.get(installation.kind) if installation is not None and credentials.cert else None
+    credentials = reached.options.credentials
     return ClusterSettings(
         cluster,
         [str(endpoint) for endpoint in reached.options.endpoints],
@@ -197,8 +198,16 @@ def _cluster_settings(
         cert=_absolute(credentials.cert),
         key=_absolute(credentials.key),
         user=credentials.user,
-        companions=() if layout is None else (layout,),
     )
+
+
+def _with_companions(settings: ClusterSettings, root: Path) -> tuple[ClusterSettings, tuple[Finding, ...]]:
+    """`settings` with the layout of this host if the cluster is that of this host, and what its backups will still lack."""
+    cacert = Path(settings.cacert) if settings.cacert else None
+    layout = layout_for(root, settings.endpoints, cacert)
+    if layout is None:
+        return settings, ()
+    return replace(settings, companions=(layout,)), gaps(root, settings.endpoints, cacert, (layout,))
 
 
 def _absolute(path: str) -> str:

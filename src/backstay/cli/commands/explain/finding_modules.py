@@ -69,6 +69,7 @@ FINDING_MODULES: tuple[str, ...] = (
     "backstay.agent.scheduled_retention",
     "backstay.backup.create",
     "backstay.backup.companions.collect",
+    "backstay.backup.companions.gaps",
     "backstay.backup.companions.recovery_kit",
     "backstay.restore.verify_archive",
     "backstay.restore.drill_backup",

@@ -1,0 +1,60 @@
+"""Finds out where MicroK8s keeps Kubernetes' objects: in dqlite, which is its default, or in its optional etcd.
+
+The snap has one file of flags for each of its programs. The API server's --etcd-servers decides: dqlite answers behind a socket of
+kine, which imitates only a part of etcd's API and has no snapshots.
+"""
+
+from __future__ import annotations
+
+from backstay.host.discovery import command_lines, etcd_flags, systemd, systemd_unit
+from backstay.host.discovery.default_route import own_address
+from backstay.host.discovery.host_files import HostFiles
+from backstay.host.discovery.installation import Installation, InstallationKind
+from backstay.host.discovery.static_pod import describe_api_server
+
+DIRECTORY = "/var/snap/microk8s/current"
+API_SERVER_FLAGS = f"{DIRECTORY}/args/kube-apiserver"
+WHY = "this is MicroK8s, which keeps Kubernetes' objects in dqlite, and dqlite is not etcd"
+NEXT_STEP = (
+    "use the tools of MicroK8s: `microk8s dbctl backup` saves dqlite, and `microk8s dbctl restore FILE` restores it"
+)
+
+_ETCD_FLAGS = f"{DIRECTORY}/args/etcd"
+_SOCKET_OF_DQLITE = "/kine.sock"
+_OWN_ETCD = "//127.0.0.1:12379"
+
+
+def has_dqlite(files: HostFiles) -> bool:
+    """Whether this host runs MicroK8s with dqlite."""
+    try:
+        return _SOCKET_OF_DQLITE in _etcd_servers(files)
+    except (OSError, ValueError):
+        return False
+
+
+def may_have_etcd(files: HostFiles) -> bool:
+    """Whether this host runs MicroK8s, and its database is not known to be dqlite."""
+    return files.may_exist(API_SERVER_FLAGS) and not has_dqlite(files)
+
+
+def read_etcd(files: HostFiles) -> Installation:
+    """The etcd that MicroK8s uses: its own, or an external one. Raises `OSError`, and `ValueError` with the mistake in a file."""
+    if _OWN_ETCD not in _etcd_servers(files):
+        return describe_api_server(files, API_SERVER_FLAGS, _words(files, API_SERVER_FLAGS))
+    settings = etcd_flags.of_words(_words(files, _ETCD_FLAGS))
+    service = systemd_unit.UnitService([_ETCD_FLAGS], "", {}, DIRECTORY)
+    return systemd.describe(files, _ETCD_FLAGS, InstallationKind.SETTINGS_FILE, settings, service)
+
+
+def _etcd_servers(files: HostFiles) -> str:
+    return etcd_flags.of_words(_words(files, API_SERVER_FLAGS)).get("etcd-servers", "")
+
+
+def _words(files: HostFiles, path: str) -> list[str]:
+    variables = {
+        "SNAP_DATA": DIRECTORY,
+        "SNAP_COMMON": "/var/snap/microk8s/common",
+        "DEFAULT_INTERFACE_IP_ADDR": own_address(files) or "127.0.0.1",
+    }
+    lines = [line for line in files.read(path).splitlines() if not line.lstrip().startswith("#")]
+    return command_lines.split_words(command_lines.expand_text("\n".join(lines), variables))
