@@ -16,6 +16,7 @@ import hypothesis
 import pytest
 
 from backstay.https import aws_credentials
+from backstay.resolve import etcd_program
 from backstay.runtime import native
 from tests.support import peers, sampling, store_servers
 from tests.support.etcd_process import EtcdProcess, StartEtcd
@@ -63,6 +64,8 @@ def pytest_configure(config: pytest.Config) -> None:
     config.add_cleanup(refusing.close)
     refusing.bind(("127.0.0.1", 0))
     aws_credentials.MACHINE_ADDRESS = aws_credentials.TASK_ADDRESS = f"http://127.0.0.1:{refusing.getsockname()[1]}"
+    # No drill in this process takes an etcd from this machine's images, or from the processes of another test.
+    etcd_program.host_root = lambda environment: Path(environment.get("BACKSTAY_HOST_ROOT") or "/nonexistent")  # type: ignore[attr-defined]
     if (
         signal.getsignal(signal.SIGINT) is signal.SIG_IGN
     ):  # a shell's background job, and then all that the tests interrupt

@@ -33,6 +33,7 @@ _SERVICES = (
 _INSTALLATIONS = (  # each adds something, and leaves alone what exists
     r"(\S+ -m |uv )?pip install|pipx inject",
     r"mkdir -p",
+    r"(docker|crictl --runtime-endpoint \S+|ctr --address \S+ -n k8s.io images|kubeadm config images) pull",
     r"gpg (--import|--export|--output plain.db --decrypt)",
     r"ssh-copy-id|ssh-keyscan -p \S+ \S+ >> \S+$",
     r"kubectl create (secret|job)",

@@ -1,6 +1,6 @@
 """Finds a real etcd on this machine, builds a clean environment for it, and reads the end of its log after a failure.
 
-drill, recover and `cluster up` use this module. It installs and downloads nothing.
+It installs and downloads nothing. `etcd_search` also looks at the processes and images of a host.
 """
 
 from __future__ import annotations
@@ -19,6 +19,18 @@ USUAL_PLACES = ("/usr/local/bin/etcd", "/usr/bin/etcd", "/opt/etcd/etcd", "/opt/
 ANSWER_SECONDS = 20.0
 _LOG_BYTES, _LOG_LINES, _LOG_CHARACTERS = 65_536, 20, 4000
 """`log_tail` reads this many bytes from the end of a log, and returns at most this many lines and characters."""
+
+HOW_TO_GET_ETCD = (
+    "download a release from https://github.com/etcd-io/etcd/releases, or install the package etcd-server; then put the "
+    "program on the PATH, or specify it with --etcd FILE"
+)
+
+_WRAPPER = re.compile(
+    rb"\b(?:docker|podman|nerdctl|ctr|rkt)\b.*\brun\b|--data-dir|--config-file|\bETCD_|^\s*(?:\.|source)\s",
+    re.DOTALL | re.MULTILINE,
+)
+"""A script with one of these starts a container, or has settings of its own. So it would start the host's real member."""
+_SCRIPT_BYTES = 65_536
 
 _RELEASE = re.compile(r"etcd-(\d+\.\d+\.\d+)", re.ASCII)
 
@@ -43,15 +55,19 @@ def find_etcd(named: Path | None, search_path: str, also: Iterable[Path] = ()) -
     Raises `ETCD_PROGRAM_MISSING` only if `named` is given and does not run.
     """
     if named is not None:
-        program = _probe(named)
+        program = probe(named)
         if program is None:
             raise errors.ETCD_PROGRAM_MISSING.error(
-                f"`{named}` is not an etcd program that runs on this machine", where=str(named)
+                f"`{named}` is not an etcd program that runs on this machine",
+                where=str(named),
+                why="it is a script that starts a container, or an etcd with its own settings"
+                if _is_wrapper(named)
+                else "",
             )
         return program
     folders = [Path(folder) / "etcd" for folder in search_path.split(os.pathsep) if folder]
     for path in dict.fromkeys([*folders, *also, *map(Path, USUAL_PLACES)]):
-        program = _probe(path)
+        program = probe(path)
         if program is not None:
             return program
     return None
@@ -85,10 +101,9 @@ def log_tail(path: Path) -> str:
     return "\n".join((fatal or lines)[-_LOG_LINES:])[-_LOG_CHARACTERS:]
 
 
-def _probe(path: Path) -> EtcdProgram | None:
-    if (
-        not os.access(path, os.X_OK) or not path.is_file()
-    ):  # `os.access` comes first, because `is_file` may raise an error in a directory without access
+def probe(path: Path) -> EtcdProgram | None:
+    """The etcd at `path`, which is asked for its version; None if it is not an etcd that runs on this machine."""
+    if not os.access(path, os.X_OK) or not os.path.isfile(path) or _is_wrapper(path):
         return None
     try:
         done = subprocess.run(
@@ -97,6 +112,7 @@ def _probe(path: Path) -> EtcdProgram | None:
             stdin=subprocess.DEVNULL,
             capture_output=True,
             text=True,
+            errors="replace",
             timeout=ANSWER_SECONDS,
             check=False,
         )
@@ -104,3 +120,14 @@ def _probe(path: Path) -> EtcdProgram | None:
         return None
     found = re.search(r"etcd Version: (\d+\.\d+\.\d+)", done.stdout)
     return EtcdProgram(path, found[1], "backstay Version:" in done.stdout) if found else None
+
+
+def _is_wrapper(path: Path) -> bool:
+    """Whether `path` is a script such as kubespray's /usr/local/bin/etcd. A script that only passes its arguments on is not."""
+    if not os.path.isfile(path):
+        return False
+    try:
+        with path.open("rb") as file:
+            return file.read(2) == b"#!" and _WRAPPER.search(file.read(_SCRIPT_BYTES)) is not None
+    except OSError:
+        return False

@@ -4,6 +4,9 @@
     discovery/                finds the etcd of a host, from its files
     procfs                    processes and sockets; `systemd`, `journald`, `containers` and `accounts` read the other parts
     silent_mounts             file systems whose server does not answer
+    cri                       asks the kubelet's container runtime; `images` says which images the static pods lack
+    image_stores              finds an image in a runtime's files; `image_layers` finds a program in it
+    executables               which programs may be run although nobody has named them
     control_plane             the programs of a control plane, and the supervisor of each
     static_pods               stops and starts static pods; `services` does the same for units
     bootstrap_guard_manifest  keeps etcd from creating a cluster on an empty disk; `bootstrap_guard_unit` does the same for a unit

@@ -152,6 +152,17 @@ def is_running(proc: Path, pid: int) -> bool:
         return False
 
 
+def user_ids(entry: Path) -> set[int]:
+    """The real, effective, saved and file system uid of the process whose directory is `entry`. Raises `OSError`."""
+    rows = (entry / "status").read_text(encoding="utf-8", errors="replace").split("\n")
+    return {int(word) for row in rows if row.startswith("Uid:") for word in row.split()[1:]}
+
+
+def is_in_static_pod(entry: Path) -> bool:
+    """Whether the process whose directory is `entry` runs in a static pod."""
+    return len(_pod_of(entry)) == 32
+
+
 def start_ticks(proc: Path, pid: int) -> int | None:
     """The start of the process, in clock ticks after boot. Until the next boot, `pid` and this start identify the process."""
     try:

@@ -5,6 +5,7 @@ the terminal: notes go to a `Reporter`, and callers pass functions for questions
 
     clusters          the connection to a running etcd, from the options and from this host
     decryption_keys   the keys for values that are encrypted at rest
+    etcd_program      the etcd that a drill starts
     identities        the identities for encrypted backups
     repository_names  the names that backstay.toml gives to repositories and clusters
     repositories      a repository with its identities, compared with the last state that this host remembers

@@ -12,7 +12,7 @@ from datetime import datetime
 from pathlib import Path
 
 from backstay import errors
-from backstay.cluster.etcd_binary import EtcdProgram
+from backstay.cluster.etcd_binary import HOW_TO_GET_ETCD, EtcdProgram
 from backstay.cluster.quarantine import quarantined
 from backstay.durable import Disk, scratch_directory, scratch_place
 from backstay.errors import BackstayError
@@ -132,8 +132,9 @@ def _drill(
             comparisons, notes = _ask(options, data_dir, scratch, result, resources, clock, watch)
         else:
             notes = (
-                "no etcd program was found, so the restored file was verified (structure, records, HashKV), but not "
-                "drilled",
+                "no etcd program was found on the PATH, among the processes, or in a container image (only root can read "
+                "those), so the restored file was verified (structure, records, HashKV), but not drilled",
+                f"to get an etcd, {HOW_TO_GET_ETCD}",
             )
     if plan.encrypted_with:
         notes += (encryption_notice(plan.encrypted_with), "the drill did not test whether you still have the key file")

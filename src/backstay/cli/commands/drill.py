@@ -16,13 +16,13 @@ from backstay.cli.options.repository import repository_options
 from backstay.cli.options.shared import switch_option
 from backstay.cli.output.reporter import Reporting
 from backstay.cli.output.tables import columns, pairs
-from backstay.cluster.etcd_binary import find_etcd
 from backstay.durable import LocalDisk, scratch_place
 from backstay.errors import KEY_UNAVAILABLE, ExitStatus
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.notes.verification_results import DRILLED
 from backstay.repository.points.reader import PointReader
 from backstay.repository.points.selection import choose_point
+from backstay.resolve.etcd_program import etcd_for_drills
 from backstay.resolve.repositories import Access, opened_repository
 from backstay.resolve.sources import find_repository
 from backstay.restore.drill import DrillOptions, DrillReport, drill
@@ -60,7 +60,7 @@ _RESOURCES_SHOWN = 12
     "--etcd",
     type=click.Path(path_type=Path),
     metavar="FILE",
-    help="The etcd program to start; by default the one in PATH.",
+    help="The etcd program to start; by default that of this host: from its unit, image or process, or from PATH.",
 )
 @click.option(
     "--scratch",
@@ -97,7 +97,7 @@ def command(
 
     The exit status is 0 when the data is equal, 3 when no etcd was found, and 4 when the data differs.
     """
-    program = find_etcd(etcd, access.environment.get("PATH", ""))
+    program = etcd_for_drills(etcd, access.environment)
     name, _, password = user.partition(":")
     progress = call.reporting.watch()
     repository = find_repository(file, access)
@@ -171,7 +171,8 @@ def _drill_repository(
 def as_text(report: DrillReport) -> str:
     """The report for a person."""
     differing = ", ".join(comparison.what for comparison in report.comparisons if not comparison.agrees)
-    verdict = f"passed: {report.source} is {report.level}"
+    why = "its etcd was not asked for the data" if report.server else "no etcd was started"
+    verdict = f"INCOMPLETE: {report.source} was restored and verified, but {why}"
     if not report.passed:
         verdict = f"FAILED: {report.source} differs from what was saved: {differing}"
     elif report.level == DRILLED and report.encrypted_with:

@@ -85,7 +85,7 @@ class Subset(TextType):
     "--etcd",
     type=click.Path(path_type=Path),
     metavar="FILE",
-    help="The etcd program for the level `drilled`; unless given, etcd in PATH.",
+    help="The etcd program for the level `drilled`; by default that of this host, as for `drill`.",
 )
 @click.option(
     "--user",
@@ -126,12 +126,12 @@ def verify_backups(
     drill = None
     progress = call.reporting.watch()
     if level == DRILLED:
-        from backstay.cluster.etcd_binary import find_etcd
+        from backstay.resolve.etcd_program import etcd_for_drills
         from backstay.restore.drill_backup import drill_point
 
         name, _, password = user.partition(":")
         drill = functools.partial(
-            drill_point, program=find_etcd(etcd, call.access.environment.get("PATH", "")), scratch=spill, user=name,
+            drill_point, program=etcd_for_drills(etcd, call.access.environment), scratch=spill, user=name,
             password=password, members=members, disk=LocalDisk(), clock=call.clock, entropy=os.urandom,
             progress=progress,
         )  # fmt: skip

@@ -103,6 +103,7 @@ def command_of(pod: Pod, root: Path, private: Path) -> list[str]:
             if volume.kind not in _MADE:
                 raise FileNotFoundError(f"hostPath type check failed: {volume.outside} is not a {volume.kind}")
             path.mkdir(parents=True)
+            path.chmod(0o755)  # like the real kubelet, whatever the umask; etcd warns about this mode
     return [pod.words[0], *(_mapped(word, pod.volumes, root, private) for word in pod.words[1:])]
 
 

@@ -67,6 +67,7 @@ class RecoverOptions:
     unpacking: Unpacking | None = None
     gone: tuple[str, ...] = ()
     seen: tuple[Survivor, ...] = ()
+    skip_preflight: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -112,7 +113,7 @@ def gather_facts(
     `stopped` is the plan that has stopped the control plane of this host; None if the control plane runs. Raises as `gather_host`
     does, and the errors of examining a snapshot.
     """
-    found = gather_host(options.data_dir, host, clock, stopped)
+    found = gather_host(options.data_dir, host, clock, stopped, skip_preflight=options.skip_preflight)
     if not found.etcd.version and options.program is not None:  # a systemd unit does not name the release
         found = replace(found, etcd=replace(found.etcd, version=options.program.version))
     snapshot = options.snapshot.resolve()

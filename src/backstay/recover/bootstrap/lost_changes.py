@@ -1,6 +1,8 @@
 """Finds the changes that a recovery has lost: compares the old data directory, which was moved aside, with the restored snapshot.
 
 It compares the newest state of each key, so it finds every change, even if the old store was compacted after the snapshot.
+Revisions and keys can be compared only within one history. Ids prove nothing: an etcd that starts on an emptied disk computes the
+same cluster id from the same flags. So the data itself must show that one store continues the other.
 """
 
 from __future__ import annotations
@@ -8,15 +10,20 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
+from typing import TypeVar
 
 from backstay.errors import BackstayError
+from backstay.formats.mvcc import KeyValue
 from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.opened import Unpacking, open_directory
 from backstay.sources import Entry, Selection
 from backstay.sources.stored import StoredSource
+from backstay.text.values import Revision
 
 LISTED = 20
 """How many keys of each kind are listed; all are counted."""
+_ANOTHER_CLUSTER = "it may be from an etcd that started on an emptied disk, or from another cluster"
+_Keyed = TypeVar("_Keyed", Entry, KeyValue)
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,8 +41,8 @@ _NO_KEYS = Keys(0, ())
 class Loss:
     """The changes that a recovery has lost.
 
-    If a store could not be read, `why_unknown` has the reason, and the other fields mean nothing. `created` keys exist only in the
-    old store, `changed` keys have an older value now, and `deleted` keys exist again.
+    If the stores cannot be compared, `why_unknown` has the reason, and the other fields mean nothing. `created` keys exist only
+    in the old store, `changed` keys have an older value now, and `deleted` keys exist again.
     """
 
     why_unknown: str
@@ -71,6 +78,8 @@ def find_loss(
             ) as then,
             StoredSource(open_directory(old_directory, wal_directory=old_log, database_alone=True)) as now,
         ):
+            if why := why_unrelated(then, now):
+                return unknown(why, old_directory)
             return _compare(then, now, old_directory)
     except (BackstayError, OSError) as problem:
         return unknown(str(problem), old_directory)
@@ -84,6 +93,31 @@ def unknown(why: str, old_directory: Path | None) -> Loss:
 def nothing(old_directory: Path) -> Loss:
     """The result if the old directory itself was restored."""
     return unknown("", old_directory)
+
+
+def why_unrelated(one: StoredSource, other: StoredSource) -> str:
+    """The reason why the two stores do not count as states of one history; "" if they do.
+
+    The later store is read as near to the revision of the earlier one as its compaction allows. Whatever it has from that time
+    must be in the earlier store too, and they must have at least one record in common.
+    """
+    earlier, later = sorted((one, other), key=lambda store: store.revision)
+    nearest = max(earlier.revision, later.compact_revision)
+    has_common = False
+    for before, after in _pairs(_items(earlier, earlier.revision), _items(later, nearest)):
+        if after is not None and after.mod_revision <= earlier.revision:
+            is_possible = has_common = before == after
+        elif after is not None and after.create_revision <= earlier.revision:
+            is_possible = before is not None and before.create_revision == after.create_revision
+        else:
+            is_possible = nearest > earlier.revision  # created or deleted between the two revisions
+        if not is_possible:
+            return f"the old data has another history than the snapshot: {_ANOTHER_CLUSTER}"
+    return "" if has_common else f"the old data has no record in common with the snapshot: {_ANOTHER_CLUSTER}"
+
+
+def _items(source: StoredSource, revision: Revision) -> Iterator[KeyValue]:
+    return (item for item in source.items(Selection(), revision) if item.key)
 
 
 def _compare(then: StoredSource, now: StoredSource, old_directory: Path) -> Loss:
@@ -104,7 +138,7 @@ def _keys(source: StoredSource) -> Iterator[Entry]:
     return (entry for entry in source.keys(Selection(), sizes=False) if entry.key)
 
 
-def _pairs(first: Iterator[Entry], second: Iterator[Entry]) -> Iterator[tuple[Entry | None, Entry | None]]:
+def _pairs(first: Iterator[_Keyed], second: Iterator[_Keyed]) -> Iterator[tuple[_Keyed | None, _Keyed | None]]:
     """Pairs of entries with the same key, from two sorted sequences. None stands for an entry that only the other sequence has."""
     one, two = next(first, None), next(second, None)
     while one is not None or two is not None:

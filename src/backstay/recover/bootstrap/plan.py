@@ -250,7 +250,7 @@ def _steps(
 
 
 def _notices(facts: RecoverFacts, restore: RestorePlan, why_offline: str) -> list[str]:
-    notices = []
+    notices = list(facts.warnings)
     if facts.is_healthy:
         notices.append(
             f"the cluster of `{facts.cluster_name}` is healthy ({facts.why_healthy}), and will lose every write since the "
@@ -275,7 +275,9 @@ def _notices(facts: RecoverFacts, restore: RestorePlan, why_offline: str) -> lis
             f"there are other data directories beside the one of etcd, which this recovery does not use: {listed}"
         )
     # A recovery always clears the alarms and raises the revision, so the restore's notice about API servers does not apply.
-    notices += [notice for notice in restore.notices if "API servers before the start" not in notice]
+    # Neither does its hint at --lease, which is an option of `snapshot restore`.
+    applying = (notice for notice in restore.notices if "API servers before the start" not in notice)
+    notices += [notice.partition(" (--lease ")[0] for notice in applying]
     return notices
 
 

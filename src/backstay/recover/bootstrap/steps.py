@@ -10,6 +10,7 @@ from collections.abc import Mapping
 from dataclasses import asdict
 
 from backstay import errors
+from backstay.cluster.etcd_search import find_again
 from backstay.durable import remove_leftovers
 from backstay.errors.suggest import OWN, suggest
 from backstay.host.control_plane import API_SERVER, ETCD, Supervisor
@@ -82,7 +83,8 @@ def restore(work: Work[RecoverPlan]) -> Result:
 
 def prove(work: Work[RecoverPlan]) -> Result:
     """Start a real etcd on a copy, and compare its answers. Without an etcd program, the offline proof of the restore counts."""
-    if work.plan.program is None:
+    program = work.plan.program and find_again(work.host, work.plan.program)
+    if program is None:
         return {
             "proof": "offline",
             "comparisons": [],
@@ -90,10 +92,10 @@ def prove(work: Work[RecoverPlan]) -> Result:
                 "backstay checked the restored data (structure, records and HashKV) without starting an etcd program on a copy"
             ],
         }
-    work.progress.begin(f"asking {work.plan.program.title} in quarantine", None)
+    work.progress.begin(f"asking {program.title} in quarantine", None)
     log_path = work.journal.path.with_name("quarantine.log")
-    proof = verify.prove_in_quarantine(work.plan, prediction(work.journal), log_path, work.disk, work.clock)
-    return {"proof": "quarantine", "proven_by": work.plan.program.title, **asdict(proof)}
+    proof = verify.prove_in_quarantine(work.plan, program, prediction(work.journal), log_path, work.disk, work.clock)
+    return {"proof": "quarantine", "proven_by": program.title, **asdict(proof)}
 
 
 def exchange(work: Work[RecoverPlan]) -> Result:

@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from backstay import errors
+from backstay.cluster.etcd_binary import EtcdProgram
 from backstay.cluster.quarantine import quarantined
 from backstay.cluster.start_timeouts import seconds_to_start
 from backstay.durable import Disk, translated
@@ -56,14 +57,13 @@ def count_restored(database: Path) -> Mapping[str, int]:
 
 
 def prove_in_quarantine(
-    plan: RecoverPlan, prediction: Prediction, log_path: Path, disk: Disk, clock: Clock
+    plan: RecoverPlan, program: EtcdProgram, prediction: Prediction, log_path: Path, disk: Disk, clock: Clock
 ) -> RecoveryProof:
-    """Start the plan's etcd on a copy of the restored directory and compare.
+    """Start `program` on a copy of the restored directory and compare.
 
     Raises `ETCD_DOES_NOT_START`, `RECOVERY_UNPROVEN`, and the errors of copying. The copy is always removed; if this process is
     killed, the next recovery removes it.
     """
-    assert plan.program is not None
     copy = quarantine_directory(plan)
     remove_tree(copy, disk)
     try:
@@ -74,7 +74,7 @@ def prove_in_quarantine(
             elif plan.log_target is not None:
                 inside = copy / plan.log_target.relative_to(plan.data_target)
                 (copy / "member" / "wal").symlink_to(inside)
-        with quarantined(plan.program, copy, log_path, clock, name=plan.cluster_name) as etcd:
+        with quarantined(program, copy, log_path, clock, name=plan.cluster_name) as etcd:
             return compare(etcd.options, prediction, clock)
     finally:
         remove_tree(copy, disk)

@@ -52,6 +52,8 @@ class HostFacts:
     api_server_address: str = LOOPBACK
     rivals: tuple[Path, ...] = ()
     aside: Path | None = None
+    warnings: tuple[str, ...] = ()
+    """The reasons to doubt that the control plane starts again."""
 
     @property
     def cluster_name(self) -> str:
@@ -72,7 +74,13 @@ class HostFacts:
 
 
 def gather_host(
-    data_dir: Path | None, host: Host, clock: Clock, stopped: HostPlan | None = None, *, shall_start: bool = True
+    data_dir: Path | None,
+    host: Host,
+    clock: Clock,
+    stopped: HostPlan | None = None,
+    *,
+    shall_start: bool = True,
+    skip_preflight: bool = False,
 ) -> HostFacts:
     """Gather the facts.
 
@@ -92,8 +100,9 @@ def gather_host(
     log_directory = _log_directory(etcd, data_directory)
     mount = host.disk(data_directory)
     components = stopped.components if stopped is not None else components_of(host, found, etcd)
+    warnings: tuple[str, ...] = ()
     if shall_start:
-        refuse_obstacles(host, found, etcd, components, log_directory, clock)
+        warnings = refuse_obstacles(host, files, found, etcd, components, log_directory, clock, skip=skip_preflight)
     api_server_port, api_server_address = _api_server(files, components)
     return HostFacts(
         etcd=etcd,
@@ -108,6 +117,7 @@ def gather_host(
         manifests=found.manifests,
         rivals=tuple(_rivals(found, components)),
         aside=stopped.aside if stopped is not None else None,
+        warnings=warnings,
     )
 
 
@@ -172,7 +182,9 @@ def _owner(host: Host, etcd: Installation, data_directory: Path) -> Owner:
         if etcd_user is not None and etcd_user[0] not in (0, status.st_uid)
         else (status.st_uid, status.st_gid)
     )
-    return Owner(uid, gid, status.st_mode & 0o7777, label_of(data_directory))
+    # The kubelet creates a missing directory with the mode 0755, which nobody has chosen.
+    mode = DATA_MODE if status.st_mode & 0o007 else status.st_mode & 0o7777
+    return Owner(uid, gid, mode, label_of(data_directory))
 
 
 def _api_server(files: HostFiles, components: tuple[Component, ...]) -> tuple[int | None, str]:

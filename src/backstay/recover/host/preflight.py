@@ -1,54 +1,117 @@
 """Finds obstacles that would keep the control plane from starting again after a stop. Nothing has been stopped yet.
 
-Called by `facts`. Reads only.
+Each check answers yes, no or unknown. Only "no" refuses, and --skip-preflight overrides it, because a check can be wrong and a
+recovery may be the only way forward. "Unknown" becomes a warning in the plan. Called by `facts`. Reads only.
 """
 
 from __future__ import annotations
 
+import contextlib
 import os
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from datetime import datetime
 from pathlib import Path
 
 from backstay import errors
 from backstay.cluster.certificates import inspect as certificate_files
+from backstay.cluster.certificates.inspect import CertificatePaths
 from backstay.cluster.start_timeouts import lasts
 from backstay.etcd.connection_options import Endpoint
 from backstay.host import Host, UnitState
-from backstay.host.control_plane import ETCD, KUBELET, Component, Supervisor, processes_of
-from backstay.host.discovery import EtcdHost, Installation
+from backstay.host.control_plane import API_SERVER, ETCD, KUBELET, Component, Supervisor, processes_of
+from backstay.host.discovery import EtcdHost, HostFiles, Installation, etcd_flags
+from backstay.host.discovery.pod_manifest import read_pod
+from backstay.host.images import ImageState, check_images
 from backstay.runtime.clock import Clock
+from backstay.text.values import size_text
+
+LEAST_ROOM_BYTES = 16 << 20
+"""With less room, a runtime cannot even record a new container."""
+_OF_API_SERVER = {
+    "tls-cert-file": "the API server's certificate",
+    "etcd-certfile": "the API server's client certificate",
+}
 
 
 def refuse_obstacles(
     host: Host,
+    files: HostFiles,
     found: EtcdHost,
     etcd: Installation,
     components: tuple[Component, ...],
     log_directory: Path | None,
     clock: Clock,
-) -> None:
-    """Raise `START_PREVENTED` with everything that is in the way."""
-    problems = [
+    *,
+    skip: bool = False,
+) -> tuple[str, ...]:
+    """Raise `START_PREVENTED` with everything that is in the way. Returns warnings for the plan: what is doubtful or unknown.
+
+    With `skip`, an obstacle to the start is only a warning too. A danger to the data is always refused.
+    """
+    pods = [files.host_path(Path(part.place)) for part in components if part.supervisor is Supervisor.STATIC_POD]
+    images = check_images(host, map(files.readable_path, pods)) if pods else None
+    obstacles = [
         *_of_kubelet(host, components, clock),
+        *(_of_runtime(images) if images is not None else ()),
         *_of_port(host, found, etcd, components),
-        *_of_certificates(found, etcd, clock.now()),
-        *_of_flags(etcd),
-        *_of_mounts(host, etcd),
+        *_of_certificates(found, etcd, _of_api_server(files, components), clock.now()),
     ]
+    dangers = [*_of_flags(etcd), *_of_mounts(host, etcd)]
     if log_directory is not None and os.path.ismount(log_directory):
-        problems.append(
+        dangers.append(
             (
                 f"etcd's log directory {log_directory} is a mount point, so backstay cannot move it aside",
                 f"set --wal-dir to a directory inside {log_directory}",
             )
         )
-    if problems:
+    if problems := dangers if skip else [*obstacles, *dangers]:
+        anyway = "" if dangers else ". To recover in spite of this, add --skip-preflight"
         raise errors.START_PREVENTED.error(
             "the control plane could not start again after a stop, so backstay does not stop it",
             where=str(etcd.found_in),
             why="; ".join(why for why, _ in problems),
-            next_step=f"{'; '.join(dict.fromkeys(step for _, step in problems))}; then run the same command again",
+            next_step=f"{'; '.join(dict.fromkeys(step for _, step in problems))}; then run the same command again{anyway}",
+        )
+    return (
+        *(f"the control plane may not start again (--skip-preflight): {why}; {step}" for why, step in obstacles),
+        *(_doubts(host, images) if images is not None else ()),
+    )
+
+
+def _of_runtime(state: ImageState) -> Iterator[tuple[str, str]]:
+    """A runtime that is down or has no room, and missing images. We cannot know whether the kubelet could download them."""
+    if state.answers is False:
+        yield (
+            f"the container runtime at {state.endpoint} does not work: {state.why}",
+            "start the container runtime; if it fails, its journal has the reason",
+        )
+    if state.disk is not None and (state.disk.is_read_only or state.disk.available < LEAST_ROOM_BYTES):
+        condition = "is read-only" if state.disk.is_read_only else f"has only {size_text(state.disk.available)} free"
+        yield (
+            f"{state.disk.mount_point} {condition}, so the container runtime cannot create containers",
+            f"make room on {state.disk.mount_point}, or repair it, but keep the images of the control plane",
+        )
+    for image in state.missing:
+        yield (
+            f"this host does not have {image}, which {' and '.join(image.needed_by)} needs",
+            f"download it with `{state.pull_command(image)}`, or import it from another host",
+        )
+
+
+def _doubts(host: Host, state: ImageState) -> Iterator[str]:
+    if state.answers is None and (state.endpoint or host.units is not None):
+        asked = f"the container runtime at {state.endpoint} cannot be asked: " if state.endpoint else ""
+        yield f"it is unknown whether this host has the images of the control plane: {asked}{state.why}"
+    for image in state.images:
+        if state.answers and image.is_present is None:
+            yield "this host has a pause image, but it is unknown whether the container runtime needs another version"
+        if image.is_always_pulled:
+            yield f"the kubelet asks the registry for {image} at each start (imagePullPolicy), so the registry must answer"
+    if state.is_collecting and state.disk is not None:
+        yield (
+            f"{state.disk.mount_point} is so full ({size_text(state.disk.available)} of {size_text(state.disk.total)} are free) "
+            "that the kubelet deletes unused images, and may delete those of the control plane while it is stopped: if this "
+            "host cannot download them again, make more room first"
         )
 
 
@@ -108,11 +171,27 @@ def _of_flags(etcd: Installation) -> Iterator[tuple[str, str]]:
         )
 
 
-def _of_certificates(found: EtcdHost, etcd: Installation, now: datetime) -> Iterator[tuple[str, str]]:
+def _of_api_server(files: HostFiles, components: tuple[Component, ...]) -> Iterator[CertificatePaths]:
+    """The certificates that the API server's manifest names, if they are files of the host."""
+    for component in components:
+        if component.name == API_SERVER and component.supervisor is Supervisor.STATIC_POD:
+            with contextlib.suppress(OSError, ValueError):  # `facts` reports a manifest that cannot be read
+                container = read_pod(files.read(files.host_path(Path(component.place)))).container_of(API_SERVER)
+                flags = etcd_flags.of_words(container.arguments_of(API_SERVER) or ())
+                for flag, what in _OF_API_SERVER.items():
+                    if flag in flags and (path := container.on_host(flags[flag])):
+                        yield CertificatePaths(what, files.path(path))
+
+
+def _of_certificates(
+    found: EtcdHost, etcd: Installation, others: Iterable[CertificatePaths], now: datetime
+) -> Iterator[tuple[str, str]]:
     """Missing or expired certificates, without which etcd does not start or clients cannot connect."""
     certificate_paths = certificate_files.paths_from_flags(etcd.paths, frozenset())
     if etcd.credentials.cert:
-        certificate_paths.append(certificate_files.CertificatePaths("client certificate", Path(etcd.credentials.cert)))
+        certificate_paths.append(CertificatePaths("client certificate", Path(etcd.credentials.cert)))
+    known = {paths.certificate for paths in certificate_paths}
+    certificate_paths += [paths for paths in others if paths.certificate not in known]
     renew = (
         "renew the certificates: `kubeadm certs renew all`"
         if found.manifests.is_dir()

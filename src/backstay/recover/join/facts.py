@@ -44,6 +44,7 @@ class JoinOptions:
     founder: str = ""
     data_dir: Path | None = None
     replaces: str = ""
+    skip_preflight: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -66,7 +67,7 @@ def gather_join(
 
     Raises the errors of `gather_host`, `FOUNDER_UNKNOWN`, `JOIN_REFUSED`, `MEMBERS_DISAGREE`, and the errors of a connection.
     """
-    found = gather_host(options.data_dir, host, clock, stopped)
+    found = gather_host(options.data_dir, host, clock, stopped, skip_preflight=options.skip_preflight)
     progress.begin("asking the members", None)
     credentials = found.etcd.credentials
     answer, release = _asked(options, credentials, clock)

@@ -64,7 +64,7 @@ def plan_join(facts: JoinFacts, began: datetime, host_root: Path) -> JoinPlan:
         cluster_name=facts.old.own.name,
         exchanges=exchanges,
         steps=tuple(_steps(facts, host["aside"], exchanges)),
-        notices=tuple(_notices(facts)),
+        notices=(*facts.warnings, *_notices(facts)),
         url=facts.url,
         founder=facts.founder,
         cluster=hex_id(facts.cluster_id),

@@ -16,7 +16,7 @@ from backstay.cli.commands.recover.prompts import Conversation
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.packed_snapshots import unpacking_options
 from backstay.cli.options.shared import switch_option
-from backstay.cluster.etcd_binary import find_etcd
+from backstay.cluster.etcd_search import find_etcd_on
 from backstay.durable import LocalDisk
 from backstay.host import LocalHost
 from backstay.host.discovery import discover
@@ -102,7 +102,12 @@ _PATH = click.Path(path_type=Path, readable=False)
     f"distribution ({', '.join(distribution.value for distribution in Distribution)}). On such a host, --for is not needed.",
 )
 @click.option("--plan", "plan_only", is_flag=True, help="The same as --dry-run.")
-@click.option("--etcd", type=_PATH, metavar="FILE", help="The etcd program that verifies the restored data.")
+@click.option(
+    "--etcd",
+    type=_PATH,
+    metavar="FILE",
+    help="The etcd program that verifies the restored data; by default that of this host, as for `drill`.",
+)
 @click.option("--data-dir", type=_PATH, metavar="DIR", help="The data directory of etcd, if this host has two.")
 @click.option(
     "--cluster-name",
@@ -111,6 +116,10 @@ _PATH = click.Path(path_type=Path, readable=False)
     help="Allow the recovery to replace a healthy cluster. NAME is the --name of the etcd on this host.",
 )
 @switch_option("--skip-hash-check", help="Do not compare the SHA-256; needed for a bare `member/snap/db`.")
+@switch_option(
+    "--skip-preflight",
+    help="Go on although an image, the container runtime, the kubelet or a certificate seems to prevent the next start.",
+)
 @unpacking_options
 def command(
     call: Call,
@@ -133,6 +142,7 @@ def command(
     data_dir: Path | None,
     cluster_name: str,
     skip_hash_check: bool,
+    skip_preflight: bool,
     unpacking: Unpacking,
 ) -> int | None:
     """Restore the control plane of this host, whose etcd is a static pod (kubeadm) or a systemd unit.
@@ -189,11 +199,13 @@ def command(
         elif stand_by or leave_name:
             conversation.stand_by(data_dir, leave_name, whom or "", answers)
         elif join is not None:
-            conversation.join(JoinOptions(join, founder, data_dir, replaces))
+            conversation.join(JoinOptions(join, founder, data_dir, replaces, skip_preflight))
         else:
             assert source is not None
-            program = find_etcd(etcd, environment.get("PATH", ""))
-            conversation.found(RecoverOptions(source, data_dir, program, skip_hash_check, unpacking, gone, survivors))
+            program = find_etcd_on(host, etcd, environment.get("PATH", ""))
+            conversation.found(
+                RecoverOptions(source, data_dir, program, skip_hash_check, unpacking, gone, survivors, skip_preflight)
+            )
     finally:
         progress.finish()
     return None

@@ -42,7 +42,6 @@ from backstay.cli.options.repository import repository_options
 from backstay.cli.options.shared import Format, chosen_file, connection_options
 from backstay.cli.output.reporter import Reporting
 from backstay.cli.output.result import show
-from backstay.cluster.etcd_binary import find_etcd
 from backstay.config.model import Cluster
 from backstay.config.objectives import promise_of
 from backstay.config.parser import load
@@ -52,6 +51,7 @@ from backstay.policy.three_two_one import CopyStorage
 from backstay.resolve.clusters import host_root
 from backstay.resolve.connection_options import ConnectionSettings
 from backstay.resolve.destinations import Wiring, promised_to, usual_tools
+from backstay.resolve.etcd_program import etcd_for_drills
 from backstay.resolve.repositories import Access
 from backstay.resolve.repository_names import named_cluster
 from backstay.restore.drill_backup import drill_point
@@ -369,10 +369,10 @@ def _drill_with(etcd: Path | None, access: Access, tools: Tools) -> Drill | None
 
     Raises `ETCD_PROGRAM_MISSING` if the program `etcd` does not work.
     """
-    program = find_etcd(etcd, access.environment.get("PATH", ""))
-    if program is None:
+    if etcd_for_drills(etcd, access.environment) is None:
         return None
-    return functools.partial(
-        drill_point, program=program, scratch=tools.spill, user="", password="", disk=LocalDisk(),
+    # The agent runs for months, and an upgrade replaces etcd's image. So each drill looks for the program again.
+    return lambda point: drill_point(
+        point, etcd_for_drills(etcd, access.environment), scratch=tools.spill, user="", password="", disk=LocalDisk(),
         clock=SystemClock(), entropy=os.urandom, progress=tools.progress,
     )  # fmt: skip

@@ -1,0 +1,76 @@
+"""Finds the etcd with which a drill or a recovery proves restored data: wherever this host has one, the cluster's own first.
+
+    1. the program of etcd's unit, or the program in the image that etcd's manifest or unit names
+    2. the program of a running etcd
+    3. PATH and the usual places
+    4. an image with a well-known name, the newest release first
+
+On a host of kubeadm, etcd exists only in an image. Anybody who may create a pod can bring any image to this host, so an image is
+used only if root's own files name it, or if it comes from a repository of `PUBLISHERS`. `host.executables` has the rule for files.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+
+from backstay.cluster.etcd_binary import EtcdProgram, find_etcd, probe, version_numbers
+from backstay.host import Host
+from backstay.host.discovery import HostFiles, InstallationKind, discover
+from backstay.host.discovery.pod_manifest import version_of
+from backstay.host.executables import is_stale, program_of, trusted_file
+from backstay.host.image_layers import program_in
+from backstay.host.image_names import full_name, repository_of
+from backstay.host.image_stores import StoredImage, stored_images
+
+PUBLISHERS = frozenset(
+    (
+        "registry.k8s.io/etcd",
+        "k8s.gcr.io/etcd",
+        "gcr.io/etcd-development/etcd",
+        "quay.io/coreos/etcd",
+        "docker.io/rancher/hardened-etcd",
+        "docker.io/rancher/mirrored-coreos-etcd",
+        "docker.io/bitnami/etcd",
+    )
+)
+_PLACES_IN_IMAGES = ("/usr/local/bin/etcd", "/usr/bin/etcd", "/opt/bitnami/etcd/bin/etcd")
+
+
+def find_etcd_on(host: Host, named: Path | None, search_path: str) -> EtcdProgram | None:
+    """The etcd at `named`, else the first one of `host` that runs. Raises `ETCD_PROGRAM_MISSING` only if `named` does not run."""
+    if named is not None:
+        return find_etcd(named, search_path)
+    found = discover(host.root)
+    installations = [*filter(None, [found.chosen]), *found.found]
+    files = HostFiles(host.root)
+    # A container that no unit or manifest names may belong to anybody, for example to a job of a build server.
+    own = [
+        full_name(etcd.image) for etcd in installations if etcd.image and etcd.kind is not InstallationKind.CONTAINER
+    ]
+    images = stored_images(files, lambda name: name in own or repository_of(name) in PUBLISHERS)
+    images.sort(key=lambda image: version_numbers(version_of(image.name)), reverse=True)
+    used = dict.fromkeys(full_name(etcd.image) for etcd in installations if etcd.image)
+    return (
+        _first(trusted_file(etcd.program) for etcd in installations if etcd.program is not None)
+        or _first(_programs(image for name in used for image in images if image.name == name))
+        or _first(
+            program_of(process) for process in host.processes() if os.path.basename(process.arguments[0]) == "etcd"
+        )
+        or find_etcd(None, search_path)
+        or _first(_programs(image for image in images if image.name not in used))
+    )
+
+
+def find_again(host: Host, program: EtcdProgram) -> EtcdProgram | None:
+    """`program`, which an earlier process may have found; another etcd of `host` if it is gone."""
+    return (None if is_stale(program.path) else probe(program.path)) or find_etcd_on(host, None, "")
+
+
+def _programs(images: Iterable[StoredImage]) -> Iterator[Path | None]:
+    return (program_in(image.layers, place) for image in images for place in _PLACES_IN_IMAGES)
+
+
+def _first(paths: Iterable[Path | None]) -> EtcdProgram | None:
+    return next(filter(None, map(probe, filter(None, paths))), None)

@@ -1,0 +1,129 @@
+"""A client of the Container Runtime Interface (CRI), through which the kubelet uses containerd, CRI-O and cri-dockerd.
+
+It only asks, and it asks on the kubelet's own socket: so it gets the answers that the kubelet gets, and needs no `crictl`.
+The numbers of the fields are those of `runtime.v1` in k8s.io/cri-api.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import socket
+import time
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+
+from backstay.errors import BackstayError
+from backstay.etcd.connection_options import ConnectionOptions
+from backstay.etcd.grpc_errors import CallFailed
+from backstay.etcd.transport.connection import Connection
+from backstay.etcd.transport.dialer import dial
+from backstay.formats.protowire import bytes_field, int_field, read_fields
+from backstay.host.discovery.pod_manifest import mapping_of
+from backstay.runtime.clock import SystemClock
+
+
+class RuntimeDown(Exception):
+    """Nothing listens on the socket, or the runtime reports that it is not ready."""
+
+
+class NoAnswer(Exception):
+    """The runtime may work, but this user got no usable answer in time."""
+
+
+class RuntimeClient:
+    """A connection whose calls share one deadline. Every method raises `NoAnswer`."""
+
+    def __init__(self, connection: Connection, deadline: float) -> None:
+        self._connection = connection
+        self._deadline = deadline
+
+    def name(self) -> str:
+        """`containerd`, `cri-o` or `docker`."""
+        return _text(self._call("RuntimeService/Version"), 2)
+
+    def require_ready(self) -> None:
+        """Raise `RuntimeDown` if RuntimeReady is false. NetworkReady does not matter: static pods use the host's network."""
+        for condition in _messages(self._call("RuntimeService/Status"), 1, 1):
+            if _text(condition, 1) == "RuntimeReady" and not any(_values(condition, 2)):
+                raise RuntimeDown(_text(condition, 4) or _text(condition, 3) or "it reports that it is not ready")
+
+    def pause_image(self) -> str:
+        """The image with which every pod begins; "" if the runtime does not report it, like containerd 2.0."""
+        answer = self._call("RuntimeService/Status", int_field(1, 1))
+        information = {_text(entry, 1): _text(entry, 2) for entry in _messages(answer, 2)}
+        try:
+            return str(mapping_of(json.loads(information.get("config", "{}"))).get("sandboxImage") or "")
+        except ValueError:
+            return ""
+
+    def has_image(self, name: str) -> bool:
+        """Whether a container of this image can start without a download."""
+        return any(_messages(self._call("ImageService/ImageStatus", bytes_field(1, bytes_field(1, name.encode()))), 1))
+
+    def image_names(self) -> list[str]:
+        """The tags of all images."""
+        return [tag.decode(errors="replace") for tag in _messages(self._call("ImageService/ListImages"), 1, 2)]
+
+    def image_directory(self) -> str:
+        """A directory on the file system of the images; "" if the runtime names none."""
+        return _text(self._call("ImageService/ImageFsInfo"), 1, 2, 1)
+
+    def _call(self, method: str, request: bytes = b"") -> bytes:
+        seconds = max(self._deadline - time.monotonic(), 0.001)
+        try:
+            call = self._connection.open(f"/runtime.v1.{method}", seconds=seconds, token="")
+            call.write(request, is_last=True)
+            return b"".join(message for messages in iter(call.read, []) for message in messages)
+        except CallFailed as problem:
+            raise NoAnswer(problem.text) from problem
+
+
+@contextlib.contextmanager
+def connected(path: Path, seconds: float) -> Iterator[RuntimeClient]:
+    """A client of the runtime at the socket `path`, which may be used for `seconds`. Raises `RuntimeDown` and `NoAnswer`."""
+    deadline = time.monotonic() + seconds
+    try:
+        connection = _connect(path, seconds)
+    except (FileNotFoundError, ConnectionRefusedError) as problem:
+        raise RuntimeDown("nothing listens on its socket") from problem
+    except OSError as problem:
+        raise NoAnswer(problem.strerror or str(problem)) from problem
+    except BackstayError as problem:
+        raise NoAnswer("it accepts a connection, but does not answer") from problem
+    with contextlib.closing(connection):
+        yield RuntimeClient(connection, deadline)
+
+
+def _connect(path: Path, seconds: float) -> Connection:
+    descriptor = os.open(path, os.O_PATH | os.O_CLOEXEC)
+    try:
+        short = f"/proc/self/fd/{descriptor}"  # the address of a socket may have only 107 bytes
+        with socket.socket(socket.AF_UNIX) as probe:  # unlike `dial`, this tells a refusal from other failures
+            probe.settimeout(seconds)
+            probe.connect(short)
+        options = replace(ConnectionOptions.of([f"unix://{short}"]), dial_timeout_seconds=seconds)
+        return Connection(dial(options.endpoints[0], options, SystemClock(), patient=False), options)
+    finally:
+        os.close(descriptor)
+
+
+def _values(message: bytes, number: int) -> list[int | bytes]:
+    try:
+        return [value for found, _, value in read_fields(message) if found == number]
+    except BackstayError as problem:
+        raise NoAnswer(f"its answer cannot be decoded: {problem.what}") from problem
+
+
+def _messages(message: bytes, *numbers: int) -> list[bytes]:
+    """All values of a nested field; `numbers` lead to it from the outermost message."""
+    found = [message]
+    for number in numbers:
+        found = [value for outer in found for value in _values(outer, number) if isinstance(value, bytes)]
+    return found
+
+
+def _text(message: bytes, *numbers: int) -> str:
+    return next(iter(_messages(message, *numbers)), b"").decode(errors="replace")

@@ -1,0 +1,23 @@
+"""The names of container images. Pure.
+
+REGISTRY/PATH:TAG@DIGEST        everything except the path may be left out
+"""
+
+from __future__ import annotations
+
+
+def full_name(name: str) -> str:
+    """`name` as containerd stores it: with a registry, and with either a tag or a digest."""
+    tagged, _, digest = name.partition("@")
+    tag = tagged.rpartition("/")[2].partition(":")[2]
+    return f"{repository_of(name)}@{digest}" if digest else f"{repository_of(name)}:{tag or 'latest'}"
+
+
+def repository_of(name: str) -> str:
+    """The registry and the path: `docker.io/library/busybox` for `busybox:1.36`."""
+    *parents, last = name.partition("@")[0].split("/")
+    if not parents or not ("." in parents[0] or ":" in parents[0] or parents[0] == "localhost"):
+        parents.insert(0, "docker.io")
+    if parents == ["docker.io"]:
+        parents.append("library")
+    return "/".join([*parents, last.partition(":")[0]])

@@ -1,0 +1,172 @@
+"""The images that static pods need, and whether the kubelet's container runtime has them.
+
+A running container does not need its image, so an image can be missing for months before anybody notices. The kubelet itself
+deletes images when their disk is nearly full. recover and doctor use this module. It changes nothing, and raises no error.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+import shutil
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from backstay.errors.suggest import ROUTINE, Command, suggest
+from backstay.formats.go_yaml import load_yaml
+from backstay.host import cri
+from backstay.host.discovery import HostFiles
+from backstay.host.discovery.pod_manifest import list_of, mapping_of
+from backstay.host.image_names import full_name, repository_of
+from backstay.host.interface import DiskSpace, Host
+
+ANSWER_SECONDS = 5.0
+EVERY_POD = "every pod"
+
+_SOCKETS = (
+    "/run/containerd/containerd.sock",
+    "/run/crio/crio.sock",
+    "/run/cri-dockerd.sock",
+    "/run/k3s/containerd/containerd.sock",
+    "/run/k0s/containerd.sock",
+)
+_KUBELET_CONFIGURATION = "/var/lib/kubelet/config.yaml"
+_OF_THIS_NODE = "/var/lib/kubelet/instance-config.yaml"
+_COLLECTS_AT_PERCENT = 85
+"""The kubelet's default for imageGCHighThresholdPercent."""
+_RUNTIME_SETTINGS = {"containerd": "/etc/containerd/config.toml", "cri-o": "/etc/crio/crio.conf"}
+_PAUSE_SETTING = re.compile(r"""^\s*(?:sandbox|sandbox_image|pause_image)\s*=\s*["']([^"']+)""", re.MULTILINE)
+
+
+@dataclass(frozen=True, slots=True)
+class NeededImage:
+    """An image and the names of the pods that need it. `is_present` is None if that is unknown.
+
+    The name of the pause image is "" if the runtime does not tell it. `is_always_pulled`: the kubelet asks the registry at each
+    start, even if the image is present.
+    """
+
+    name: str
+    needed_by: tuple[str, ...]
+    is_present: bool | None = None
+    is_always_pulled: bool = False
+
+    @property
+    def is_pause(self) -> bool:
+        """Whether this is the image with which the runtime begins every pod."""
+        return self.needed_by == (EVERY_POD,)
+
+    def __str__(self) -> str:
+        return f"the pause image {self.name}".rstrip() if self.is_pause else f"the image {self.name}"
+
+
+@dataclass(frozen=True, slots=True)
+class ImageState:
+    """The container runtime of the kubelet, and its images.
+
+    `endpoint` is "" if no runtime was found. `answers` is False if the runtime is down, and None if that is unknown; then `why`
+    has the reason. `is_collecting`: the `disk` of the images is so full that the kubelet deletes every image that is not in use.
+    """
+
+    endpoint: str
+    images: tuple[NeededImage, ...]
+    answers: bool | None = None
+    why: str = ""
+    runtime: str = ""
+    disk: DiskSpace | None = None
+    is_collecting: bool = False
+
+    @property
+    def missing(self) -> tuple[NeededImage, ...]:
+        """The images that the runtime certainly lacks."""
+        return tuple(image for image in self.images if image.is_present is False)
+
+    def pull_command(self, image: NeededImage) -> Command:
+        """A command that downloads `image`. crictl is preferred, because it uses the runtime's mirrors, as the kubelet does."""
+        if not image.name:
+            return suggest(ROUTINE, "sudo kubeadm config images pull")
+        if self.runtime == "docker":
+            return suggest(ROUTINE, "sudo docker pull {}", image.name)
+        if self.runtime != "containerd" or shutil.which("crictl"):
+            return suggest(ROUTINE, "sudo crictl --runtime-endpoint {} pull {}", self.endpoint, image.name)
+        address = self.endpoint.removeprefix("unix://")
+        return suggest(ROUTINE, "sudo ctr --address {} -n k8s.io images pull {}", address, full_name(image.name))
+
+
+def check_images(host: Host, manifests: Iterable[Path], seconds: float = ANSWER_SECONDS) -> ImageState:
+    """Ask the runtime for the images of the pods in `manifests`, and for the pause image. This takes at most about `seconds`."""
+    files = HostFiles(host.root)
+    settings = _kubelet_settings(host, files)
+    named = str(settings.get("containerRuntimeEndpoint") or "").removeprefix("unix://")
+    sockets = [named] if named else [path for path in _SOCKETS if files.is_present(path)]
+    needed = _needed(manifests)
+    if len(sockets) != 1:
+        return ImageState("", needed, why="the kubelet's settings do not name its container runtime")
+    state = ImageState(f"unix://{sockets[0]}", needed)
+    try:
+        with cri.connected(host.path(sockets[0]), seconds) as runtime:
+            runtime.require_ready()
+            name = runtime.name()
+            images = [replace(image, is_present=runtime.has_image(image.name)) for image in needed]
+            state = replace(state, answers=True, runtime=name, images=(*images, _pause(runtime, name, files)))
+            directory = runtime.image_directory()
+    except cri.RuntimeDown as problem:
+        return replace(state, answers=False, why=str(problem))
+    except cri.NoAnswer as problem:
+        return state if state.answers else replace(state, why=str(problem))
+    disk = host.disk(host.path(directory)) if directory else None
+    limit = settings.get("imageGCHighThresholdPercent")
+    percent = limit if isinstance(limit, int) and limit else _COLLECTS_AT_PERCENT
+    is_full = disk is not None and 100 * disk.available < (100 - percent) * disk.total
+    return replace(state, disk=disk, is_collecting=is_full)
+
+
+def _kubelet_settings(host: Host, files: HostFiles) -> Mapping[str, object]:
+    """The kubelet's configuration, with the endpoint of its command line if it runs."""
+    kubelets = (found for found in host.processes() if os.path.basename(found.arguments[0]) == "kubelet")
+    kubelet = next((found for found in kubelets if found.uid in (0, os.geteuid()) and not found.is_workload), None)
+    settings: dict[str, object] = {}
+    for path in ((kubelet.flag("config") if kubelet else None) or _KUBELET_CONFIGURATION, _OF_THIS_NODE):
+        with contextlib.suppress(OSError, ValueError):
+            settings |= {name: value for name, value in mapping_of(load_yaml(files.read(path))).items() if value}
+    if kubelet is not None and (endpoint := kubelet.flag("container-runtime-endpoint")):
+        settings["containerRuntimeEndpoint"] = endpoint
+    return settings
+
+
+def _needed(manifests: Iterable[Path]) -> tuple[NeededImage, ...]:
+    images: dict[str, NeededImage] = {}
+    for pod, container in _containers(manifests):
+        if name := str(container.get("image") or ""):
+            default = "Always" if full_name(name).endswith(":latest") else "IfNotPresent"
+            is_pulled = (container.get("imagePullPolicy") or default) == "Always"
+            known = images.get(name, NeededImage(name, ()))
+            pods = tuple(dict.fromkeys((*known.needed_by, pod)))
+            images[name] = NeededImage(name, pods, None, known.is_always_pulled or is_pulled)
+    return tuple(images.values())
+
+
+def _containers(manifests: Iterable[Path]) -> Iterator[tuple[str, Mapping[str, object]]]:
+    """The containers and init containers, each with the name of its pod. Like the kubelet, this skips files that are not pods."""
+    for path in manifests:
+        try:
+            pod = mapping_of(load_yaml(HostFiles(path.parent).read(path.name)))
+        except (OSError, ValueError):
+            continue
+        name, spec = str(mapping_of(pod.get("metadata")).get("name") or path.name), mapping_of(pod.get("spec"))
+        for kind in ("initContainers", "containers"):
+            yield from ((name, mapping_of(container)) for container in list_of(spec.get(kind)))
+
+
+def _pause(runtime: cri.RuntimeClient, runtime_name: str, files: HostFiles) -> NeededImage:
+    name = runtime.pause_image()
+    if not name and runtime_name in _RUNTIME_SETTINGS:
+        with contextlib.suppress(OSError, ValueError):
+            name = next(iter(_PAUSE_SETTING.findall(files.read(_RUNTIME_SETTINGS[runtime_name]))), "")
+    if name:
+        return NeededImage(name, (EVERY_POD,), runtime.has_image(name))
+    # The runtime uses its built-in default, whose version we do not know.
+    has_some = any("pause" in repository_of(other) for other in runtime.image_names())
+    return NeededImage("", (EVERY_POD,), None if has_some else False)
