@@ -12,7 +12,8 @@ from backstay.errors.suggest import OWN, READ_ONLY, ROUTINE, CommandKind, split_
 
 _READING = (
     r"cat|df|diff|du|findmnt|fuser|getent|grep|head|id|journalctl(?!.* --(vacuum|rotate))|ls|lsblk|lsof|namei|ps|ss|stat|tail|top",
-    r"uptime|free|iostat|ping|nc -z\w*|dmesg(?!.* -[cC])|date$|timedatectl( status)?$|chronyc (tracking|sources)",
+    r"sort|sysctl [\w.{}]+$|uptime|free|iostat",
+    r"ping|nc -z\w*|dmesg(?!.* -[cC])|date$|timedatectl( status)?$|chronyc (tracking|sources)",
     r"ip (-\S+ )*(addr(ess)?|route)( show| get|$)",
     r"openssl (x509 .*-noout|s_client|verify)",
     r"systemctl (--\S+ )*(status|cat|show|is-active|list-\S+)",
@@ -41,8 +42,8 @@ _INSTALLATIONS = (  # each adds something, and leaves alone what exists
 _DOCUMENTED = (
     # Kubernetes: installing manifests, removing a node, encrypting the Secrets that exist, and admitting a privileged pod
     r"kubectl (apply|delete node|replace -f -|label namespace .* pod-security.kubernetes.io/enforce=)",
-    # kubeadm: managing certificates, and the phases of `init`
-    r"kubeadm (certs renew|init phase)",
+    # kubeadm: managing certificates, the phases of `init`, and pulling its images
+    r"kubeadm (certs renew|init phase|config images pull)",
     # k3s and RKE2, restoring a snapshot: without the line `server:`, and without the old `db` on the other servers
     r"(k3s|rke2|\{\}) (server --cluster-reset|certificate rotate)|rke2-killall.sh",
     r"sed (-E )?-i .*# before the reset: ",
