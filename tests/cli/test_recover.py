@@ -5,13 +5,11 @@ from __future__ import annotations
 import fcntl
 import json
 import os
-import subprocess
 from datetime import datetime
 from pathlib import Path
 from typing import Any
 
 import pytest
-import yaml
 
 from backstay import errors
 from backstay.cli.app import run
@@ -198,123 +196,6 @@ def test_every_other_member_must_be_accounted_for(
     assert recover(node.root, "--from", snapshot, "--plan") == 0
     plan = " ".join(capsys.readouterr().out.split())
     assert "until second have joined, everything depends on this disk" in plan
-
-
-@pytest.mark.parametrize("program", ["k3s", "rke2"])
-def test_a_distribution_that_resets_its_etcd_itself_gets_the_file_and_the_commands(
-    program: str, newest_peer: Peer, tmp_path: Path, snapshot: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
-    root = tmp_path / "host"
-    (root / f"var/lib/rancher/{program}/server/db/etcd").mkdir(parents=True)
-    assert recover(root, "--from", snapshot, "--dry-run") == 0
-    assert f"sudo {program} server --cluster-reset --cluster-reset-restore-path=" in capsys.readouterr().out
-    assert not (root / "var/lib/backstay").exists()
-    assert recover(root, "--from", snapshot, "-o", "json") == ExitStatus.WARNINGS
-    way = json.loads(capsys.readouterr().out)
-    assert way["revision_after"] == way["revision_before"] + 1_000_000_000
-    assert [each["where"] for each in way["steps"] if "--cluster-reset" in each["command"]] == ["gold"]
-    assert newest_peer.etcdutl is not None
-    target = tmp_path / "restored"
-    restored = [newest_peer.etcdutl, "snapshot", "restore", way["file"], "--data-dir", target]
-    subprocess.run(restored, check=True, capture_output=True)  # it compares the SHA-256
-    assert run(["hashkv", str(target), "-w", "json"], {}) == 0
-    assert json.loads(capsys.readouterr().out)["hashRevision"] == way["revision_after"]
-
-
-def test_the_host_that_has_the_file_is_the_one_that_is_reset(
-    tmp_path: Path, snapshot: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
-    """The first one by name was sent to a file that lies on another host."""
-    members = ",".join(f"cp{number}-0123456{number}=http://[fd00::{number}]:2380" for number in (1, 2, 3))
-    own = ("--name=cp1-01234561", "--initial-advertise-peer-urls=http://[fd00::1]:2380", f"--initial-cluster={members}")
-    assert run(["snapshot", "restore", str(snapshot), f"--data-dir={tmp_path / 'three'}", *own], {}) == 0
-    root = tmp_path / "host"
-    (root / "var/lib/rancher/k3s/server/db/etcd").mkdir(parents=True)
-    (root / "etc").mkdir()
-    (root / "etc/hostname").write_text("cp2\n")
-    capsys.readouterr()
-    source = tmp_path / "three/member/snap/db"
-    assert recover(root, "--from", source, "--skip-hash-check", "--dry-run", "-o", "json") == 0
-    steps = json.loads(capsys.readouterr().out)["steps"]
-    assert [each["where"] for each in steps if "--cluster-reset" in each["command"]] == ["cp2-01234562"]
-    joins = {each["command"] for each in steps if "--join" in each["command"]}
-    assert joins <= {"sudo backstay recover --join 'https://[fd00::2]:2379'"}
-
-
-def test_a_k3s_reset_names_its_obstacles(tmp_path: Path, snapshot: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    """It refuses while `server:` is set, and looks for a local file in S3 where snapshots go there."""
-    settings = tmp_path / "etc/rancher/k3s/config.yaml"
-    settings.parent.mkdir(parents=True)
-    settings.write_text('"server": "https://10.0.0.2:6443"\netcd-s3: true\ndata-dir: /srv/k3s\n')
-    (tmp_path / "srv/k3s/server/db/etcd").mkdir(parents=True)
-    assert recover(tmp_path, "--from", snapshot, "--dry-run", "-o", "json") == 0
-    commands = [each["command"] for each in json.loads(capsys.readouterr().out)["steps"]]
-    reset = next(each for each in commands if "--cluster-reset" in each)
-    assert reset.endswith(" --data-dir=/srv/k3s --etcd-s3=false")
-    away = next(each for each in commands if "sed" in each).removeprefix("sudo ")
-    assert commands.index(f"sudo {away}") < commands.index(reset)
-    place, back, before = "/etc/rancher/k3s/config.yaml", commands[-1].removeprefix("sudo "), settings.read_text()
-
-    def typed_twice(command: str) -> str:
-        for _ in range(2):
-            subprocess.run(["sh", "-c", command.replace(place, str(settings))], check=True)
-        return settings.read_text()
-
-    assert yaml.safe_load(typed_twice(away)) == {"etcd-s3": True, "data-dir": "/srv/k3s"}
-    assert typed_twice(back) == before, "without `server:` an empty disk founds an empty cluster"
-    settings.unlink()
-    unit = tmp_path / "etc/systemd/system/k3s.service"
-    unit.parent.mkdir(parents=True)
-    unit.write_text(
-        "[Service]\nExecStart=/usr/local/bin/k3s server --data-dir /srv/k3s --server https://10.0.0.2:6443\n"
-    )
-    assert recover(tmp_path, "--from", snapshot, "--dry-run") == 0
-    assert "sudo sed" not in capsys.readouterr().out, "a command that is typed knows nothing of the unit's flags"
-
-
-def test_a_joining_server_gets_the_setting_that_prevents_a_bootstrap(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
-    """k3s refuses the server with "duplicate node name found" until its old member and node are removed."""
-    root = tmp_path / "host"
-    (root / "var/lib/rancher/k3s/server/db/etcd").mkdir(parents=True)
-    (root / "var/lib/rancher/k3s/server/db/etcd/config").write_text("name: control-2-5f0c1a2b\n")
-    (root / "etc").mkdir()
-    (root / "etc/hostname").write_text("control-2\n")
-    settings = root / "etc/rancher/k3s/config.yaml"
-    settings.parent.mkdir(parents=True)
-    settings.write_text("token: abc\n")
-    for number in range(2):
-        assert recover(root, "--join", "https://10.0.0.1:2379", "--yes") == ExitStatus.WARNINGS
-        said = capsys.readouterr().out
-        assert "kubectl delete node control-2 " in said
-        assert "sudo systemctl start k3s" in said
-        move = next(word for word in said.splitlines() if "sudo mv " in word).partition("sudo ")[2].partition("  ")[0]
-        assert "$(date +%s)" in move
-        move = move.replace(" /var/", f" {root}/var/").replace("$(date +%s)", str(number))
-        subprocess.run(["sh", "-c", move], check=True)
-        (root / "var/lib/rancher/k3s/server/db/etcd").mkdir(parents=True)  # what the service makes anew
-        assert settings.read_text() == "token: abc\nserver: https://10.0.0.1:6443\n"
-    kept = list((root / "var/lib/rancher/k3s/server").glob("db.before-recover-*"))
-    assert [sorted(each.name for each in place.iterdir()) for place in kept] == [["etcd"]] * 2
-
-
-@pytest.mark.parametrize(
-    ("distribution", "said"), [("openshift", "cluster-restore.sh"), ("talos", "bootstrap --recover-from=")]
-)
-def test_a_distribution_without_a_shell_of_ours_gets_its_list(
-    distribution: str,
-    said: str,
-    tmp_path: Path,
-    snapshot: Path,
-    capsys: pytest.CaptureFixture[str],
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    monkeypatch.chdir(tmp_path)
-    assert recover(tmp_path, "--from", snapshot, "--for", distribution) == ExitStatus.WARNINGS
-    out = capsys.readouterr().out
-    assert said in out
-    assert len(list(tmp_path.glob("reset-*.db"))) == (distribution == "talos")
 
 
 def test_a_damaged_snapshot_is_refused_before_anything_stops(

@@ -20,6 +20,7 @@ from backstay.host.discovery import InstallationKind
 from backstay.recover.bootstrap.survivors import parse as parse_survivor
 from tests.support import golden
 from tests.support.command_parser import parse
+from tests.support.distribution_hosts import HOSTS
 from tests.support.doctor_failures import DAMAGED, DEAD
 from tests.support.doctor_triggers import TRIGGERS
 from tests.support.kubelet import ControlPlane
@@ -151,17 +152,18 @@ def test_recover_names_members_that_anybody_may_have_named(
     assert f"--gone={AWKWARD}" in words
 
 
-@pytest.mark.parametrize("distribution", ["k3s", "rke2", "openshift", "talos"])
+@pytest.mark.parametrize("distribution", ["k3s", "rke2", "k0s", "openshift", "talos"])
 def test_commands_for_distributions_quote_awkward_file_names(
     distribution: str, tmp_path: Path, empty: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    root, snapshot = tmp_path / "host", tmp_path / AWKWARD / "etcd.db"
+    root, snapshot = tmp_path / AWKWARD / "host", tmp_path / AWKWARD / "etcd.db"
+    if distribution in ("k0s", "openshift"):
+        HOSTS[distribution]().write(root)
     data = root / "srv" / AWKWARD
     (data / "server/db/etcd").mkdir(parents=True)
     settings = root / "etc/rancher" / distribution / "config.yaml"
     settings.parent.mkdir(parents=True)
     settings.write_text(json.dumps({"data-dir": f"/srv/{AWKWARD}", "server": "https://127.0.0.1:1"}))
-    snapshot.parent.mkdir()
     snapshot.write_bytes(golden.snapshot("3.6.16"))
     options = ("--for", distribution, "--dry-run", "-o", "json")
     environment = {"BACKSTAY_HOST_ROOT": str(root), "PATH": ""}

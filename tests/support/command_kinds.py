@@ -12,7 +12,7 @@ from backstay.errors.suggest import OWN, READ_ONLY, ROUTINE, CommandKind, split_
 
 _READING = (
     r"cat|df|diff|du|findmnt|fuser|getent|grep|head|id|journalctl(?!.* --(vacuum|rotate))|ls|lsblk|lsof|namei|ps|ss|stat|tail|top",
-    r"sort|sysctl [\w.{}]+$|uptime|free|iostat",
+    r"sort|test|sysctl [\w.{}]+$|uptime|free|iostat",
     r"ping|nc -z\w*|dmesg(?!.* -[cC])|date$|timedatectl( status)?$|chronyc (tracking|sources)",
     r"ip (-\S+ )*(addr(ess)?|route)( show| get|$)",
     r"openssl (x509 .*-noout|s_client|verify)",
@@ -48,9 +48,11 @@ _DOCUMENTED = (
     r"(k3s|rke2|\{\}) (server --cluster-reset|certificate rotate)|rke2-killall.sh",
     r"sed (-E )?-i .*# before the reset: ",
     r"mv \S+ \S+\.before-recover-",
+    # k0s: restoring a backup, and removing and adding a controller
+    r"k0s (stop|start|restore|install controller|token create|etcd leave)",
     # OpenShift and Talos: disaster recovery
     r"/usr/local/bin/(disable-etcd|cluster-restore).sh|oc patch etcd/cluster",
-    r"talosctl -n \S+ (reset|bootstrap)",
+    r"talosctl -n \S+ (copy|reset|bootstrap)",
 )
 _KINDS = {OWN: (r"backstay",), READ_ONLY: _READING, ROUTINE: (*_SERVICES, *_INSTALLATIONS, *_DOCUMENTED)}
 

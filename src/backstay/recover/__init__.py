@@ -7,7 +7,7 @@ first_member   the rule that lets only one host found the cluster; `votes` reads
 bootstrap/     founds a cluster on this host, from a snapshot or from the data of a member
 join/          joins a running cluster; `standby` stops a host until it joins, and `remove_member` removes a member for good
 rollback       decides whether a host may go back to its old data
-distributions  distributions that reset their etcd themselves
+distributions/ prepares the restore of k3s, RKE2, k0s, OpenShift and Talos
 """
 
 from backstay.recover.bootstrap.confirmation import refuse_unasked, wants_name

@@ -63,7 +63,7 @@ def layout_of(files: HostFiles, found: EtcdHost) -> str | None:
         return "openshift"
     if found.server is not None and found.chosen.found_in.is_relative_to(found.server.directory.parent):
         return found.server.program
-    if found.k0s is not None and found.chosen.unit == k0s_snap.K0S_UNIT:
+    if found.k0s is not None:
         return "k0s"
     if found.chosen.found_in.is_relative_to(files.path(microk8s.DIRECTORY)):
         return "microk8s"

@@ -66,6 +66,16 @@ def of_words(words: Sequence[str]) -> dict[str, str]:
     return flags
 
 
+def without(words: Sequence[str], names: re.Pattern[str]) -> list[str]:
+    """The flags of a command line with their values, except the flags whose names match. Other words are left out."""
+    kept: list[str] = []
+    for word, following in zip(words, [*words[1:], "-"], strict=False):
+        name, equals, _ = word.lstrip("-").partition("=")
+        if not _is_value(word) and names.fullmatch(name) is None:
+            kept += [word, following] if not equals and _is_value(following) else [word]
+    return kept
+
+
 def _is_value(word: str) -> bool:
     """Whether a word after a flag without `=` is the value of this flag."""
     return not word.startswith("-") or _NEGATIVE.fullmatch(word) is not None

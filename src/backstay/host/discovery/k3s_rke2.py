@@ -46,7 +46,8 @@ class Server(NamedTuple):
 
     `sources` are the files that can hold settings: first the configuration files, then the unit and its environment files.
     `joined_in` are the configuration files that set `server:`. `unreadable` has the configuration files that exist but could not be
-    read, each with its error; their settings are missing from `settings`.
+    read, each with its error; their settings are missing from `settings`. `arguments` are the words after `server` in the unit, and
+    `variables` are the settings in its environment.
     """
 
     distribution: Distribution
@@ -56,6 +57,10 @@ class Server(NamedTuple):
     sources: Sequence[str]
     joined_in: Sequence[str]
     unreadable: Mapping[str, OSError | ValueError]
+    arguments: Sequence[str]
+    variables: Mapping[str, str]
+    is_installed: bool
+    """Whether a unit runs it."""
 
     @property
     def joins(self) -> str:
@@ -84,19 +89,24 @@ def find_servers(files: HostFiles) -> list[Server]:
 
 def find_server(files: HostFiles, distribution: Distribution) -> Server | None:
     """The server of `distribution` on this host; None if the host has no such server, or only an agent."""
+    server = read_server(files, distribution)
+    return server if files.may_exist(server.directory) or server.is_installed else None
+
+
+def read_server(files: HostFiles, distribution: Distribution) -> Server:
+    """The server that the unit and the configuration files of this host describe. Without them, it has the default settings."""
     unit, service = _started_as(files, distribution)
     words = (service.arguments_of(distribution.program) if service is not None else None) or []
-    variables = service.variables if service is not None else {}
-    configurations = _configurations(files, distribution, words)
+    variables = _variables(distribution, service.variables if service is not None else {})
+    configurations = _configurations(files, distribution, variables | etcd_flags.of_words(words))
     configured, unreadable = _read_configurations(files, configurations)
     told = {name: value for settings in configured.values() for name, value in settings.items()}  # the last file counts
-    told |= _variables(distribution, variables) | etcd_flags.of_words(words)
+    told |= variables | etcd_flags.of_words(words)
     data_dir = posixpath.normpath(told.get("data-dir") or told.get("d") or distribution.usual_directory)
     sources = [*configurations, *(service.files if service is not None else ())]
     joined_in = [path for path, settings in configured.items() if "server" in settings]
-    found = Server(distribution, unit, told, data_dir, sources, joined_in, unreadable)
-    is_there = files.presence(found.directory) is not Presence.ABSENT or "server" in words
-    return found if is_there else None
+    arguments = words[words.index("server") + 1 :] if words else []
+    return Server(distribution, unit, told, data_dir, sources, joined_in, unreadable, arguments, variables, bool(words))
 
 
 def describe(files: HostFiles, server: Server) -> KubernetesServer:
@@ -194,10 +204,10 @@ def _started_as(files: HostFiles, distribution: Distribution) -> tuple[str, syst
     return distribution.unit, None
 
 
-def _configurations(files: HostFiles, distribution: Distribution, words: list[str]) -> list[str]:
+def _configurations(files: HostFiles, distribution: Distribution, given: Mapping[str, str]) -> list[str]:
     """The configuration file, and the files in its drop-in directory `config.yaml.d`."""
-    given = etcd_flags.of_words(words)
-    main = given.get("config") or given.get("c") or f"/etc/rancher/{distribution.program}/config.yaml"
+    named = (given.get(name) for name in ("config", "c", "config-file"))
+    main = next(filter(None, named), f"/etc/rancher/{distribution.program}/config.yaml")
     return [main, *files.names(f"{main}.d", "*.yaml")]
 
 

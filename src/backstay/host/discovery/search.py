@@ -81,7 +81,7 @@ def discover(root: Path = Path("/"), *, files: HostFiles | None = None) -> EtcdH
         static_pods=pods,
         server=server,
         manifests=files.path(kubelet.manifests_path(files)),
-        k0s=k0s_snap.find_controller(files),
+        k0s=k0s_snap.find_controller(files) if chosen is None or chosen.unit == k0s_snap.K0S_UNIT else None,
         has_dqlite=has_dqlite,
     )
 

@@ -119,6 +119,13 @@ def _refuse_foreign(found: EtcdHost) -> None:
                 why=_OWN_WAYS[installation.kind],
                 next_step=_PREPARE,
             )
+    if found.k0s is not None and found.k0s.has_etcd:
+        raise errors.LAYOUT_UNSUPPORTED.error(
+            "this command cannot be used on a host with k0s",
+            where=found.k0s.data_dir,
+            why="k0s manages its etcd itself, and has its own command to restore it",
+            next_step=_PREPARE,
+        )
     openshift = found.manifests / OPENSHIFT_MANIFEST
     if openshift.exists():
         raise errors.LAYOUT_UNSUPPORTED.error(

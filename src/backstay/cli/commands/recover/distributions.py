@@ -1,94 +1,81 @@
-"""`backstay recover` for distributions that have their own commands to reset etcd.
+"""`backstay recover` for distributions that have their own commands to restore etcd.
 
-backstay only prepares the file or the setting, and prints the commands for the reset. The exit status is 3,
-because the user has to type these commands.
+backstay only prepares the file or the setting, and prints the commands. The exit status is 3, because the user has to type them.
 """
 
 from __future__ import annotations
 
-from pathlib import Path
+from collections.abc import Sequence
 
-from backstay import errors
 from backstay.cli.context import Call
-from backstay.cli.output.tables import columns, pairs
-from backstay.durable import Disk, rewrite, translated
+from backstay.cli.output.tables import bullets, pairs, printable
+from backstay.durable import Disk, rewrite
 from backstay.errors import ExitStatus
 from backstay.host import Host
-from backstay.host.discovery import discover
-from backstay.host.service_commands import manager_of
 from backstay.recover import RecoverOptions
-from backstay.recover.distributions import (
-    Distribution,
-    DistributionProcedure,
-    Step,
-    joining_steps,
-    name_of_host,
-    node_of,
-    prepare,
-    server_line,
-    server_of,
-)
+from backstay.recover.distributions import Distribution, DistributionProcedure, Step, joining, prepare
 from backstay.recover.host.plan import ID_FORMAT
+from backstay.repository.points.companions import CompanionFile
 from backstay.telemetry import Progress
-
-_STATE = "/var/lib/backstay"
 
 
 def prepare_file(
-    call: Call, distribution: Distribution, options: RecoverOptions, host: Host, disk: Disk, progress: Progress
+    call: Call,
+    distribution: Distribution,
+    options: RecoverOptions,
+    host: Host,
+    disk: Disk,
+    progress: Progress,
+    *,
+    companions: Sequence[CompanionFile] = (),
 ) -> int:
-    """Create the file for the reset, and print the commands for each host."""
-    name = f"reset-{call.now().strftime(ID_FORMAT)}.db"
-    target = Path.cwd() / name if distribution is Distribution.TALOS else host.path(f"{_STATE}/{name}")
-    if not call.dry_run and distribution is not Distribution.OPENSHIFT and not target.parent.exists():
-        with translated(target.parent):
-            disk.make_directory(target.parent, 0o700)
+    """Create the file or folder for the restore, and print the commands for each host. `companions` are those of the backup."""
+    identifier = call.now().strftime(ID_FORMAT)
     way = prepare(
-        distribution,
-        options.snapshot,
-        target,
-        writes=not call.dry_run,
-        skip_hash_check=options.skip_hash_check,
-        unpacking=options.unpacking,
-        disk=disk,
-        progress=progress,
-        server=server_of(distribution, host.root),
-        here=name_of_host(discover(host.root), host.root),
-        services=manager_of(host.root),
+        distribution, options, companions, host.root, identifier, disk=None if call.dry_run else disk, progress=progress
     )
     progress.finish()
-    call.show(way, lambda: _procedure_text(way))
+    call.show(way, lambda: _procedure_text(distribution, way, dry_run=call.dry_run))
     return ExitStatus.OK if call.dry_run else ExitStatus.WARNINGS
 
 
 def prepare_join(call: Call, distribution: Distribution, url: str, host: Host, disk: Disk) -> int:
-    """Write `server:` into the settings of this server, and print the commands."""
-    if distribution not in (Distribution.K3S, Distribution.RKE2):
-        raise errors.LAYOUT_UNSUPPORTED.error(
-            f"--join is not needed with {distribution.value}: members join the cluster by themselves",
-            next_step="wait until this host has joined the cluster",
-        )
-    settings = host.path(f"/etc/rancher/{distribution.value}/config.yaml")
-    with translated(settings):
-        before = settings.read_text(encoding="utf-8") if settings.exists() else ""
-    server = server_of(distribution, host.root)
-    after = server_line(distribution, url, before, server)
-    steps = joining_steps(distribution, url, server, node_of(server, host.root), manager_of(host.root))
-    if after is not None and not call.dry_run:
-        call.confirm(f"Write `{after.splitlines()[-1]}` into {settings}?")
-        rewrite(disk, settings, after.encode(), mode=0o600)
-    line = after.splitlines()[-1] if after is not None else "it already has `server:`"
-    result = {"distribution": distribution.value, "settings": str(settings), "line": line, "steps": steps}
-    call.show(result, lambda: f"{pairs([('Settings', settings), ('Line', line)])}\n\n{_steps_text(steps)}")
+    """Write the settings that this host needs to join, and print the commands."""
+    way = joining(distribution, url, host.root)
+    rows: list[tuple[str, object]] = [("Distribution", distribution.title)]
+    if way.settings is not None and way.lines:
+        rows += [("Settings", way.settings), *(("Would add" if call.dry_run else "Added", line) for line in way.lines)]
+        if not call.dry_run:
+            call.confirm(f"Write {' and '.join(f'`{line}`' for line in way.lines)} into {way.settings}?")
+            rewrite(disk, way.settings, way.content.encode(), mode=0o600)
+    result = {
+        "distribution": distribution.value,
+        "settings": str(way.settings or ""),
+        "line": way.lines[0] if way.lines else "it already has `server:`" if way.settings else "",
+        "lines": way.lines,
+        "steps": way.steps,
+        "notes": way.notes,
+    }
+    call.show(result, lambda: _text(rows, way.notes, way.steps, dry_run=call.dry_run))
     return ExitStatus.OK if call.dry_run else ExitStatus.WARNINGS
 
 
-def _procedure_text(way: DistributionProcedure) -> str:
-    rows: list[tuple[str, object]] = [("Distribution", way.distribution)]
-    if way.file:
-        rows += [("File", way.file), ("Revision", f"{way.revision_before}, raised to {way.revision_after}")]
-    return f"{pairs(rows)}\n\nNow type, in this order:\n\n{_steps_text(way.steps)}"
+def _procedure_text(distribution: Distribution, way: DistributionProcedure, *, dry_run: bool) -> str:
+    is_raised = way.revision_after != way.revision_before
+    raised = f"raised to {way.revision_after}" if is_raised else f"which {distribution.title} raises itself"
+    rows: list[tuple[str, object]] = [
+        ("Distribution", distribution.title),
+        ("Would write" if dry_run else "Wrote", way.file),
+        ("Revision", f"{way.revision_before}, {raised}"),
+    ]
+    return _text(rows, way.notes, way.steps, dry_run=dry_run)
 
 
-def _steps_text(steps: tuple[Step, ...]) -> str:
-    return columns(("HOST", "COMMAND", ""), [(step.where, step.command, f"# {step.what}") for step in steps])
+def _text(rows: list[tuple[str, object]], notes: Sequence[str], steps: Sequence[Step], *, dry_run: bool) -> str:
+    """Each command has a line of its own, so that it can be copied."""
+    heading = "Nothing was written. The commands would be:" if dry_run else "Now type, in this order:"
+    typed = (
+        printable(f"# {number}. {step.where}: {step.what}") + f"\n{step.command}"
+        for number, step in enumerate(steps, 1)
+    )
+    return "\n\n".join((pairs(rows), *([bullets(notes)] if notes else []), heading, *typed))

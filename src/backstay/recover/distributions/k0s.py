@@ -1,0 +1,156 @@
+"""k0s: `k0s restore` on one controller whose data directory has no cluster; the others join with a token, as at their installation.
+
+    k0s_backup_ID.tar.gz    etcd-snapshot.db, k0s.yaml, and pki/, manifests/ and helmhome/ of the data directory
+
+k0s does not raise the revision, so even its own archive is written again. Its etcd accepts clients only on the loopback address, so
+no host can ask another one for anything.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import io
+import posixpath
+import re
+import tarfile
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
+from urllib.parse import urlsplit
+
+from backstay.backup.companions.paths import CONFIGURATION
+from backstay.durable import Disk, translated
+from backstay.errors.suggest import OWN, ROUTINE, fragment, suggest
+from backstay.host.discovery import HostFiles, K0sController, etcd_flags
+from backstay.host.discovery.k0s_snap import USUAL_CONTROLLER
+from backstay.recover.distributions.procedure import STATE, Joining, Prepared, Reset, Step, flags, in_url, move_aside
+from backstay.recover.distributions.tar_gz import Archive, names_in, new_archive
+from backstay.repository.points.companions import CompanionFile
+
+STOP = suggest(ROUTINE, "sudo k0s stop")
+
+_START = suggest(ROUTINE, "sudo k0s start")
+_SNAPSHOT, _SETTINGS, _AUTHORITY = "etcd-snapshot.db", "k0s.yaml", "pki/ca.key"
+_DIRECTORIES = ("pki/", "manifests/", "helmhome/")
+_DIRECTORY_MODE = 0o751
+"""k0s runs each program as another user, who must reach its own key."""
+_DEFAULT_SETTINGS = b"apiVersion: k0s.k0sproject.io/v1beta1\nkind: ClusterConfig\nmetadata:\n  name: k0s\n"
+"""A controller runs without a configuration file, but a restore needs one."""
+_TOKEN_FILE = "/etc/k0s/join-token"
+_NOT_FOR_JOIN = re.compile("token-file")
+
+
+def plan(reset: Reset) -> Prepared:
+    """The archive, with the files of k0s's own archive, of the backup, or else of this host. Raises `COMPANIONS_MISSING`."""
+    controller = reset.found.k0s or USUAL_CONTROLLER
+    target = reset.files.path(f"{STATE}/k0s_backup_{reset.id}.tar.gz")
+    notes = reset.absent_encryption("/pki/")
+    is_own_archive = _AUTHORITY in (names_in(reset.source) or ())
+    companions = {} if is_own_archive else _in_data_directory(reset.companions)
+    if not is_own_archive and not companions:
+        companions = _in_data_directory(reset.companions_of_host())
+        if not companions:
+            raise reset.lacks("the cluster's certificate authorities", "an archive of `k0s backup`")
+        notes.append("the backup has no certificates and manifests, so the archive has those that this host has now")
+    settings = b""  # they have the address of etcd's member, so those of this host come first
+    with contextlib.suppress(OSError, ValueError):
+        settings = reset.files.read_bytes(controller.configuration)
+    has_settings = bool(settings)
+    if not has_settings:
+        settings = (
+            _settings_in(reset.source) if is_own_archive else _settings_of(reset.companions)
+        ) or _DEFAULT_SETTINGS
+        if b"peerAddress" in settings:
+            notes.append(
+                "k0s.yaml in the archive is that of the backup, with the addresses of the old host; if this host has another "
+                f"address, write its own {controller.configuration} first, and run this command again"
+            )
+
+    def write(snapshot: Path, disk: Disk) -> None:
+        with new_archive(disk, target, directory_mode=_DIRECTORY_MODE) as archive, snapshot.open("rb") as content:
+            archive.add(_SNAPSHOT, content, snapshot.stat().st_size)
+            archive.add(_SETTINGS, io.BytesIO(settings), len(settings))
+            for name, file in companions.items():
+                archive.add_companion(name, file)
+            if is_own_archive:
+                _copy_others(reset.source, archive)
+
+    return Prepared(target, write, list(_steps(reset, controller, target, has_settings=has_settings)), notes)
+
+
+def joining(controller: K0sController, url: str, files: HostFiles) -> Joining:
+    """The commands with which this controller copies all data from the controller at `url`."""
+    there = urlsplit(url).hostname or url
+    leave = suggest(ROUTINE, "sudo k0s etcd leave --peer-address {}", controller.peer_address or "IP")
+    token = suggest(ROUTINE, "sudo k0s token create --role=controller --expiry=1h")
+    same = flags(etcd_flags.without(controller.arguments, _NOT_FOR_JOIN))
+    install = suggest(ROUTINE, "sudo k0s install controller --force --token-file {}{}", _TOKEN_FILE, same)
+    steps = [
+        Step("here", STOP, "its etcd must end first"),
+        Step(
+            there, leave, "only if `sudo k0s etcd member-list` there still has this host; after a restore, it does not"
+        ),
+        Step(there, token, f"save the output on this host, as {_TOKEN_FILE}"),
+    ]
+    if files.may_exist(data := f"{controller.data_dir}/etcd"):
+        steps.append(Step("here", move_aside(data), "keeps the old data; a controller with data does not join"))
+    steps += [
+        Step("here", install, "the same service as before, with the token"),
+        Step("here", _START, "wait until `sudo k0s etcd member-list` has this host, before the next one joins"),
+    ]
+    return Joining(tuple(steps))
+
+
+def _steps(reset: Reset, controller: K0sController, archive: Path, *, has_settings: bool) -> Iterator[Step]:
+    (first, address), *others = reset.nodes
+    for name, _ in others:
+        yield Step(name, STOP, "on all controllers that still exist: an old member would disturb the new cluster")
+    if reset.is_on_node:
+        yield Step(first, STOP, "the restore refuses a controller that runs")
+    for name in ("etcd", "pki", "manifests"):
+        if reset.files.may_exist(path := f"{controller.data_dir}/{name}"):
+            yield Step(first, move_aside(path), "keeps the old files; the restore needs a data directory without them")
+    is_usual = controller.data_dir == USUAL_CONTROLLER.data_dir
+    more = fragment("") if is_usual else fragment(" --data-dir={}", controller.data_dir)
+    if not has_settings:
+        yield Step(
+            first, suggest(ROUTINE, "sudo mkdir -p {}", posixpath.dirname(controller.configuration)), "for k0s.yaml"
+        )
+        more = fragment("{} --config-out={}", more, controller.configuration)
+    yield Step(
+        first, suggest(ROUTINE, "sudo k0s restore{} {}", more, archive), "writes etcd's data and the certificates"
+    )
+    if not reset.is_on_node:
+        install = suggest(ROUTINE, "sudo k0s install controller -c {}", controller.configuration)
+        yield Step(first, install, "add the flags of the old installation, such as --enable-worker")
+    yield Step(first, _START, "its API server is ready when `sudo k0s kubectl get nodes` answers")
+    for name, _ in others:
+        join = suggest(OWN, "sudo backstay recover --join {}", f"https://{in_url(address)}:9443")
+        yield Step(name, join, "changes nothing, and shows the commands with which this controller joins")
+
+
+def _in_data_directory(companions: Sequence[CompanionFile]) -> Mapping[str, CompanionFile]:
+    """The companions that belong into the archive, by their names in it; none if they do not have the cluster's CA."""
+    paths = [file.listed.path for file in companions if file.listed.path.endswith(f"/{_AUTHORITY}")]
+    if not paths:
+        return {}
+    named = {file.listed.path.removeprefix(paths[0].removesuffix(_AUTHORITY)): file for file in companions}
+    return {name: file for name, file in named.items() if name.startswith(_DIRECTORIES)}
+
+
+def _settings_of(companions: Sequence[CompanionFile]) -> bytes:
+    contents = (file.content for file in companions if file.listed.kind == CONFIGURATION)
+    return next((content for content in contents if re.search(rb"(?m)^(spec:|kind: ClusterConfig)", content)), b"")
+
+
+def _settings_in(own_archive: Path) -> bytes:
+    with translated(own_archive), tarfile.open(own_archive, "r:gz") as archive, contextlib.suppress(KeyError):
+        if (content := archive.extractfile(_SETTINGS)) is not None:
+            return content.read()
+    return b""
+
+
+def _copy_others(own_archive: Path, target: Archive) -> None:
+    with tarfile.open(own_archive, "r|gz") as archive:
+        for entry in archive:
+            if entry.isfile() and entry.name not in (_SNAPSHOT, _SETTINGS) and (content := archive.extractfile(entry)):
+                target.add(entry.name, content, entry.size, entry.mode)

@@ -1,0 +1,109 @@
+"""OpenShift: `cluster-restore.sh DIR` on one host, after etcd was stopped on all.
+
+    DIR/snapshot_ID.db
+    DIR/static_kuberesources_ID.tar.gz    static-pod-resources/PROGRAM-pod-REVISION/ of the four static pods
+
+The script takes the last file of each kind in DIR, and opens the archive only after it has moved etcd's data. So DIR is always a
+new folder with exactly these two files, both checked. The script raises the revision itself.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import posixpath
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
+
+from backstay import errors
+from backstay.backup.companions.places import STATIC_POD_RESOURCES
+from backstay.durable import Disk, durable_directory
+from backstay.errors.suggest import READ_ONLY, ROUTINE, suggest
+from backstay.recover.distributions.procedure import STATE, Node, Prepared, Reset, Step, copy_file, move_aside
+from backstay.recover.distributions.tar_gz import names_in, new_archive
+from backstay.repository.points.companions import CompanionFile
+from backstay.snapshot.opened.folder import snapshot_of
+
+STOP = suggest(ROUTINE, "sudo -E /usr/local/bin/disable-etcd.sh")
+
+_PARENT, _RESOURCES = posixpath.split(STATIC_POD_RESOURCES)
+_SNAPSHOT = re.compile(r"snapshot(.*)\.db(\.\w+)*")
+_OLD_DATA = "/var/lib/etcd-backup/member"
+"""The script moves etcd's data here, and first deletes what an earlier run has moved here."""
+_OVERRIDE = '{"spec":{"unsupportedConfigOverrides":%s}}'
+_PATCH = "oc patch etcd/cluster --type=merge -p {}"
+
+
+def plan(reset: Reset) -> Prepared:
+    """The folder, with the archive that belongs to the snapshot, or else one of this host. Raises `COMPANIONS_MISSING`."""
+    name = f"reset-{reset.id}"
+    target = reset.files.path(f"{STATE}/{name}") if reset.is_on_node else Path.cwd() / name
+    notes = ["the backup must come from the same z-stream release as the cluster, such as 4.19.2"]
+    if not reset.is_on_node:
+        notes.append(f"copy the folder to {reset.nodes[0].name} first, and use its path there in the commands")
+    companions = _resources(reset.companions)
+    own_archive = None if companions else _archive_beside(reset.source)
+    if not companions and own_archive is None:
+        companions = _resources(reset.companions_of_host())
+        if not companions:
+            raise reset.lacks("the resources of the static pods", "a snapshot beside its static_kuberesources_*.tar.gz")
+        notes.append("the backup has no resources of the static pods, so the archive has those that this host has now")
+
+    def write(snapshot: Path, disk: Disk) -> None:
+        with durable_directory(disk, target) as folder:
+            copy_file(snapshot, folder / f"snapshot_{reset.id}.db", disk)
+            resources = folder / f"static_kuberesources_{reset.id}.tar.gz"
+            if own_archive is not None:
+                copy_file(own_archive, resources, disk)
+                return
+            with new_archive(disk, resources, directory_mode=0o755, skipped=1) as archive:
+                for inside, file in companions.items():
+                    archive.add_companion(inside, file)
+
+    return Prepared(target, write, list(_steps(reset.nodes, target)), notes)
+
+
+def _steps(nodes: Sequence[Node], folder: Path) -> Iterator[Step]:
+    first = nodes[0].name
+    for name, address in nodes:
+        why = "open a session to every control-plane host now, and keep it"
+        yield Step(name, suggest(READ_ONLY, "ssh core@{}", address), why)
+    for name, _ in nodes:
+        yield Step(name, STOP, "stops etcd there")
+    template = "sudo test ! -e {} || {} && sudo -E /usr/local/bin/cluster-restore.sh {}"
+    yield Step(
+        first,
+        suggest(ROUTINE, template, _OLD_DATA, move_aside(_OLD_DATA), folder),
+        "the first part keeps the data of an earlier restore; if only the quorum is lost and a host has good data, run "
+        "quorum-restore.sh instead, on the host with the highest index",
+    )
+    yield Step(
+        first,
+        suggest(ROUTINE, _PATCH, _OVERRIDE % '{"useUnsupportedUnsafeNonHANonProductionUnstableEtcd":true}'),
+        "when the API answers; clusters of two nodes with fencing skip this command and the last one",
+    )
+    yield Step(first, suggest(READ_ONLY, "oc adm wait-for-stable-cluster"), "until all members are back")
+    why = "removes this override; then approve pending certificates: oc get csr"
+    yield Step(first, suggest(ROUTINE, _PATCH, _OVERRIDE % "null"), why)
+
+
+def _resources(companions: Sequence[CompanionFile]) -> Mapping[str, CompanionFile]:
+    """The companions that belong into the archive, by their names in it."""
+    own = (file for file in companions if file.listed.path.startswith(f"{STATIC_POD_RESOURCES}/"))
+    return {file.listed.path.removeprefix(f"{_PARENT}/"): file for file in own}
+
+
+def _archive_beside(source: Path) -> Path | None:
+    """The archive that `cluster-backup.sh` has written together with a snapshot. Raises `COMPANIONS_MISSING` if it is damaged."""
+    with contextlib.suppress(errors.SourceUnknown, OSError):  # a data directory is not a folder with a snapshot
+        source = snapshot_of(source) if source.is_dir() else source
+    named = _SNAPSHOT.fullmatch(source.name)
+    if named is None or not (archive := source.with_name(f"static_kuberesources{named[1]}.tar.gz")).exists():
+        return None
+    if not any(name.startswith(f"{_RESOURCES}/") for name in names_in(archive) or ()):
+        raise errors.COMPANIONS_MISSING.error(
+            "the archive that belongs to this snapshot is damaged, or has no resources of static pods",
+            where=str(archive),
+            next_step="specify another backup, or a copy of the snapshot in another directory, which uses this host's resources",
+        )
+    return archive

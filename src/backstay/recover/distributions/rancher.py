@@ -1,0 +1,191 @@
+"""k3s and RKE2: one server is reset from a snapshot, and the others join it with an empty `server/db`.
+
+The snapshot has the certificate authorities too, encrypted with the token of the cluster. A reset is typed into a shell, so it
+reads the configuration files, but neither the flags nor the variables of the unit.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import re
+from collections.abc import Iterator
+from pathlib import Path
+from urllib.parse import urlsplit
+
+from backstay import errors
+from backstay.durable import Disk, translated, write_durable
+from backstay.errors.suggest import OWN, ROUTINE, Command, fragment, suggest
+from backstay.host.discovery import HostFiles, etcd_flags, k3s_rke2
+from backstay.host.discovery.k3s_rke2 import Server
+from backstay.host.service_commands import control, manager_of
+from backstay.recover.distributions.procedure import (
+    STATE,
+    Distribution,
+    Joining,
+    Prepared,
+    Reset,
+    Step,
+    copy_file,
+    flags,
+    in_url,
+    move_aside,
+)
+
+_PUT_ASIDE = """sudo sed -E -i "s/^[\\"']?server[\\"']?:/# before the reset: &/" {}"""
+_PUT_BACK = 'sudo sed -i "s/^# before the reset: //" {}'
+"""Before a reset, `_PUT_ASIDE` turns the line `server:` into a comment. After the reset, `_PUT_BACK` restores this line."""
+
+_NOT_FOR_RESET = re.compile(r"[sdt]|server|data-dir|cluster-(init|reset.*)|etcd-s3.*|datastore-.*|vpn-auth|.*token")
+"""The unit's flags that the reset refuses, that it gets in another way, or whose values are secret."""
+_FLAGS_OF_VARIABLES = {"config-file": "config", "node-name": "node-name", "token-file": "token-file"}
+_TOKENS = frozenset({"token", "t", "token-file"})
+
+
+def plan(reset: Reset) -> Prepared:
+    """The snapshot with the raised revision and, if this host does not have it, the token of the backup."""
+    server = _server_of(reset.distribution, reset.files)
+    target = reset.files.path(f"{STATE}/reset-{reset.id}.db")
+    token_file, notes = target.with_suffix(".token"), reset.absent_encryption("/server/cred/")
+    saved = next((file.content for file in reset.companions if file.listed.path.endswith("/server/token")), b"")
+    own, configured = _own_token(server, reset.files), server.settings.get("token", "").encode()
+    token = fragment("")
+    if saved and {_password(own), _password(configured or own)} != {_password(saved)}:
+        token = fragment(' --token="$(sudo cat {})"', token_file)
+        if configured and _password(configured) != _password(saved):
+            notes.append(
+                f"the token in this host's settings is not that of the backup: replace it by the one in {token_file}"
+            )
+    elif not own and _TOKENS.isdisjoint(server.settings.keys() - _of_unit(server)):
+        token = fragment(" --token=TOKEN")
+        notes.append(
+            "TOKEN is the content of `server/token` on a server at the time of the backup; without it, the reset cannot decrypt "
+            "the cluster's certificates"
+        )
+
+    def write(snapshot: Path, disk: Disk) -> None:
+        if saved and token:
+            write_durable(disk, token_file, saved)
+        copy_file(snapshot, target, disk)
+
+    return Prepared(target, write, list(_steps(reset, server, target, token)), notes)
+
+
+def joining(distribution: Distribution, url: str, files: HostFiles, member: str) -> Joining:
+    """The settings and commands with which this server copies all data from the server at `url`.
+
+    Without the setting `server`, a host with an empty disk starts a new cluster. Without a token, it does not start.
+    """
+    server, services = _server_of(distribution, files), manager_of(files.root)
+    settings, added, notes = files.path(server.sources[0]), {}, []
+    if not server.joins:
+        port = "9345" if distribution is Distribution.RKE2 else server.settings.get("https-listen-port", "6443")
+        added["server"] = f"https://{in_url(urlsplit(url).hostname or url)}:{port}"
+    if _TOKENS.isdisjoint(server.settings):
+        if files.may_exist(own := f"{server.directory}/token"):
+            added["token-file"] = own  # the server has generated this token, and does not read it to join
+        else:
+            notes.append(
+                f"before the start, add `token:` to {settings}, with the content of {own} on a server that runs"
+            )
+    node = server.settings.get("node-name") or re.sub(r"-[0-9a-f]{8}$", "", member).lower() or "NAME"
+    notes.append(
+        "if the cluster was not reset, it still has the old member of this server, and the start fails with `duplicate node name "
+        f"found`; only then, run `{suggest(ROUTINE, 'kubectl delete node {}', node)}` on a server that runs"
+    )
+    steps = [Step("here", stop_command(distribution, files), "its etcd must end first")]
+    if files.may_exist(data := f"{server.directory}/db"):
+        steps.append(Step("here", move_aside(data), "keeps the old data, because local snapshots are in there"))
+    steps.append(Step("here", control(services, "start", _service(server)), f"it copies everything from {url}"))
+    lines = tuple(f"{name}: {_in_yaml(value)}" for name, value in added.items())
+    return Joining(tuple(steps), tuple(notes), settings, lines, _with_lines(settings, lines))
+
+
+def stop_command(distribution: Distribution, files: HostFiles) -> Command:
+    """Stop a server and its etcd. The etcd of RKE2 runs in a container, which does not end with the service."""
+    server = _server_of(distribution, files)
+    stop = control(manager_of(files.root), "stop", _service(server))
+    if distribution is Distribution.K3S:
+        return stop
+    if server.data_dir == server.distribution.usual_directory:
+        return suggest(ROUTINE, "{} && sudo rke2-killall.sh", stop)
+    return suggest(ROUTINE, "{} && sudo env RKE2_DATA_DIR={} rke2-killall.sh", stop, server.data_dir)
+
+
+def _steps(reset: Reset, server: Server, file: Path, token: Command) -> Iterator[Step]:
+    (first, address), *others = reset.nodes
+    services, service = manager_of(reset.files.root), _service(server)
+    for name, _ in others:
+        why = "on all servers that still exist, before anything else: an old member would disturb the new cluster"
+        yield Step(name, stop_command(reset.distribution, reset.files), why)
+    yield Step(first, control(services, "stop", service), "the reset itself ends processes that still run")
+    for path in server.joined_in:
+        yield Step(first, suggest(ROUTINE, _PUT_ASIDE, path), "the reset does not start while `server:` is set")
+    template = "sudo {} server --cluster-reset --cluster-reset-restore-path={}{}{}"
+    command = suggest(ROUTINE, template, server.distribution.program, file, token, _flags_of_reset(server))
+    yield Step(first, command, "wait until it says that it can be restarted without the flag")
+    yield Step(first, control(services, "start", service), "its API server is ready when `kubectl get nodes` answers")
+    for name, _ in others:
+        join = suggest(OWN, "sudo backstay recover --join {}", f"https://{in_url(address)}:2379")
+        yield Step(name, join, "writes `server:` and shows the next commands")
+    for path in server.joined_in:
+        why = "when the others have joined: without `server:` an empty disk founds an empty cluster"
+        yield Step(first, suggest(ROUTINE, _PUT_BACK, path), why)
+
+
+def _flags_of_reset(server: Server) -> Command:
+    """The settings of the unit, as flags. Without its --node-ip, for example, the reset would record a wrong peer address."""
+    words = [
+        f"--{flag}={server.variables[name]}" for name, flag in _FLAGS_OF_VARIABLES.items() if name in server.variables
+    ]
+    words += etcd_flags.without(server.arguments, _NOT_FOR_RESET)
+    if server.data_dir != server.distribution.usual_directory:
+        words.append(f"--data-dir={server.data_dir}")
+    if server.settings.get("etcd-s3") == "true":
+        words.append("--etcd-s3=false")  # otherwise it looks for the file in the bucket
+    return flags(words)
+
+
+def _server_of(distribution: Distribution, files: HostFiles) -> Server:
+    """The server of this host; on a new host, the server that its configuration files describe."""
+    return k3s_rke2.read_server(files, k3s_rke2.K3S if distribution is Distribution.K3S else k3s_rke2.RKE2)
+
+
+def _service(server: Server) -> str:
+    return server.unit.removesuffix(".service")
+
+
+def _of_unit(server: Server) -> set[str]:
+    return {*server.variables, *etcd_flags.of_words(server.arguments)}
+
+
+def _own_token(server: Server, files: HostFiles) -> bytes:
+    with contextlib.suppress(OSError, ValueError):
+        return files.read_bytes(f"{server.directory}/token")
+    return b""
+
+
+def _password(token: bytes) -> bytes:
+    """The part of a token that encrypts the snapshot. The long form is `K10<hash of the CA>::<user>:<password>`."""
+    return re.sub(rb"^K10[0-9a-f]*::[^:]*:", b"", token.strip())
+
+
+def _in_yaml(value: str) -> str:
+    return value if re.fullmatch(r"[\w/][\w./:\[\]-]*\w", value) else json.dumps(value)
+
+
+def _with_lines(settings: Path, lines: tuple[str, ...]) -> str:
+    """The content of a configuration file with `lines` at its end. Raises `INSTALLATION_UNCLEAR` if that is not valid."""
+    if not lines:
+        return ""
+    with translated(settings):
+        before = settings.read_text(encoding="utf-8").rstrip() if settings.exists() else ""
+    content = "".join(f"{line}\n" for line in (before, *lines) if line)
+    with contextlib.suppress(ValueError):
+        if etcd_flags.of_yaml(content).keys() >= {line.partition(":")[0] for line in lines}:
+            return content
+    raise errors.INSTALLATION_UNCLEAR.error(
+        "the settings of this server cannot be extended line by line",
+        where=str(settings),
+        next_step=f"add {' and '.join(f'`{line}`' for line in lines)} to this file, then run the same command again",
+    )

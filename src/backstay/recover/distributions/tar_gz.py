@@ -1,0 +1,83 @@
+"""Writes a compressed tar archive durably. Each directory precedes its files, because k0s does not create missing directories."""
+
+from __future__ import annotations
+
+import contextlib
+import gzip
+import io
+import tarfile
+import zlib
+from collections.abc import Iterator
+from pathlib import Path, PurePosixPath
+from typing import IO, BinaryIO, cast
+
+from backstay.durable import Disk, DurableFile, durable_file
+from backstay.repository.points.companions import CompanionFile
+
+_FASTEST = 1
+
+
+class Archive:
+    """An archive that is being written. Its first `skipped` levels of directories get no entry, so they keep their modes."""
+
+    def __init__(self, archive: tarfile.TarFile, directory_mode: int, skipped: int, time: int) -> None:
+        self._archive, self._directory_mode, self._skipped = archive, directory_mode, skipped
+        self._time = time
+        self._directories: set[PurePosixPath] = set()
+
+    def add(self, name: str, content: IO[bytes], size: int, mode: int = 0o600) -> None:
+        """Add a file that belongs to root."""
+        entry = self._entry(name, mode)
+        entry.size = size
+        self._archive.addfile(entry, content)
+
+    def add_companion(self, name: str, file: CompanionFile) -> None:
+        """Add a file or link with its mode and owner."""
+        entry = self._entry(name, file.listed.mode & 0o777)
+        entry.uid, entry.gid, entry.size = file.listed.uid, file.listed.gid, len(file.content)
+        if file.listed.link:
+            entry.type, entry.linkname = tarfile.SYMTYPE, file.listed.link
+        self._archive.addfile(entry, io.BytesIO(file.content))
+
+    def _entry(self, name: str, mode: int) -> tarfile.TarInfo:
+        for parent in reversed(PurePosixPath(name).parents):
+            if len(parent.parts) > self._skipped and parent not in self._directories:
+                self._directories.add(parent)
+                directory = tarfile.TarInfo(str(parent))
+                directory.type, directory.mode, directory.mtime = tarfile.DIRTYPE, self._directory_mode, self._time
+                self._archive.addfile(directory)
+        entry = tarfile.TarInfo(name)
+        entry.mode, entry.mtime = mode, self._time
+        return entry
+
+
+@contextlib.contextmanager
+def new_archive(disk: Disk, target: Path, *, directory_mode: int, skipped: int = 0) -> Iterator[Archive]:
+    """Write the archive `target`, which appears complete or not at all."""
+    with (
+        durable_file(disk, target) as file,
+        gzip.GzipFile("", "wb", _FASTEST, cast(BinaryIO, _Sink(file)), mtime=0) as compressed,
+        tarfile.open(fileobj=compressed, mode="w|") as archive,
+    ):
+        yield Archive(archive, directory_mode, skipped, int(file.path.stat().st_mtime))
+
+
+def names_in(path: Path) -> list[str] | None:
+    """The names in a compressed archive; None if the file is not such an archive, or is damaged."""
+    try:
+        with tarfile.open(path, "r:gz") as archive:
+            names = archive.getnames()
+            while archive.fileobj.read(1 << 20):  # gzip compares its checksum at the end
+                pass
+    except (OSError, EOFError, tarfile.TarError, zlib.error):
+        return None
+    return names
+
+
+class _Sink:
+    def __init__(self, file: DurableFile) -> None:
+        self._file = file
+
+    def write(self, data: bytes) -> int:
+        self._file.write([data])
+        return len(data)
