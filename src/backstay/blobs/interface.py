@@ -178,15 +178,20 @@ class StagingStore(Protocol):
         ...
 
 
-def check_name(name: str) -> str:
-    """Return `name` if every store supports it. Raises `BLOB_NAME_INVALID`."""
-    if not 0 < len(name) <= LONGEST_NAME or not all(_valid_part(part) for part in name.split("/")):
+def check_name(name: str, *, is_foreign: bool = False) -> str:
+    """Return `name` if every store supports it. Raises `BLOB_NAME_INVALID`.
+
+    `is_foreign`: another program has chosen the name, so it may have any printable characters, such as the colons of a time.
+    """
+    if not is_name(name, is_foreign=is_foreign):
         raise errors.BLOB_NAME_INVALID.error(f"`{name[:LONGEST_NAME]}` cannot be the name of an object in a storage")
     return name
 
 
-def is_name(name: str) -> bool:
+def is_name(name: str, *, is_foreign: bool = False) -> bool:
     """Whether `check_name` accepts `name`. Listings leave out all other names."""
+    if is_foreign:
+        return name.isprintable() and not {"", ".", ".."}.intersection(name.split("/"))
     return 0 < len(name) <= LONGEST_NAME and all(map(_valid_part, name.split("/")))
 
 

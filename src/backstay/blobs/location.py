@@ -20,10 +20,11 @@ from __future__ import annotations
 import os
 import pwd
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import closing
 from dataclasses import field
 from pathlib import Path
+from typing import TYPE_CHECKING
 from urllib.parse import parse_qsl, unquote, urlsplit
 
 from backstay import errors
@@ -32,6 +33,10 @@ from backstay.blobs.interface import BlobStore, check_name
 from backstay.https.credential_variables import tidied
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.quick_dataclass import dataclass
+
+if TYPE_CHECKING:
+    from backstay.blobs.object_store import ObjectBlobStore
+    from backstay.blobs.sftp.store import SftpStore
 
 SCHEMES = ("file", "s3", "az", "gs", "sftp")
 _PARAMETERS = {
@@ -46,7 +51,10 @@ _CONTAINERS = {"s3": "bucket", "az": "container", "gs": "bucket"}
 
 @dataclass(frozen=True, slots=True)
 class Location:
-    """A parsed location. For object stores, `host` is the bucket or container, and `path` the prefix in it."""
+    """A parsed location. For object stores, `host` is the bucket or container, and `path` the prefix in it.
+
+    `has_foreign_names`: other programs write there, so the store accepts their names (see `check_name`).
+    """
 
     scheme: str
     path: str
@@ -54,6 +62,7 @@ class Location:
     port: int | None = None
     user: str = ""
     parameters: Mapping[str, str] = field(default_factory=dict)
+    has_foreign_names: bool = False
 
     def __str__(self) -> str:
         if self.scheme == "file":
@@ -64,10 +73,10 @@ class Location:
         return f"{self.scheme}://{user}{host}{port}/{self.path.lstrip('/')}"
 
 
-def parse_location(text: str) -> Location:
+def parse_location(text: str, *, has_foreign_names: bool = False) -> Location:
     """Parse a location. Raises `LOCATION_INVALID`."""
     try:
-        return _parsed(text)
+        return _parsed(text, has_foreign_names)
     except errors.BackstayError as problem:
         problem.where = problem.where or _without_secrets(text)
         raise
@@ -79,7 +88,7 @@ def _without_secrets(text: str) -> str:
     return f"{'...@' if at else before}{rest}".partition("?")[0]
 
 
-def _parsed(text: str) -> Location:
+def _parsed(text: str, has_foreign_names: bool = False) -> Location:
     if text.startswith(("arn:", "s3://arn:")):
         from backstay.blobs.hints import refuse_arn
 
@@ -124,7 +133,7 @@ def _parsed(text: str) -> Location:
     if parts.scheme == "sftp":
         if not path.strip("/"):
             raise invalid("the directory is missing: `sftp://host/srv/backups`")
-        return Location("sftp", path, host, port, unquote(parts.username or ""))
+        return Location("sftp", path, host, port, unquote(parts.username or ""), has_foreign_names=has_foreign_names)
     if parts.scheme == "s3" and "." in parts.netloc:
         from backstay.blobs.hints import refuse_server_as_bucket
 
@@ -138,9 +147,9 @@ def _parsed(text: str) -> Location:
         )
     prefix = path.strip("/")
     if prefix:
-        check_name(prefix)
+        check_name(prefix, is_foreign=has_foreign_names)
     # urlsplit converts a host name to lower case, but the name of a bucket must stay as the user wrote it.
-    return Location(parts.scheme, prefix, parts.netloc, parameters=parameters)
+    return Location(parts.scheme, prefix, parts.netloc, parameters=parameters, has_foreign_names=has_foreign_names)
 
 
 def open_store(location: str | Location, environment: Mapping[str, str]) -> BlobStore:
@@ -150,21 +159,18 @@ def open_store(location: str | Location, environment: Mapping[str, str]) -> Blob
     `STORAGE_DRIVER_MISSING`, and `STORAGE_DENIED` for a key file that cannot be used.
     """
     where = parse_location(location) if isinstance(location, str) else location
-    environment = tidied(environment)
-    if where.scheme == "s3":
-        return _open_s3(where, environment)
-    if where.scheme == "az":
-        return _open_azure(where, environment)
-    if where.scheme == "gs":
-        return _open_gcs(where, environment)
-    if where.scheme == "sftp":
-        return _open_sftp(where, environment)
-    from backstay.blobs.local import LocalStore
+    if where.scheme == "file":
+        from backstay.blobs.local import LocalStore
 
-    return LocalStore(Path(where.path))
+        return LocalStore(Path(where.path))
+    drivers: Mapping[str, Callable[[Location, Mapping[str, str]], ObjectBlobStore | SftpStore]]
+    drivers = {"s3": _open_s3, "az": _open_azure, "gs": _open_gcs, "sftp": _open_sftp}
+    store = drivers[where.scheme](where, tidied(environment))
+    store.has_foreign_names = where.has_foreign_names
+    return store
 
 
-def _open_s3(where: Location, environment: Mapping[str, str]) -> BlobStore:
+def _open_s3(where: Location, environment: Mapping[str, str]) -> ObjectBlobStore:
     try:
         from backstay.blobs.s3.object_lock import MODES
         from backstay.blobs.s3.store import S3BlobStore, S3Options
@@ -216,7 +222,7 @@ def _open_s3(where: Location, environment: Mapping[str, str]) -> BlobStore:
     )
 
 
-def _open_azure(where: Location, environment: Mapping[str, str]) -> BlobStore:
+def _open_azure(where: Location, environment: Mapping[str, str]) -> ObjectBlobStore:
     try:
         from backstay.blobs.azure import AzureBlobStore, azure_options
     except ImportError as problem:
@@ -226,7 +232,7 @@ def _open_azure(where: Location, environment: Mapping[str, str]) -> BlobStore:
     return AzureBlobStore(azure_options(where.host, where.path, where.parameters, environment))
 
 
-def _open_gcs(where: Location, environment: Mapping[str, str]) -> BlobStore:
+def _open_gcs(where: Location, environment: Mapping[str, str]) -> ObjectBlobStore:
     try:
         from backstay.blobs.gcs import GcsBlobStore, gcs_options
     except ImportError as problem:
@@ -251,7 +257,7 @@ def create_sftp_directory(where: Location, environment: Mapping[str, str]) -> bo
     return False
 
 
-def _open_sftp(where: Location, environment: Mapping[str, str], *, creates: bool = False) -> BlobStore:
+def _open_sftp(where: Location, environment: Mapping[str, str], *, creates: bool = False) -> SftpStore:
     try:
         from backstay.blobs.sftp.connection import SftpOptions
         from backstay.blobs.sftp.store import SftpStore
@@ -273,7 +279,7 @@ def _open_sftp(where: Location, environment: Mapping[str, str], *, creates: bool
             port=where.port or 22,
             user=user,
             # `/~/backups` is relative to the home directory, where an SFTP session starts.
-            directory=where.path[3:] if where.path.startswith("/~/") else where.path,
+            directory=where.path[3:] or "." if f"{where.path}/".startswith("/~/") else where.path,
             known_hosts=Path(environment.get("BACKSTAY_SFTP_KNOWN_HOSTS") or home / ".ssh" / "known_hosts"),
             keys=keys,
             key_chosen="BACKSTAY_SFTP_KEY" in environment,

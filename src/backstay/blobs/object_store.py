@@ -83,6 +83,7 @@ class ObjectBlobStore:
         self._above = f"{prefix}/" if prefix else ""
         self._bucket = bucket
         self._patient_bucket = patient_bucket
+        self.has_foreign_names = False
         self._has_conditions = True  # until the server reports that it does not support conditional requests
 
     @property
@@ -198,7 +199,11 @@ class ObjectBlobStore:
         blobs: list[Blob] = []
         for path, size, modified in self._objects(folder.rstrip("/")):
             name = path.removeprefix(self._above)
-            if not path.startswith(self._above) or not name.startswith(prefix) or not is_name(name):
+            if (
+                not path.startswith(self._above)
+                or not name.startswith(prefix)
+                or not is_name(name, is_foreign=self.has_foreign_names)
+            ):
                 continue
             # A "folder" from a web console is an object without content; obstore leaves out the slash at the end of its name.
             if size or self._is_there(name):
@@ -232,7 +237,7 @@ class ObjectBlobStore:
         """Does nothing: obstore closes its connections itself."""
 
     def _path(self, name: str) -> str:
-        return self._above + check_name(name)
+        return self._above + check_name(name, is_foreign=self.has_foreign_names)
 
     @staticmethod
     def _blob(name: str, found: ObjectMeta) -> Blob:

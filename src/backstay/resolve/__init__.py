@@ -11,6 +11,7 @@ the terminal: notes go to a `Reporter`, and callers pass functions for questions
     repositories      a repository with its identities, compared with the last state that this host remembers
     destinations      the copies of a cluster of backstay.toml
     sources           anything with keys: a file, a data directory, a running etcd, a backup in a repository
+    buckets           a snapshot that another program has put into a bucket
     servers           a server of a store, or of a backup
 
 Other modules connect backstay.toml with one command: `configured_status`, `deployments`, `doctor_search`, `new_repository`,

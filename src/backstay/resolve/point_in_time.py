@@ -36,7 +36,7 @@ def opened_objects(
     Raises the errors of `Sources.open` and of `decrypted`.
     """
     now, problem = SystemClock().now(), None
-    dated = at if find_repository(source, sources.access) is None and _span(at, now) is not None else ""
+    dated = at if _span(at, now) is not None and find_repository(source, sources.access) is None else ""
     with ExitStack() as opened:
         try:
             found = opened.enter_context(sources.open(source, reporter, at="" if dated else at))

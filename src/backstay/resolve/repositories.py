@@ -24,6 +24,7 @@ from backstay.telemetry import Reporter
 if TYPE_CHECKING:  # loaded when a repository is opened: commands that only read a file do not need it
     from backstay.backup.host_state import WriterState
     from backstay.blobs import BlobStore
+    from backstay.blobs.location import Location
     from backstay.blobs.wrappers.rate_limit import Rate
     from backstay.blobs.wrappers.retry import RetryPolicy
     from backstay.config.model import Configuration
@@ -165,7 +166,7 @@ def _rate(kibibytes: int | None) -> Rate | None:
 
 @contextmanager
 def opened_store(
-    location: str, access: Access, retry_policy: RetryPolicy | None = None, *, read_only: bool = False
+    location: str | Location, access: Access, retry_policy: RetryPolicy | None = None, *, read_only: bool = False
 ) -> Iterator[BlobStore]:
     """The store at `location`, with the speed limits of `access`. Calls to a remote store are repeated."""
     import random
@@ -174,7 +175,7 @@ def opened_store(
     from backstay.blobs.wrappers.read_only import ReadOnlyStore
     from backstay.blobs.wrappers.retry import RetryingStore, RetryPolicy
 
-    where = parse_location(location)
+    where = parse_location(location) if isinstance(location, str) else location
     with closing(open_store(where, access.environment)) as store:
         if access.upload is not None or access.download is not None:
             from backstay.blobs.wrappers.rate_limit import LimitedStore

@@ -1,4 +1,4 @@
-"""Opens a SOURCE: a snapshot file, a data directory, `live`, or a backup in a repository.
+"""Opens a SOURCE: a snapshot file (local or in a bucket), a data directory, `live`, or a backup in a repository.
 
 Used by the library, and by every command that reads keys or objects:
 
@@ -22,6 +22,7 @@ from typing import TYPE_CHECKING
 from backstay import errors
 from backstay.errors import FormatError, OtherDatabase
 from backstay.errors.suggest import OWN, suggest
+from backstay.resolve.buckets import explain_address, is_address, is_bucket_snapshot, local_snapshot
 from backstay.resolve.clusters import host_root, reach_and_report
 from backstay.resolve.connection_options import ConnectionSettings, password_required
 from backstay.resolve.repositories import Access, opened_repository
@@ -68,6 +69,9 @@ class Sources:
                 yield opened
         except OtherDatabase:
             raise
+        except errors.RepositoryMissing as problem:
+            explain_address(problem, source, self.access)
+            raise
         except FormatError as problem:
             raise errors.FORMAT_INVALID.error(
                 problem.what,
@@ -109,12 +113,15 @@ class Sources:
                     f"`{source}` is only etcd's database, and the write-ahead log may have newer writes: "
                     f"to read both, specify the data directory `{whole}`"
                 )
-            with open_direct(
-                source,
-                connect=lambda: self.connect(reporter),
-                unpacking=self.access.unpacking(adopt_log=self.adopt_log, source_wal_dir=self.source_wal_dir),
-                in_part=self.in_part,
-            ) as opened:
+            with (
+                local_snapshot(source, self.access, reporter.watch()) as path,
+                open_direct(
+                    str(path) if is_address(source) else source,
+                    connect=lambda: self.connect(reporter),
+                    unpacking=self.access.unpacking(adopt_log=self.adopt_log, source_wal_dir=self.source_wal_dir),
+                    in_part=self.in_part,
+                ) as opened,
+            ):
                 yield opened
             return
         from backstay.sources.repository import open_point
@@ -150,7 +157,7 @@ def find_repository(source: str, access: Access) -> tuple[str, str, Access] | No
     """Location, backup (or empty) and access of the repository that `source` names; None for other sources."""
     from backstay.sources.open import LIVE
 
-    if source == LIVE:
+    if source == LIVE or is_bucket_snapshot(source, access):
         return None
     whole = _location(source, access)
     if whole is not None:

@@ -26,6 +26,7 @@ from backstay.runtime.clock import Clock
 from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.hash import hash_kv_of
 from backstay.snapshot.opened import Unpacking
+from backstay.snapshot.opened.downloads import shown
 from backstay.snapshot.restore import Changes, RestorePlan, RestoreResult, Target
 from backstay.snapshot.restore.plan import encryption_notice
 from backstay.sources import Selection
@@ -97,7 +98,7 @@ def drill(options: DrillOptions, *, disk: Disk, clock: Clock, progress: Progress
         found = "different" if problem.kind is errors.TRAILER_MISMATCH else problem.why or problem.what
         failed = ServerAnswer(_CHECKS[problem.kind], "as it was saved", found)
         return DrillReport(
-            str(options.source), began, False, "listed", 0, 0, {}, "", tuple(watch.phases), watch.total, (failed,), (),
+            shown(options.source), began, False, "listed", 0, 0, {}, "", tuple(watch.phases), watch.total, (failed,), (),
             options.members,
         )  # fmt: skip
 
@@ -141,7 +142,7 @@ def _drill(
     passed = all(answer.agrees for answer in (*recorded, *comparisons))
     answered = any(comparison.answered is not None for comparison in comparisons)
     return DrillReport(
-        source=str(options.source),
+        source=shown(options.source),
         began=began,
         passed=passed,
         level="drilled" if passed and answered else "rebuilt" if passed else "listed",

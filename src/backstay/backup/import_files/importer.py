@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import contextlib
 import hashlib
+from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta, tzinfo
 from enum import Enum
@@ -22,7 +23,7 @@ from pathlib import Path
 from backstay import errors
 from backstay.backup.changed_records import compute
 from backstay.backup.create import examine
-from backstay.backup.import_files.scan import Candidate, FileRole, find_candidates
+from backstay.backup.import_files.scan import UNAVAILABLE, BucketFolder, Candidate, FileRole, find_candidates
 from backstay.backup.import_files.timestamps import DateOrder, TimeSource, UnclearDate, dated_path
 from backstay.crypto.signatures import SigningKey
 from backstay.repository import object_names
@@ -34,6 +35,7 @@ from backstay.repository.points.writer_state import WriterMemory
 from backstay.repository.repository import Entropy, Repository, new_epoch
 from backstay.runtime.clock import Clock
 from backstay.snapshot.opened import Unpacking, open_store
+from backstay.sources.bucket import BucketFile
 from backstay.telemetry import Progress
 
 _FUTURE = timedelta(minutes=5)
@@ -64,6 +66,7 @@ class ImportFile:
     revision: int = 0
     new_bytes: int = 0
     base_reason: str = ""
+    remote: BucketFile | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,7 +86,7 @@ class ImportOptions:
     """The options of an import. `zone` is for names without a time zone, `order` for dates such as 03-04-2024."""
 
     cluster: str
-    sources: tuple[Path, ...]
+    sources: tuple[Path | BucketFolder, ...]
     zone: tzinfo = UTC
     order: DateOrder | None = None
 
@@ -120,7 +123,16 @@ def _planned(catalogue: Catalogue, options: ImportOptions, now: datetime) -> Imp
 def _looked_at(candidate: Candidate, zone: tzinfo, order: DateOrder | None, now: datetime) -> ImportFile:
     changed = datetime.fromtimestamp(candidate.changed, UTC).replace(microsecond=0)
     fate = Fate.NEW if candidate.kind is FileRole.BACKUP else Fate.REFUSED
-    file = ImportFile(candidate.path, candidate.size, changed, TimeSource.FILE, candidate.packed, fate, candidate.why)
+    file = ImportFile(
+        candidate.path,
+        candidate.size,
+        changed,
+        TimeSource.FILE,
+        candidate.packed,
+        fate,
+        candidate.why,
+        remote=candidate.remote,
+    )
     try:
         time, how = dated_path(candidate.path.absolute(), changed, zone, order=order)
     except UnclearDate as problem:
@@ -168,9 +180,9 @@ def run(
         lineage = "" if memory is not None else _lineage(repository, catalogue, options.cluster, file.time)
         own = Writer(key, epoch, file.time, entropy, unpacking.directory, progress)
         try:
-            committed = _import(
-                repository, file, ImportDestination(options.cluster, lineage, others), memory, own, unpacking
-            )
+            with _local(file, unpacking.directory, progress) as local:
+                destination = ImportDestination(options.cluster, lineage, others)
+                committed = _import(repository, local, destination, memory, own, unpacking)
         except _BAD_FILE as problem:
             files.append(replace(file, fate=Fate.REFUSED, why=str(problem)))
             continue
@@ -208,6 +220,17 @@ _BAD_FILE = (
     errors.DirectoryInUse,
     errors.FormatInvalid,
 )
+
+
+@contextlib.contextmanager
+def _local(file: ImportFile, scratch: Path, progress: Progress) -> Iterator[ImportFile]:
+    """`file` with a path that exists. Files of a bucket are downloaded one at a time."""
+    with contextlib.ExitStack() as download:
+        try:
+            path = download.enter_context(file.remote.downloaded(scratch, progress)) if file.remote else file.path
+        except UNAVAILABLE as problem:
+            raise errors.SOURCE_UNREADABLE.error("cannot download the file", why=str(problem)) from problem
+        yield replace(file, path=path)
 
 
 def _import(

@@ -49,6 +49,7 @@ class SftpStore:
     def __init__(self, options: SftpOptions) -> None:
         self._connection = SftpConnection(options)
         self._root = PurePosixPath(options.directory)
+        self.has_foreign_names = False
 
     @property
     def location(self) -> str:
@@ -202,7 +203,7 @@ class SftpStore:
         async for entry in client.scandir(str(directory)):
             name = above + (entry.filename if isinstance(entry.filename, str) else "")
             mode = entry.attrs.permissions or 0
-            if not is_name(name):
+            if not is_name(name, is_foreign=self.has_foreign_names):
                 continue
             if stat.S_ISDIR(mode):
                 below = f"{name}/"
@@ -213,7 +214,7 @@ class SftpStore:
         return blobs
 
     def _path(self, name: str) -> str:
-        return str(self._root / check_name(name))
+        return str(self._root / check_name(name, is_foreign=self.has_foreign_names))
 
 
 def _gathered(content: Content) -> Iterator[bytes]:

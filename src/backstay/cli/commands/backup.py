@@ -35,6 +35,7 @@ from backstay.repository.notes.tags import require_tag
 from backstay.repository.points.companions import CompanionSet, companion_recipients
 from backstay.repository.repository import Repository
 from backstay.repository.retention.holds import LONGEST_REASON, put_hold
+from backstay.resolve.buckets import local_snapshot
 from backstay.resolve.clusters import host_root, reach
 from backstay.resolve.connection_options import ConnectionSettings
 from backstay.resolve.repositories import Access
@@ -158,7 +159,8 @@ def command(
             create_backup.trusted_key(opened, state)  # fail now, and not after minutes of reading
         unpacking = call.access.unpacking(progress, scratch_dir, adopt_log=adopt_log)
         with opened_source(
-            source, connection, scratch_dir, progress, call.reporting, None if call.dry_run else computing, unpacking
+            source, connection, scratch_dir, progress, call.reporting, None if call.dry_run else computing, unpacking,
+            call.access,
         ) as (store, described, proven):  # fmt: skip
             options = BackupOptions(cluster or USUAL_CLUSTER, described, tag, companions=companion_set)
             if call.dry_run:
@@ -290,10 +292,14 @@ def opened_source(
     reporting: Reporting,
     computing: Computing | None,
     unpacking: Unpacking,
+    access: Access,
 ) -> Iterator[tuple[OpenedStore, Mapping[str, str], HashKV | None]]:
     """Yields the store to back up, its description, and its verified HashKV, which is None unless `source` is a running etcd."""
     if source != LIVE:
-        with open_store(Path(source), unpacking=unpacking) as store:
+        with (
+            local_snapshot(source, access, progress, scratch_dir) as path,
+            open_store(path, unpacking=unpacking) as store,
+        ):
             tell_what_opening_found(store, reporting)
             yield store, {"kind": "directory" if store.path.is_dir() else "file", "name": store.path.name}, None
         return

@@ -10,7 +10,7 @@ import click
 
 from backstay import errors
 from backstay.cli.context import Call, own_command
-from backstay.cli.options.packed_snapshots import unpacking_options
+from backstay.cli.options.packed_snapshots import downloading, unpacking_options
 from backstay.cli.options.shared import connection_options, given_flags
 from backstay.cli.output.findings import exit_status, findings_plain, findings_table
 from backstay.cli.output.json_yaml import Plain
@@ -55,7 +55,7 @@ NAMES = {check.name: check for check in ALL}
 )
 @click.option("--skip", default="", metavar="CHECKS", help="Run all checks except these, comma-separated.")
 @click.option("--data-dir", type=click.Path(path_type=Path), help="Look only at this data directory.")
-@click.option("--snapshot", type=click.Path(path_type=Path), help="Look only at this snapshot.")
+@click.option("--snapshot", type=click.Path(), help="Look only at this snapshot.")
 @click.option(
     "--backups",
     type=click.Path(path_type=Path),
@@ -74,6 +74,7 @@ NAMES = {check.name: check for check in ALL}
 )
 @click.option("--fix", is_flag=True, help="Plan safe repairs, and carry them out after you confirm.")
 @unpacking_options
+@downloading("snapshot")
 def command(
     call: Call,
     *,

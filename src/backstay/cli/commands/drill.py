@@ -17,11 +17,12 @@ from backstay.cli.options.shared import switch_option
 from backstay.cli.output.reporter import Reporting
 from backstay.cli.output.tables import columns, pairs
 from backstay.durable import LocalDisk, scratch_place
-from backstay.errors import KEY_UNAVAILABLE, ExitStatus
+from backstay.errors import KEY_UNAVAILABLE, ExitStatus, RepositoryMissing
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.notes.verification_results import DRILLED
 from backstay.repository.points.reader import PointReader
 from backstay.repository.points.selection import choose_point
+from backstay.resolve.buckets import explain_address, local_snapshot
 from backstay.resolve.etcd_program import etcd_for_drills
 from backstay.resolve.repositories import Access, opened_repository
 from backstay.resolve.sources import find_repository
@@ -114,8 +115,12 @@ def command(
             )  # fmt: skip
         else:
             unpacking = access.unpacking(progress, scratch, adopt_log=adopt_log, source_wal_dir=source_wal_dir)
-            options = DrillOptions(Path(file), program, scratch, skip_hash_check, name, password, unpacking, members)
-            report = drill(options, disk=LocalDisk(), clock=call.clock, progress=progress)
+            with local_snapshot(file, access, progress, scratch) as path:
+                options = DrillOptions(path, program, scratch, skip_hash_check, name, password, unpacking, members)
+                report = drill(options, disk=LocalDisk(), clock=call.clock, progress=progress)
+    except RepositoryMissing as problem:
+        explain_address(problem, file, access)
+        raise
     finally:
         progress.finish()
     call.show(report, lambda: as_text(report))

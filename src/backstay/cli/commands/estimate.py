@@ -12,7 +12,7 @@ import click
 from backstay import errors
 from backstay.backup.estimate import Measured, measure
 from backstay.cli.context import Call, own_command
-from backstay.cli.options.packed_snapshots import unpacking_options
+from backstay.cli.options.packed_snapshots import downloading, unpacking_options
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import Align, columns, pairs
 from backstay.durable import scratch_directory, scratch_place
@@ -44,8 +44,9 @@ LIST_PRICE = 0.023
     help="The directory for temporary files.",
 )
 @unpacking_options
-@click.argument("first", metavar="A.db", type=click.Path(path_type=Path))
-@click.argument("second", metavar="B.db", type=click.Path(path_type=Path))
+@click.argument("first", metavar="A.db", type=click.Path())
+@click.argument("second", metavar="B.db", type=click.Path())
+@downloading("first", "second")
 def command(
     call: Call,
     *,

@@ -9,7 +9,7 @@ from typing import Any
 import click
 
 from backstay.cli.command_groups import etcd_command
-from backstay.cli.options.packed_snapshots import tell_what_opening_found, unpacking_options
+from backstay.cli.options.packed_snapshots import downloading, tell_what_opening_found, unpacking_options
 from backstay.cli.options.shared import EtcdFormat, etcd_output_option, reporting_options
 from backstay.cli.output import etcd_tables
 from backstay.cli.output.json_yaml import etcd_json
@@ -53,7 +53,8 @@ def _release(ctx: click.Context, param: click.Parameter, value: str) -> str:
     help=f"Compute the hash as this release of etcd does; {DEFAULT_RELEASE} unless given.",
 )
 @unpacking_options
-@click.argument("file", type=click.Path(path_type=Path, readable=False), metavar="FILE")
+@click.argument("file", type=click.Path(readable=False), metavar="FILE")
+@downloading("file")
 def hashkv(
     *, file: Path, revision: int, release: str, unpacking: Unpacking, output: EtcdFormat, reporting: Reporting
 ) -> None:

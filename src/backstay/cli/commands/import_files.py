@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import os
+from contextlib import ExitStack
+from dataclasses import replace
 from datetime import UTC, tzinfo
 from pathlib import Path
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
@@ -12,6 +14,7 @@ import click
 from backstay import errors
 from backstay.backup.import_files import importer
 from backstay.backup.import_files.importer import Fate, ImportFile, ImportOptions, ImportReport
+from backstay.backup.import_files.scan import BucketFolder
 from backstay.backup.import_files.timestamps import DateOrder, TimeSource
 from backstay.cli.commands.backup import USUAL_CLUSTER
 from backstay.cli.options.repository import RepositoryCall, repository_command
@@ -22,6 +25,8 @@ from backstay.cli.output.tables import columns, printable
 from backstay.durable import scratch_directory
 from backstay.errors import ExitStatus
 from backstay.repository.lineage.manifest import require_cluster
+from backstay.resolve.buckets import files_at, is_address
+from backstay.snapshot.opened.downloads import shown
 from backstay.text.values import size_text
 
 _MOST_NAMED = 5
@@ -31,6 +36,7 @@ _MOST_NAMED = 5
     examples="""
     backstay import /backup/etcd /mnt/backups --dry-run
     backstay import /backup/etcd s3://bucket/etcd --cluster prod-1
+    backstay import 's3://bucket/rke2?endpoint=https://minio.example' /mnt/backups
     backstay import snapshot-2024-12-10.db.zst.age snapshot-2024-12-11.db.zst.age /mnt/backups --identity old.key
     """,
     changes=True,
@@ -60,12 +66,12 @@ _MOST_NAMED = 5
     metavar="DIR",
     help="The directory for temporary unpacked files.",
 )
-@click.argument("sources", metavar="DIR|FILE...", nargs=-1, required=True, type=click.Path(path_type=Path))
+@click.argument("sources", metavar="DIR|FILE...", nargs=-1, required=True, type=click.Path())
 @click.argument("repository", metavar="REPO")
 def command(
     call: RepositoryCall,
     *,
-    sources: tuple[Path, ...],
+    sources: tuple[str, ...],
     cluster: str,
     zone: str,
     date_order: str | None,
@@ -73,20 +79,27 @@ def command(
 ) -> int:
     """Import the backup files in DIR into REPO, oldest first, each with the time at which it was made.
 
-    Folders in DIR are searched too. Times come from the names of files and folders, else from the file itself. Files
+    DIR may be the address of a folder in a bucket. Folders in DIR are searched too.
+    Times come from the names of files and folders, else from the file itself. Files
     may be packed by gzip, zstd, xz, bzip2, zip or tar, and encrypted by age (--identity) or gpg. Each file is
     verified. A damaged one is reported and left out, and the exit status is 3. It is also 3 if DIR has files, but no
     backup. Files that were imported before are skipped, so you can repeat the command.
     """
     clock, progress = call.clock, call.reporting.watch()
-    options = ImportOptions(
-        require_cluster(cluster), sources, zone_of(zone), DateOrder(date_order) if date_order else None
-    )
+    options = ImportOptions(require_cluster(cluster), (), zone_of(zone), DateOrder(date_order) if date_order else None)
     try:
         with (
             call.opened() as opened,
-            scratch_directory(call.access.scratch(scratch)) as scratch_dir,
+            scratch_directory(call.access.scratch(scratch), in_clear=any(map(is_address, sources))) as scratch_dir,
+            ExitStack() as buckets,
         ):
+            places = (
+                BucketFolder(buckets.enter_context(files_at(text, call.access)), scratch_dir)
+                if is_address(text)
+                else Path(text)
+                for text in sources
+            )
+            options = replace(options, sources=tuple(places))
             if call.dry_run:
                 report = importer.make_plan(opened, options, now=clock.now())
             else:
@@ -111,7 +124,8 @@ def _say_what_else_is_there(report: ImportReport, reporting: Reporting) -> None:
     others = [candidate for candidate in report.beside if candidate.why or not report.files]
     if others:
         named = ", ".join(
-            f"{candidate.path}" + (f" ({candidate.why})" if candidate.why else "") for candidate in others[:_MOST_NAMED]
+            shown(candidate.path) + (f" ({candidate.why})" if candidate.why else "")
+            for candidate in others[:_MOST_NAMED]
         )
         more = f" and {len(others) - _MOST_NAMED} more" if len(others) > _MOST_NAMED else ""
         reporting.note(
@@ -132,7 +146,7 @@ def zone_of(name: str) -> tzinfo:
 def _plain(report: ImportReport) -> list[Plain]:
     return [
         {
-            "file": str(file.path),
+            "file": shown(file.path),
             "time": time_plain(file.time),
             "time_from": file.time_source.value,
             "size": file.size,

@@ -3,13 +3,18 @@
     @unpacking_options     -> unpacking: Unpacking       (--identity; BACKSTAY_IDENTITY, a file or the identity itself; --adopt-log;
                                                         --source-wal-dir)
     @adopt_log_option      -> adopt_log: bool            only --adopt-log, for commands with `repository_options`
+    @downloading("file")   -> file: Path                 a path, or an address in a bucket; directly above the function
 
 Commands that can also open a repository use `Access.unpacking`, which reads the same option --identity.
 """
 
 from __future__ import annotations
 
+import functools
+from collections.abc import Callable, Mapping
+from contextlib import AbstractContextManager, ExitStack, nullcontext
 from pathlib import Path
+from typing import Any
 
 import click
 
@@ -66,6 +71,34 @@ def unpacking_options(function: CommandBody) -> CommandBody:
 def _unpacking(*, identity: tuple[str, ...], adopt_log: bool, source_wal_dir: Path | None) -> Unpacking:
     environment = invocation.current().environment
     return unpacking_with(identity, environment, adopt_log=adopt_log, source_wal_dir=source_wal_dir)
+
+
+def downloading(*names: str) -> Callable[[CommandBody], CommandBody]:
+    """Turn the text of the parameters `names` into paths. A snapshot in a bucket is downloaded for as long as the command runs."""
+
+    def decorate(function: CommandBody) -> CommandBody:
+        @functools.wraps(function)
+        def with_paths(**values: Any) -> int | None:
+            with ExitStack() as downloads:
+                for name in names:
+                    if values[name] is not None:
+                        values[name] = downloads.enter_context(_local(values[name], values))
+                return function(**values)
+
+        return with_paths
+
+    return decorate
+
+
+def _local(text: str, values: Mapping[str, Any]) -> AbstractContextManager[Path]:
+    if "://" not in text:
+        return nullcontext(Path(text))
+    from backstay.resolve.buckets import local_snapshot  # a command on a local file starts faster without these
+    from backstay.resolve.repositories import Access
+
+    reporting = values["reporting"] if "reporting" in values else values["call"].reporting
+    access = Access.from_arguments((), invocation.current().environment)
+    return local_snapshot(text, access, reporting.watch(), values.get("scratch"))
 
 
 def tell_what_opening_found(store: OpenedStore, reporting: Reporting) -> None:

@@ -23,6 +23,7 @@ from backstay.durable import refuse_occupied
 from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.opened import Unpacking
 from backstay.snapshot.opened.data_directory import is_data_directory
+from backstay.snapshot.opened.downloads import shown
 from backstay.snapshot.restore import Changes, NewCluster, RestorePlan, Target
 from backstay.telemetry import Progress
 
@@ -150,7 +151,7 @@ def _restoring(cluster: LocalCluster, unpacking: Unpacking | None, progress: Pro
         restore = snapshot_restore.make_plan(facts, Changes(), new, targets)
     steps = [
         *_first_steps(cluster),
-        f"restore {cluster.source} into {len(targets)} data directories at revision {restore.revision_after}",
+        f"restore {shown(cluster.source)} into {len(targets)} data directories at revision {restore.revision_after}",
         f"start {_names(cluster.members)} and wait until each one answers",
         "compare the HashKV of all members with the restored one",
     ]
@@ -182,7 +183,7 @@ def _going_on(cluster: LocalCluster, options: UpOptions) -> UpPlan:
     source = options.source.absolute() if options.source is not None else cluster.source
     differences = [
         ("--members", options.member_count, len(cluster.members)),
-        ("--from", source, cluster.source),
+        ("--from", source and shown(source), cluster.source and shown(cluster.source)),
         ("--tls", options.tls, cluster.is_tls),
         ("--name", options.name, cluster.name),
         ("--etcd", options.program.path if options.program is not None else None, cluster.program.path),

@@ -3,6 +3,7 @@
 All commands that read etcd's files use this package. `open` has the entry points. `file_type` determines the kind of a file,
 `unpack` decrypts and unpacks it, and `folder` finds the snapshot in a folder. `mapped_files` maps files, and `change_detection`
 detects changes while they are read. `store` has the class `OpenedStore`, and `data_directory` combines a database with its log.
+`downloads` names files that came from a bucket.
 """
 
 from typing import TYPE_CHECKING, Any

@@ -19,6 +19,7 @@ from backstay.formats.bbolt import Bucket, Database
 from backstay.formats.hashkv import RecordPage, Span
 from backstay.formats.mvcc import Record
 from backstay.runtime.closeable import Closing
+from backstay.snapshot.opened.downloads import shown
 from backstay.snapshot.opened.mapped_files import TRAILER_SIZE, MappedFile, trailer_of
 from backstay.text.values import NO_COMPACTION, Revision, size_text
 
@@ -238,7 +239,7 @@ class OpenedStore(Closing):
             tail = f"; records only in its log: {self.tail.record_count}" if self.tail is not None else ""
             return f"data directory {self.path} (database {size_text(self.file_size)}{tail})"
         kind = "snapshot" if self.trailer is not None else "database file"
-        return f"{kind} {self.path} ({size_text(self.file_size)})"
+        return f"{kind} {shown(self.path)} ({size_text(self.file_size)})"
 
     def leaf_numbers(self) -> Iterator[int]:
         """The numbers of the database's leaf pages with records, in order. Reads only the branch pages.

@@ -20,6 +20,7 @@ from backstay.formats.wal import Segment
 from backstay.formats.wal.damaged_log import LogRemains
 from backstay.snapshot.opened import TRAILER_SIZE, MappedFile, Unpacking
 from backstay.snapshot.opened.data_directory import empty_database, is_data_directory, map_segments, member_directory
+from backstay.snapshot.opened.downloads import shown
 from backstay.snapshot.opened.file_type import HEAD_BYTES, described, packing
 from backstay.snapshot.opened.mapped_files import trailer_of
 from backstay.snapshot.opened.open import unpacked_file
@@ -74,7 +75,7 @@ def open_damaged(path: Path, unpacking: Unpacking) -> Iterator[DamagedStore]:
         notes = [] if directory is None else [f"only the database was read: specify {directory} to use its log too"]
         if not _is_as_saved(file.buffer, unpacking.progress):
             notes.append("the SHA-256 is wrong: the file has changed since it was saved, and any value may be wrong")
-        description = f"{path} ({size_text(file.size)})"
+        description = f"{shown(path)} ({size_text(file.size)})"
         yield DamagedStore(path, description, database, LogRemains(()), tuple(notes), (file,))
 
 

@@ -11,7 +11,7 @@ import click
 
 from backstay.cli.commands.cluster.members import cluster_directory, directory_options
 from backstay.cli.context import Call, own_command
-from backstay.cli.options.packed_snapshots import unpacking_options
+from backstay.cli.options.packed_snapshots import downloading, unpacking_options
 from backstay.cli.options.shared import ask_password, connection_options, switch_option
 from backstay.cli.output.tables import bullets, columns, pairs, printable
 from backstay.cluster.etcd_binary import EtcdProgram, cached_etcds, find_etcd
@@ -22,6 +22,7 @@ from backstay.durable import LocalDisk
 from backstay.errors.suggest import OWN, READ_ONLY, suggest
 from backstay.resolve.connection_options import ConnectionSettings
 from backstay.snapshot.opened import Unpacking
+from backstay.snapshot.opened.downloads import shown
 
 
 @own_command(
@@ -42,7 +43,7 @@ from backstay.snapshot.opened import Unpacking
 @click.option(
     "--from",
     "source",
-    type=click.Path(path_type=Path, readable=False),
+    type=click.Path(readable=False),
     metavar="DIR|FILE",
     help="A snapshot to restore, or the data directory of a stopped member. "
     "The first member continues in this directory and changes it.",
@@ -55,6 +56,7 @@ from backstay.snapshot.opened import Unpacking
     help="The etcd program to start; `etcd` in the PATH unless given.",
 )
 @unpacking_options
+@downloading("source")
 def command(
     call: Call,
     *,
@@ -117,7 +119,7 @@ def plan_text(plan: UpPlan) -> str:
         [
             ("Cluster", f"{cluster.name} in {cluster.directory}"),
             ("etcd", f"{cluster.program.version}, {cluster.program.path}"),
-            ("Source", cluster.source or "none, it begins empty"),
+            ("Source", shown(cluster.source) if cluster.source else "none, it begins empty"),
         ]
     )
     members = columns(

@@ -16,6 +16,7 @@ from backstay.cli.output.reporter import Reporting
 from backstay.repository.archive.moments import open_chosen
 from backstay.repository.points.candidates import read_candidates
 from backstay.repository.points.selection import LATEST, choose
+from backstay.resolve.buckets import local_snapshot
 from backstay.resolve.repositories import Access, opened_repository
 from backstay.resolve.sources import find_repository
 from backstay.restore.pin import kept_from_deletion
@@ -60,7 +61,8 @@ class ServedBackup:
         """Check that a file or a directory can be opened. A repository is not checked."""
         if find_repository(self.source, self.access) is None:
             unpacking = self.access.unpacking(scratch=self.scratch, adopt_log=self.adopt_log)
-            open_store(Path(self.source), refuse_in_use=False, unpacking=unpacking).close()
+            with local_snapshot(self.source, self.access, SilentProgress(), self.scratch) as path:
+                open_store(path, refuse_in_use=False, unpacking=unpacking).close()
 
     def open(self, settings: ServerSettings, keys: StoreOptions | None = None) -> OpenedServer:
         """Open the server. `keys` has the keys of an encrypted store.
@@ -78,7 +80,8 @@ class ServedBackup:
                     next_step="remove --at and --cluster; to serve an older state of a file, add --at-revision N",
                 )
             unpacking = self.access.unpacking(scratch=self.scratch, adopt_log=self.adopt_log)
-            return open_backup(settings, Path(self.source), self.at_revision, unpacking=unpacking, keys=keys)
+            with local_snapshot(self.source, self.access, SilentProgress(), self.scratch) as path:
+                return open_backup(settings, path, self.at_revision, unpacking=unpacking, keys=keys)
         location, at, access = found
         if at and self.at:
             raise errors.USAGE.error(

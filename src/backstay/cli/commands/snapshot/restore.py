@@ -13,7 +13,7 @@ import click
 
 from backstay import errors
 from backstay.cli.command_groups import etcd_command
-from backstay.cli.options.packed_snapshots import unpacking_options
+from backstay.cli.options.packed_snapshots import downloading, unpacking_options
 from backstay.cli.options.shared import (
     EtcdFormat,
     Format,
@@ -109,9 +109,10 @@ class RestoreOutput:
 @dry_run_option
 @unpacking_options
 @click.argument("source")
+@downloading("source")
 def command(
     *,
-    source: str,
+    source: Path,
     name: str | None,
     data_dir: str | None,
     wal_dir: str | None,
@@ -171,7 +172,7 @@ def command(
         unpacking = replace(unpacking, progress=progress)
         with contextlib.ExitStack() as stack:
             store = stack.enter_context(
-                snapshot_restore.open_source(Path(source), skip_hash_check=skip_hash_check, unpacking=unpacking)
+                snapshot_restore.open_source(source, skip_hash_check=skip_hash_check, unpacking=unpacking)
             )
             digest = None
             if not dry_run and not skip_hash_check and store.trailer is not None and not store.path.is_dir():

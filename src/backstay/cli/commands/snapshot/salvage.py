@@ -8,7 +8,7 @@ from pathlib import Path
 import click
 
 from backstay.cli.context import Call, own_command
-from backstay.cli.options.packed_snapshots import unpacking_options
+from backstay.cli.options.packed_snapshots import downloading, unpacking_options
 from backstay.cli.options.shared import switch_option
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import columns, pairs, printable
@@ -16,6 +16,7 @@ from backstay.durable import LocalDisk
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import OWN, suggest
 from backstay.snapshot.opened import Unpacking
+from backstay.snapshot.opened.downloads import shown
 from backstay.snapshot.salvage import Missing, Origin, Salvage, examine, open_damaged, write
 from backstay.snapshot.save.target import check_target
 from backstay.sources import key_text
@@ -43,7 +44,8 @@ _SHOWN = 20
 )
 @switch_option("--without-doubtful", help="Leave out keys that may have been deleted or changed later.")
 @unpacking_options
-@click.argument("damaged", type=click.Path(path_type=Path, readable=False), metavar="DAMAGED")
+@click.argument("damaged", type=click.Path(readable=False), metavar="DAMAGED")
+@downloading("damaged")
 def command(call: Call, *, damaged: Path, target: Path, without_doubtful: bool, unpacking: Unpacking) -> int:
     """Write the readable part of DAMAGED, a snapshot, a `db` file or a member's directory, to the new snapshot NEW.
 
@@ -75,7 +77,7 @@ def as_data(salvage: Salvage, target: Path, sha256: str | None) -> dict[str, Pla
     """The report for JSON and YAML; keys are stable. `sha256` is null if nothing was written."""
     counts = salvage.tally.counts
     return {
-        "source": str(salvage.damaged.path),
+        "source": shown(salvage.damaged.path),
         "file": str(target),
         "sha256": sha256,
         "revision": salvage.revision,

@@ -6,14 +6,14 @@ The command prints the same lines as etcdctl, and then the report of the verific
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import replace
+from dataclasses import asdict, replace
 from pathlib import Path
 
 import click
 
 from backstay.cli import invocation
 from backstay.cli.command_groups import etcd_command
-from backstay.cli.options.packed_snapshots import unpacking_options
+from backstay.cli.options.packed_snapshots import downloading, unpacking_options
 from backstay.cli.options.shared import (
     Duration,
     EtcdFormat,
@@ -36,6 +36,7 @@ from backstay.resolve.clusters import host_root, reach
 from backstay.resolve.connection_options import ConnectionSettings, duration_seconds
 from backstay.runtime.clock import SystemClock
 from backstay.snapshot.opened import Unpacking
+from backstay.snapshot.opened.downloads import shown
 from backstay.snapshot.save import Comparison, SaveReport, Target, Verdict, check_target, resolve_target, save
 from backstay.snapshot.save.member_choice import ChosenMember, running_source
 from backstay.snapshot.save.offline import save_stored
@@ -74,7 +75,7 @@ _FORMATS = {EtcdFormat.JSON: Format.JSON, EtcdFormat.YAML: Format.YAML}
 @click.option(
     "--from",
     "source",
-    type=click.Path(path_type=Path, readable=False),
+    type=click.Path(readable=False),
     metavar="DIR",
     help="Save the data directory of a stopped member, including its log.",
 )
@@ -82,6 +83,7 @@ _FORMATS = {EtcdFormat.JSON: Format.JSON, EtcdFormat.YAML: Format.YAML}
 @unpacking_options
 @switch_option("--skip-hash-check", help="With --from: needed for a copy of `member/snap/db`, which has no SHA-256.")
 @click.argument("file", metavar="FILE|DIR/")
+@downloading("source")
 def command(
     *,
     file: str,
@@ -149,8 +151,8 @@ def _save_stored(
 ) -> None:
     form = _FORMATS.get(output, Format.TABLE)
     if dry_run:
-        plan: dict[str, Plain] = {"file": str(target), "source": str(source)}
-        show(plan, form, lambda: pairs([("Would save", target), ("From", source)]))
+        plan: dict[str, Plain] = {"file": str(target), "source": shown(source)}
+        show(plan, form, lambda: pairs([("Would save", target), ("From", shown(source))]))
         return
     progress = reporting.watch()
     try:
@@ -165,8 +167,8 @@ def _save_stored(
         )
     finally:
         progress.finish()
-    rows = [("Size", size_text(report.size)), ("Revision", report.revision), ("From", report.source)]
-    show(report, form, lambda: f"Snapshot saved at {report.file}\n{pairs(rows)}")
+    rows = [("Size", size_text(report.size)), ("Revision", report.revision), ("From", shown(source))]
+    show(asdict(report) | {"source": shown(source)}, form, lambda: f"Snapshot saved at {report.file}\n{pairs(rows)}")
 
 
 def as_data(report: SaveReport) -> dict[str, Plain]:

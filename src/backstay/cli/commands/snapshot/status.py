@@ -9,7 +9,7 @@ import click
 
 from backstay import errors
 from backstay.cli.command_groups import etcd_command
-from backstay.cli.options.packed_snapshots import unpacking_options
+from backstay.cli.options.packed_snapshots import downloading, unpacking_options
 from backstay.cli.options.shared import EtcdFormat, etcd_output_option, reporting_options
 from backstay.cli.output.reporter import Reporting
 from backstay.errors.suggest import OWN, suggest
@@ -41,7 +41,8 @@ HEADER = ("HASH", "REVISION", "TOTAL KEYS", "TOTAL SIZE", "VERSION")
     help=f"Print the same output as etcd's own tool of this release; {NEWEST.release} unless given.",
 )
 @unpacking_options
-@click.argument("file", type=click.Path(path_type=Path, readable=False), metavar="FILE")
+@click.argument("file", type=click.Path(readable=False), metavar="FILE")
+@downloading("file")
 def status(*, file: Path, release: str, unpacking: Unpacking, output: EtcdFormat, reporting: Reporting) -> None:
     """Print hash, revision, number of keys, size and version of the snapshot FILE.
 

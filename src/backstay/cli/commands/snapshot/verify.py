@@ -8,7 +8,7 @@ from pathlib import Path
 import click
 
 from backstay.cli.context import Call, own_command
-from backstay.cli.options.packed_snapshots import unpacking_options
+from backstay.cli.options.packed_snapshots import downloading, unpacking_options
 from backstay.cli.options.shared import Format
 from backstay.cli.output.findings import exit_status, findings_plain, findings_table
 from backstay.cli.output.json_yaml import Plain
@@ -17,6 +17,7 @@ from backstay.cli.output.tables import columns, pairs
 from backstay.errors.findings import Severity, worst
 from backstay.errors.suggest import OWN, suggest
 from backstay.snapshot.opened import Unpacking, open_store, refuse_living
+from backstay.snapshot.opened.downloads import shown, typed
 from backstay.snapshot.opened.file_type import last_resort
 from backstay.snapshot.verify import Check, Level, Verification, verify
 from backstay.text.values import compaction_text, size_text
@@ -41,7 +42,8 @@ LEVELS = {str(level): level for level in Level if level is not Level.NONE}
 )
 @click.option("--etcd-version", default="", metavar="VERSION", help="The release of etcd that wrote FILE, if known.")
 @unpacking_options
-@click.argument("file", type=click.Path(path_type=Path, readable=False), metavar="FILE")
+@click.argument("file", type=click.Path(readable=False), metavar="FILE")
+@downloading("file")
 def command(call: Call, *, file: Path, level: str, etcd_version: str, unpacking: Unpacking) -> int:
     """Verify the snapshot, database file or data directory FILE, and print the level that it reaches.
 
@@ -63,7 +65,7 @@ def command(call: Call, *, file: Path, level: str, etcd_version: str, unpacking:
         refuse_living(file)
     call.show(as_data(file, verification), lambda: as_text(file, verification))
     if call.output is Format.TABLE and worst(verification.findings) is Severity.ERROR:
-        call.reporting.note(f"Next: restore another backup instead of this file; {last_resort(file)}")
+        call.reporting.note(f"Next: restore another backup instead of this file; {last_resort(typed(file))}")
     return exit_status(verification.findings)
 
 
@@ -72,7 +74,7 @@ def as_data(file: Path, verification: Verification) -> dict[str, Plain]:
     inspection = verification.inspection
     kv = inspection.hash_kv
     return {
-        "file": str(file),
+        "file": shown(file),
         "wanted": str(verification.wanted),
         "reached": str(verification.reached),
         "revision": inspection.current_revision,
@@ -102,7 +104,7 @@ def as_text(file: Path, verification: Verification) -> str:
     inspection = verification.inspection
     head = pairs(
         [
-            ("File", f"{file} ({size_text(inspection.file_size)})"),
+            ("File", f"{shown(file)} ({size_text(inspection.file_size)})"),
             ("Level", f"{verification.reached}" + _short_of(verification)),
             ("Revision", f"{inspection.current_revision} ({compaction_text(inspection.compact_revision)})"),
             ("Keys", f"{inspection.records.live_key_count} in {inspection.records.record_count} records"),
@@ -118,11 +120,11 @@ def verdict(file: Path, verification: Verification) -> str:
     """The verdict in one sentence."""
     severity = worst(verification.findings)
     if severity is Severity.ERROR:
-        return paragraph(f"DAMAGED: do not restore {file} before you have read the errors above.")
+        return paragraph(f"DAMAGED: do not restore {shown(file)} before you have read the errors above.")
     if severity is Severity.WARNING:
-        return paragraph(f"USABLE, with warnings: read them before you restore {file}.")
+        return paragraph(f"USABLE, with warnings: read them before you restore {shown(file)}.")
     return paragraph(
-        f"GOOD: every check passed. `{suggest(OWN, 'backstay drill {}', file)}` restores it into a real etcd."
+        f"GOOD: every check passed. `{suggest(OWN, 'backstay drill {}', typed(file))}` restores it into a real etcd."
     )
 
 

@@ -1,0 +1,168 @@
+"""Finds snapshots in buckets and on SFTP servers by their addresses, for every command that reads a snapshot.
+
+    with local_snapshot("s3://bucket/etcd/on-demand-1796094900.zip?endpoint=https://minio", access, progress) as path:
+
+Such an address looks like that of a repository, so only the storage can tell which it is: it names a snapshot if an object with
+this name exists, and no repository is below it. Credentials and parameters are the same as for a repository.
+"""
+
+from __future__ import annotations
+
+import posixpath
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING
+from urllib.parse import quote
+
+from backstay import errors
+from backstay.blobs.interface import Blob, BlobStore, is_name
+from backstay.blobs.location import SCHEMES, Location, parse_location
+from backstay.errors.suggest import OWN, fragment, suggest
+from backstay.repository.object_names import DESCRIPTION
+from backstay.resolve.repositories import Access, opened_store
+from backstay.telemetry import Progress
+
+if TYPE_CHECKING:
+    from backstay.sources.bucket import BucketFile
+
+
+def is_address(text: str) -> bool:
+    """Whether `text` names something in a remote storage."""
+    scheme, separator, _ = text.partition("://")
+    return bool(separator) and scheme in SCHEMES and scheme != "file"
+
+
+def is_bucket_snapshot(text: str, access: Access) -> bool:
+    """Whether `text` names a file in a remote storage, and not a repository.
+
+    If the storage does not answer, the result is False, because opening it as a repository reports the same problem.
+    """
+    parameters = text.partition("?")[2]
+    if not is_address(text) or "@" in parameters:  # REPO@POINT
+        return False
+    from backstay.blobs.wrappers.retry import RetryPolicy
+
+    try:
+        folder, name = _split(text)
+        if name and folder.scheme != "sftp" and "@" not in text and not is_name(posixpath.join(folder.path, name)):
+            return True  # no repository can have this name
+        with opened_store(folder, access, RetryPolicy(attempts=1), read_only=True) as store:
+            # Some storages have an empty object for each folder.
+            return bool(name) and store.stat(name).size > 0 and not _has_repository(store, name)
+    except errors.BackstayError:
+        return False
+
+
+@contextmanager
+def local_snapshot(text: str, access: Access, progress: Progress, scratch: Path | None = None) -> Iterator[Path]:
+    """`text` as a path. If it is an address, the path of a temporary download. Raises the errors of `download_snapshot`."""
+    if not is_address(text):
+        yield Path(text)
+        return
+    with _one_file(text, access) as file, file.downloaded(access.scratch(scratch), progress) as path:
+        yield path
+
+
+def download_snapshot(  # used by: recover
+    text: str, access: Access, directory: Path, progress: Progress
+) -> Path | None:
+    """Download the snapshot at `text` to a path below `directory`, where it stays. None if `text` is no snapshot in a bucket.
+
+    Raises `SOURCE_NOT_FOUND`, `SOURCE_UNKNOWN`, `SOURCE_CHANGED`, `TARGET_FULL`, and the errors of storages.
+    """
+    if not is_bucket_snapshot(text, access):
+        return None
+    with _one_file(text, access) as file:
+        return file.download(directory, progress)
+
+
+@contextmanager
+def files_at(text: str, access: Access) -> Iterator[Sequence[BucketFile]]:
+    """The file at the address `text`, or all files below it, sorted by name. Raises `SOURCE_NOT_FOUND` if there are none."""
+    folder, name = _split(text)
+    with opened_store(folder, access, read_only=True) as store:
+        own = _stat(store, name)
+        blobs = (
+            [own] if own is not None and own.size else store.list(f"{name}/" if name else "") or [*filter(None, [own])]
+        )
+        if not blobs:
+            address = _address(folder, name)
+            raise errors.SOURCE_NOT_FOUND.error(
+                f"`{address}` does not exist", where=address, next_step="check the address"
+            )
+        yield [_file(store, folder, blob, text) for blob in blobs]
+
+
+def explain_address(problem: errors.BackstayError, text: str, access: Access) -> None:
+    """Correct the next step of `REPOSITORY_MISSING` for a source: its reader wants a snapshot, not a new repository."""
+    if not is_address(text):
+        return
+    problem.next_step = "check the address"
+    with suppress(errors.BackstayError), files_at(text, access) as files:
+        problem.why = "" if any(file.blob.size for file in files) else "there is only an empty file"
+        problem.next_step = _choose(files) or problem.next_step
+
+
+@contextmanager
+def _one_file(text: str, access: Access) -> Iterator[BucketFile]:
+    address = _address(*_split(text))
+    with files_at(text, access) as files:
+        if files[0].address == address:
+            yield files[0]
+            return
+    if any(file.address == f"{address.rstrip('/')}/{DESCRIPTION}" for file in files):
+        what = f"`{address}` is a repository of backups"
+        step = f"write one of its backups to a file: `{suggest(OWN, 'backstay restore {} --to FILE', text)}`"
+    else:
+        what = f"`{address}` is a folder, not a snapshot"
+        step = _choose(files) or "check the address"
+    raise errors.SOURCE_UNKNOWN.error(what, where=address, next_step=step)
+
+
+def _split(text: str) -> tuple[Location, str]:
+    """The folder of an address, and the name in it; the name is "" for a whole bucket."""
+    where = parse_location(text, has_foreign_names=True)
+    folder, name = posixpath.split(where.path.rstrip("/"))
+    return replace(where, path=folder), name
+
+
+def _address(folder: Location, name: str) -> str:
+    return str(replace(folder, path=posixpath.join(folder.path, name)))
+
+
+def _file(store: BlobStore, folder: Location, blob: Blob, text: str) -> BucketFile:
+    from backstay.sources.bucket import BucketFile
+
+    escaped = replace(folder, path=quote(posixpath.join(folder.path, blob.name), safe="/:+=,~"))
+    return BucketFile(store, blob, _address(folder, blob.name), "".join((str(escaped), *text.partition("?")[1:])))
+
+
+def _stat(store: BlobStore, name: str) -> Blob | None:
+    """None also if access is denied: a key for the objects below a prefix may not ask for the prefix itself."""
+    try:
+        return store.stat(name) if name else None
+    except errors.BlobNotFound:
+        return None
+    except errors.StorageDenied:
+        if store.list(f"{name}/"):
+            return None
+        raise
+
+
+def _has_repository(store: BlobStore, name: str) -> bool:
+    try:
+        store.stat(f"{name}/{DESCRIPTION}")
+    except errors.BackstayError:  # without the right to list, a missing object is "denied"
+        return False
+    return True
+
+
+def _choose(files: Sequence[BucketFile]) -> str:
+    """The next step that names the newest of `files` that may be a snapshot; "" if there is none."""
+    from backstay.backup.import_files.scan import may_be_backup
+
+    likely = [file for file in files if file.blob.size and may_be_backup(file.blob.name)]
+    newest = max(likely, key=lambda file: (file.blob.modified, file.address), default=None)
+    return f"specify one of its snapshots, such as `{fragment('{}', newest.typed)}`" if newest else ""

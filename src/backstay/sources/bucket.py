@@ -1,0 +1,76 @@
+"""A file that another program has put into a bucket, such as a snapshot of k3s, RKE2 or talos-backup, and its download.
+
+A snapshot is not read from beginning to end, so it is downloaded as a whole, and then opened like any other file.
+`resolve.buckets` finds such files by their addresses.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+
+from backstay import errors
+from backstay.blobs.interface import Blob, BlobStore
+from backstay.durable import scratch_directory, translated
+from backstay.durable.free_space import require_room
+from backstay.errors.suggest import fragment
+from backstay.snapshot.opened.downloads import ADDRESS_FILE, path_of
+from backstay.telemetry import Progress
+
+
+@dataclass(frozen=True, slots=True)
+class BucketFile:
+    """An object of an open store. `address` names it for people; `typed` has the parameters too, and can be given to a command."""
+
+    store: BlobStore
+    blob: Blob
+    address: str
+    typed: str
+
+    def download(self, directory: Path, progress: Progress, *, length: int | None = None) -> Path:
+        """Write the file, or its first `length` bytes, to a path below `directory` that only this user can read.
+
+        Raises `TARGET_FULL`, `SOURCE_CHANGED`, and the errors of storages.
+        """
+        path = path_of(self.address, directory)
+        size = self.blob.size if length is None else min(length, self.blob.size)
+        require_room(directory, size, f"the download of `{self.address}`", next_step=_ELSEWHERE)
+        progress.begin(f"downloading {path.name}", size)
+        with translated(path):
+            path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+            (directory / ADDRESS_FILE).write_text(self.typed, encoding="utf-8")
+            # One byte more than expected shows that the object has grown.
+            chunks = self.store.get(self.blob.name, length=size + 1 if length is None else size)
+            with open(path, "wb", opener=_private) as file, closing(chunks):
+                for chunk in chunks:
+                    progress.advance(file.write(chunk))
+                if file.tell() != size:
+                    raise errors.SOURCE_CHANGED.error(
+                        f"`{self.address}` was changed while it was downloaded", where=self.address
+                    )
+            os.utime(path, (self.blob.modified.timestamp(),) * 2)
+        return path
+
+    @contextmanager
+    def downloaded(self, scratch: Path, progress: Progress) -> Iterator[Path]:
+        """A temporary copy below `scratch`. It is removed even if this process is killed, and errors name the address instead."""
+        with scratch_directory(scratch, in_clear=True) as directory:
+            path = self.download(directory, progress)
+            progress.finish()
+            try:
+                yield path
+            except errors.BackstayError as problem:
+                for field in ("what", "where", "why"):
+                    setattr(problem, field, getattr(problem, field).replace(str(path), self.address))
+                problem.next_step = problem.next_step.replace(fragment("{}", path), fragment("{}", self.typed))
+                raise
+
+
+_ELSEWHERE = "set TMPDIR to a directory with enough room for the file"
+
+
+def _private(path: str, flags: int) -> int:
+    return os.open(path, flags | os.O_NOFOLLOW, 0o600)
