@@ -1,4 +1,4 @@
-//! Recognises Kubernetes' update transaction. The Python twin is `src/backstay/server/handler/kubernetes_update.py`, which
+//! Recognises Kubernetes' update transaction. The Python twin is `src/backstay/formats/requests/kubernetes_update.py`, which
 //! also describes the bytes.
 
 /// A transaction: if the mod revision of `key` is `mod_revision`, it puts `value`. Otherwise it reads the key or does nothing.

@@ -8,8 +8,8 @@ import pytest
 
 from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.formats.mvcc import KeyValue
+from backstay.formats.requests.kubernetes_update import recognise_update, recogniser
 from backstay.runtime import native
-from backstay.server.handler.kubernetes_update import recognise_update, recogniser
 from backstay.server.handler.watch_messages import encode_events
 from backstay.store.engine import log_entries
 from backstay.store.watch import WatchEvent

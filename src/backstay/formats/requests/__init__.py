@@ -23,6 +23,7 @@ from backstay.errors import FormatError
 from backstay.formats import protowire
 from backstay.formats.requests.codec import Message as Message
 from backstay.formats.requests.codec import decode, encode
+from backstay.formats.requests.kubernetes_update import recogniser
 from backstay.formats.requests.messages import *
 from backstay.formats.requests.messages import BODIES, RequestHeader, V2Request
 from backstay.formats.sort_order import SortOrder as SortOrder
@@ -35,7 +36,13 @@ _V2_NUMBERS = range(5, 18)
 
 _PUT_START = re.compile(rb"\x22([\x80-\xff]{0,4}[\x00-\x7f])\x0a([\x80-\xff]{0,2}[\x00-\x7f])", re.DOTALL)
 _VALUE_START = re.compile(rb"\x12([\x80-\xff]{0,4}[\x00-\x7f])", re.DOTALL)
-_PLAIN_HEADER = re.compile(rb"\xa2\x06[\x00-\x7f]\x08[\x80-\xff]{0,9}[\x00-\x7f]", re.DOTALL)  # an id, no user
+_TXN_START = re.compile(rb"\x32([\x80-\xff]{0,4}[\x00-\x7f])", re.DOTALL)
+_PLAIN_HEADER = re.compile(
+    rb"\xa2\x06[\x00-\x7f]\x08[\x80-\xff]{0,9}[\x00-\x7f](?:\x12([\x01-\x7f])([ -~]+)(?:\x18[\x80-\xff]{0,9}[\x00-\x7f])?)?",
+    re.DOTALL,
+)
+"""An id, and perhaps a user: etcd logs the name in a client's certificate even if access control is off."""
+_recognise_update = recogniser()
 _NUMBERS = {body: number for number, body in BODIES.items()}
 
 
@@ -90,7 +97,10 @@ def encode_request(request: Request) -> bytes:
 
 
 def decode_plain_put(data: bytes) -> tuple[bytes, bytes] | None:
-    """The key and value of a put without other fields, as in nearly all entries of a busy log; None for any other request."""
+    """The key and value of a put without other fields, as in nearly all entries of a busy log; None for any other request.
+
+    The user is not returned, so the result is enough only while access control is off.
+    """
     found = _PUT_START.match(data)
     if found is None:
         return None
@@ -103,11 +113,28 @@ def decode_plain_put(data: bytes) -> tuple[bytes, bytes] | None:
             return None
         value_end = found.end() + _varint(found[1])
         value = data[found.end() : value_end]
-    header = _PLAIN_HEADER.match(data, body_end)
-    is_whole = header is not None and header.end() == len(data) == body_end + 3 + data[body_end + 2]
-    if value_end != body_end or key_start == key_end or not is_whole:
+    if value_end != body_end or key_start == key_end or not _is_plain_header(data, body_end):
         return None
     return data[key_start:key_end], value
+
+
+def decode_plain_write(data: bytes) -> tuple[bytes, bytes, int | None] | None:
+    """Like `decode_plain_put`, but also for the update of Kubernetes: (key, value, the mod revision that the key must have)."""
+    found = _TXN_START.match(data)
+    if found is None:
+        put = decode_plain_put(data)
+        return (*put, None) if put is not None else None
+    body_end = found.end() + _varint(found[1])
+    update = _recognise_update(data[found.end() : body_end]) if _is_plain_header(data, body_end) else None
+    return (update[0], update[2], update[1]) if update is not None else None
+
+
+def _is_plain_header(data: bytes, start: int) -> bool:
+    """Whether `data` ends with a header that begins at `start`."""
+    header = _PLAIN_HEADER.fullmatch(data, start)
+    if header is None or len(data) != start + 3 + data[start + 2]:
+        return False
+    return header[1] is None or header[1][0] == len(header[2])
 
 
 def _varint(encoded: bytes) -> int:

@@ -48,6 +48,9 @@ class Message:
 
 AnyMessage = TypeVar("AnyMessage", bound=Message)
 
+_BY_NUMBER: dict[type[Message], dict[int, Field]] = {}
+"""The fields of each kind of message that was decoded."""
+
 
 def encode(message: Message) -> bytes:
     """`message` as etcd writes it."""
@@ -76,20 +79,20 @@ def decode(kind: type[AnyMessage], data: bytes, depth: int = 0) -> AnyMessage:
     """The message of class `kind` in `data`; unknown fields are ignored, as in etcd. Raises `FormatError`."""
     if depth > MAX_DEPTH:
         raise FormatError(f"messages are nested more than {MAX_DEPTH} deep", offset=0)
-    known = {field.number: field for field in kind.FIELDS}
+    known = _BY_NUMBER.get(kind) or _BY_NUMBER.setdefault(kind, {field.number: field for field in kind.FIELDS})
     values: dict[str, Any] = {}
+    repeated: dict[str, list[Any]] = {}
     for number, wire_type, content in protowire.read_fields(data):
         field = known.get(number)
         if field is None:
             continue
         value = _decode_value(kind, field, wire_type, content, depth)
         if field.repeated:
-            values.setdefault(field.name, []).append(value)
+            repeated.setdefault(field.name, []).append(value)
         else:
             values[field.name] = value
-    for field in kind.FIELDS:
-        if field.repeated and field.name in values:
-            values[field.name] = tuple(values[field.name])
+    for name, elements in repeated.items():
+        values[name] = tuple(elements)
     return kind(**values)
 
 

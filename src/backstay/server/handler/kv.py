@@ -16,6 +16,7 @@ from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.formats import requests
 from backstay.formats.protowire import bytes_field, optional_int
 from backstay.formats.requests.codec import decode
+from backstay.formats.requests.kubernetes_update import Update, recogniser
 from backstay.server.calls.contract import (
     COUNT_ONLY,
     IGNORE_LEASE,
@@ -36,10 +37,10 @@ from backstay.server.calls.contract import (
 from backstay.server.calls.methods import Op
 from backstay.server.handler.compaction_hashes import CompactionHashes
 from backstay.server.handler.context import HandlerContext, status_of
-from backstay.server.handler.kubernetes_update import Update, UpdateReplies, recogniser
 from backstay.server.handler.request_decoder import check_nesting, request_of
 from backstay.server.handler.response_encoder import delete_response, encode_txn_response, put_response, range_response
 from backstay.server.handler.service import Answer, StreamMethod
+from backstay.server.handler.update_replies import UpdateReplies
 from backstay.store import range_request, request_errors
 from backstay.store.apply.permissions import Login
 from backstay.store.key_ranges import KeyRange, key_range

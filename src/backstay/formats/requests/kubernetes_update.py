@@ -1,7 +1,7 @@
 """A fast path for the transaction with which Kubernetes updates a key: if mod_revision(key) = n, put the value, else get the key.
 
-Most writes of an API server are such transactions. If a request matches this pattern exactly, backstay does not decode it as
-protobuf, convert it to the engine's types, and encode it again for the log: the bytes of the request become the log entry's body.
+Most writes of an API server are such transactions. If a request matches this pattern exactly, neither the server nor the replay of
+a log decodes it as protobuf. In the server, the bytes of the request become the log entry's body.
 
     0a C {10 02  1a K key  30 n}       compare: MOD = n
     12 A {12 B {0a K key  12 V value}} success: put
@@ -15,7 +15,6 @@ from typing import TypeAlias
 
 from backstay.formats.protowire import varint
 from backstay.runtime import native
-from backstay.server.handler.context import HandlerContext
 
 Update: TypeAlias = tuple[bytes, int, bytes, bool]
 """(key, mod revision, value, whether to return the key's present value if it was not updated)."""
@@ -69,28 +68,3 @@ def _number(varint_: bytes) -> int:
     for byte in reversed(varint_):
         value = value << 7 | byte & 0x7F
     return value
-
-
-class UpdateReplies:
-    """The responses to successful updates. They differ only in the revision, so the rest is encoded once."""
-
-    def __init__(self, context: HandlerContext) -> None:
-        self._header = context.header_frame
-        self._frames: dict[int, tuple[bytes, bytes]] = {}
-        """The fixed parts of a response, by the length of the revision as a varint.
-
-        A response has the revision twice: after the first part, and after the second.
-        """
-
-    def at(self, revision: int) -> bytes:
-        """The response to the update that created `revision`."""
-        number = varint(revision)
-        frame = self._frames.get(len(number)) or self._frame(len(number))
-        return b"".join((frame[0], number, frame[1], number))
-
-    def _frame(self, size: int) -> tuple[bytes, bytes]:
-        start, end = self._header
-        put = bytes((0x1A, size + 5, 0x12, size + 3, 0x0A, size + 1, 0x18))
-        frame = b"\x0a" + varint(len(start) + size + len(end)) + start, end + b"\x10\x01" + put
-        self._frames[size] = frame
-        return frame
