@@ -49,7 +49,7 @@ def test_without_flags_the_member_is_etcds_default(
 
 def test_the_report_as_json(source: str, capsys: pytest.CaptureFixture[str]) -> None:
     printed = restored_json(capsys, source, "--keep-revision", "--clear-alarms", "--lease=drop")
-    assert set(printed) == {"plan", "result"}
+    assert set(printed) == {"plan", "result", "roll_forward"}
     assert set(printed["result"]) == {
         "hash", "hash_revision", "compact_revision", "database_size", "record_count", "live_key_count",
     }  # fmt: skip

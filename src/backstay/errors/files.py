@@ -54,6 +54,14 @@ DIRECTORY_INCONSISTENT = declare(
     "restore only the database, without the log: `backstay snapshot restore DIR/member/snap/db "
     "--skip-hash-check --data-dir NEW`",
 )
+ROLL_FORWARD_UNPROVEN = declare(
+    "roll-forward-unproven",
+    ExitStatus.VERIFICATION_FAILED,
+    Side.STORAGE,
+    "backstay cannot prove that the write-ahead log continues the backup. Without the proof, the result could be a mixture of two "
+    "clusters.",
+    "try a newer backup, or restore the backup alone, without --roll-forward",
+)
 DIRECTORY_IN_USE = declare(
     "directory-in-use",
     ExitStatus.REFUSED,

@@ -12,12 +12,12 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from backstay.durable import DurableFile, Held, LocalDisk, translated
-from backstay.formats.bbolt import open_database
 from backstay.repository.points.reader import PointReader
 from backstay.repository.repository import Entropy
 from backstay.restore.rebuild import Rebuilt, rebuild
 from backstay.snapshot.canonical import SnapshotFile
-from backstay.snapshot.opened import MappedFile, OpenedStore
+from backstay.snapshot.opened import OpenedStore
+from backstay.snapshot.opened.open import open_nameless
 from backstay.telemetry import Progress
 
 
@@ -49,15 +49,4 @@ def open_private(
             is_read_back=True,
         )
         sha256 = file.finish(rebuilt.file, directory, is_scratch=True)
-        mapped = MappedFile(_nameless(nameless.fileno()), refuse_in_use=False)
-    try:
-        opened = OpenedStore(_nameless(mapped.descriptor), open_database(mapped.buffer), [mapped])
-        return PrivateStore(opened, rebuilt, sha256)
-    except BaseException:
-        mapped.close()
-        raise
-
-
-def _nameless(descriptor: int) -> Path:
-    """A path that opens the file of `descriptor` again, as long as `descriptor` is open."""
-    return Path(f"/dev/fd/{descriptor}")
+        return PrivateStore(open_nameless(nameless.fileno()), rebuilt, sha256)

@@ -27,6 +27,7 @@ from backstay.runtime import native
 from backstay.runtime.quick_dataclass import dataclass
 
 Element = tuple[bytes, bytes]
+Bucket = tuple[bytes, Iterable[Element]]
 BucketElement = tuple[bytes, bytes, bytes]
 """Bucket, key, value. An empty key creates the bucket."""
 
@@ -61,6 +62,27 @@ def build_canonical(
     this function does not compute the SHA-256, and the caller must read the file back to check it. Raises `FormatError` for
     unsorted or too large elements.
     """
+    return _built(_buckets(entries, records), page_size, sink, promised, in_any_order=False)
+
+
+def build_in_any_order(
+    buckets: Iterable[Bucket], *, page_size: int, sink: Callable[[list[bytes]], None]
+) -> CanonicalFile:
+    """Like `build_canonical`, for a caller that knows some buckets only after it has passed the others.
+
+    The file is a valid database for `SnapshotFile`, but it is not canonical, and its `hash` is not etcd's.
+    """
+    return _built(buckets, page_size, sink, "", in_any_order=True)
+
+
+def _built(
+    buckets: Iterable[Bucket],
+    page_size: int,
+    sink: Callable[[list[bytes]], None] | None,
+    promised: str,
+    *,
+    in_any_order: bool,
+) -> CanonicalFile:
     with _PagesDigest() as digest:
 
         def take(pages: list[bytes]) -> None:
@@ -69,7 +91,7 @@ def build_canonical(
             if sink is not None:
                 sink(pages)
 
-        built = build(_buckets(entries, records), take, page_size=page_size, hashed=True)
+        built = build(buckets, take, page_size=page_size, hashed=True, in_any_order=in_any_order)
         pages_sha256 = promised or digest.finish(built.meta_pages)
     return CanonicalFile(pages_sha256, built.size, page_size, built.hash, built.meta_pages)
 
@@ -182,7 +204,7 @@ class _PagesDigest:
             self._digest.update(piece)
 
 
-def _buckets(entries: Iterable[BucketElement], records: Iterable[Element]) -> Iterator[tuple[bytes, Iterable[Element]]]:
+def _buckets(entries: Iterable[BucketElement], records: Iterable[Element]) -> Iterator[Bucket]:
     is_missing = True
     for name, group in groupby(entries, key=itemgetter(0)):
         if name == schema.KEY:

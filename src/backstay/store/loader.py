@@ -20,8 +20,14 @@ def load_state(database: Database, interest: Interest | None = None) -> StoreSta
     The index takes about 300 bytes per key. With an `interest`, only its keys are indexed. Such a state can only apply the
     entries from which the interest was made, and read these keys.
     """
-    base = Base(database)
-    state = StoreState(base)
+    state = StoreState(Base(database))
+    load_into(state, interest)
+    return state
+
+
+def load_into(state: StoreState, interest: Interest | None = None) -> None:
+    """Fill a new `state` from its base, as `load_state` does."""
+    base = state.base
     meta = dict(base.items(schema.META))
     state.scheduled_compaction = _read_marker(meta.get(schema.SCHEDULED_COMPACT))
     state.finished_compaction = _read_marker(meta.get(schema.FINISHED_COMPACT))
@@ -40,7 +46,6 @@ def load_state(database: Database, interest: Interest | None = None) -> StoreSta
         state.index.add_all(heads)
         for _, key, lease in heads if leases.granted else ():
             leases.attach(key, lease)
-    return state
 
 
 def _of_interest(heads: Iterable[PackedHead], interest: Interest, state: StoreState) -> Iterator[PackedHead]:

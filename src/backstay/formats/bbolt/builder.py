@@ -47,23 +47,24 @@ def build(
     *,
     page_size: int = layout.DEFAULT_PAGE_SIZE,
     hashed: bool = False,
+    in_any_order: bool = False,
 ) -> BuiltFile:
     """Write a database holding `buckets` (names ascending, items ascending by key) to `sink`.
 
     With `hashed` it also computes the HASH. Raises `FormatError` if keys are out of order or have a size that bbolt does not
-    allow; then the bytes in the sink are useless.
+    allow; then the bytes in the sink are useless. With `in_any_order` the names need not ascend, but then the HASH is not etcd's.
     """
     writer = PageWriter(sink, page_size, hashed=hashed) if native.absent else NativeWriter(sink, page_size)
     headers: list[Item] = []
     previous = b""
     for name, items in buckets:
-        if name <= previous:
+        if name <= previous and not in_any_order:
             raise FormatError(f"the buckets are not sorted by name: {name!r} comes too late", offset=0)
         previous = name
         if hashed:
             writer.hash = extend_checksum(writer.hash, name)
         headers.append((name, write_bucket(writer, items, hashed=hashed)))
-    metas = layout.encode_meta_pages(write_root(writer, headers, 2))
+    metas = layout.encode_meta_pages(write_root(writer, sorted(headers), 2))
     return BuiltFile(metas, writer.next_page * page_size, writer.item_count, writer.hash if hashed else 0)
 
 

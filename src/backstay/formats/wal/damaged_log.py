@@ -92,7 +92,7 @@ class LogRemains:
         for position in self._places[max(0, first - self.first_index) : max(0, last + 1 - self.first_index)]:
             if position:
                 segment, offset = (position - 1) >> _OFFSET_BITS, (position - 1) & ((1 << _OFFSET_BITS) - 1)
-                record = _record_at(self._segments[segment].data, offset)
+                record = record_at(self._segments[segment].data, offset)
                 assert record is not None  # it was read before, and the file is not written to
                 yield raft.decode_entry(record[0].data)
 
@@ -128,9 +128,9 @@ def _records(segment: Segment, damage: list[str]) -> Iterator[tuple[int, WalReco
     data, offset, checksum = segment.data, 0, 0
     is_synced = True
     while True:
-        found = _record_at(data, offset)
+        found = record_at(data, offset)
         if found is None:
-            following = _next_start(data, offset + layout.FRAME_ALIGNMENT)
+            following = next_start(data, offset + layout.FRAME_ALIGNMENT)
             if following is None:
                 return
             damage.append(f"{segment.name}: {following - offset} bytes from offset {offset} on")
@@ -147,7 +147,7 @@ def _records(segment: Segment, damage: list[str]) -> Iterator[tuple[int, WalReco
         offset, checksum = end, record.checksum
 
 
-def _record_at(data: Buffer, offset: int) -> tuple[WalRecord, int] | None:
+def record_at(data: Buffer, offset: int) -> tuple[WalRecord, int] | None:
     """The record whose frame begins at `offset`, and the offset of the next frame; None if no valid frame begins at `offset`."""
     start = offset + layout.LENGTH_FIELD.size
     if start > len(data):
@@ -162,14 +162,14 @@ def _record_at(data: Buffer, offset: int) -> tuple[WalRecord, int] | None:
         return None
 
 
-def _next_start(data: Buffer, offset: int) -> int | None:
+def next_start(data: Buffer, offset: int) -> int | None:
     """The offset of the first intact frame at or after `offset`. A frame is intact if the next record continues its checksum."""
     for match in _RECORD_START.finditer(data, offset + layout.LENGTH_FIELD.size):
         start = match.start() - layout.LENGTH_FIELD.size
         if start % layout.FRAME_ALIGNMENT:
             continue
-        found = _record_at(data, start)
-        following = _record_at(data, found[1]) if found is not None else None
+        found = record_at(data, start)
+        following = record_at(data, found[1]) if found is not None else None
         if found is None or following is None:
             continue
         if extend(found[0].checksum, following[0].data) == following[0].checksum:

@@ -18,6 +18,7 @@ An entry replaces all earlier entries with the same or a higher index: a new lea
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import NamedTuple, NoReturn
@@ -33,6 +34,7 @@ from backstay.formats.wal.layout import Metadata, RecordType, Segment, SegmentNa
 from backstay.text.values import hex_id
 
 _ZEROS = bytes(1 << 20)
+_EARLIER_ENTRIES = 256
 
 
 class Torn(NamedTuple):
@@ -56,7 +58,7 @@ class Log:
     """The content of the log. `entries` have consecutive indexes above `from_index`.
 
     `last_index` and `last_term` are those of the last entry, even if it was not requested (0 in an empty log). `end` is None if
-    there was nothing to read.
+    there was nothing to read. `earlier` are the last few consecutive entries up to `from_index`, as far as they were read.
     """
 
     from_index: int
@@ -69,6 +71,7 @@ class Log:
     end: LogEnd | None = None
     last_index: int = 0
     last_term: int = 0
+    earlier: deque[LogEntry] = field(default_factory=lambda: deque(maxlen=_EARLIER_ENTRIES), compare=False)
 
     @property
     def usable_snapshots(self) -> list[SnapshotRecord]:
@@ -77,7 +80,7 @@ class Log:
         return [snapshot for snapshot in self.snapshots if snapshot.index <= commit]
 
 
-class _Unusable(Exception):
+class UnusableRecord(Exception):
     """The rest of a segment cannot be used. `torn` is true if a crash can cause this at the end of the last segment."""
 
     def __init__(self, reason: str, *, torn: bool) -> None:
@@ -157,17 +160,20 @@ class _Reading:
         data = segment.data
         offset = 0
         try:
-            while (frame := _next_frame(data, offset)) is not None:
-                length, padded = frame
-                self._take(segment.name, offset, padded, length)
-                offset += layout.LENGTH_FIELD.size + len(padded)
-            if is_last and _used_size(data, offset) > offset:
-                raise _Unusable("a length field is zero, but data follows it", torn=True)
-        except _Unusable as unusable:
+            while (found := read_record(data, offset, self._checksum)) is not None:
+                record, end = found
+                try:
+                    self._take(segment.name, offset, record)
+                except FormatError as error:
+                    raise wrong_content(error) from None
+                offset, self._checksum = end, record.checksum
+            if is_last and used_size(data, offset) > offset:
+                raise UnusableRecord("a length field is zero, but data follows it", torn=True)
+        except UnusableRecord as unusable:
             self.log.end = LogEnd(segment.name, offset, self._checksum)
             if is_last and unusable.torn:
                 self.log.torn = Torn(segment.name, offset, str(unusable))
-                rest = _used_size(data, offset) - offset
+                rest = used_size(data, offset) - offset
                 evidence = f"{unusable}; {rest} bytes from offset {offset} on are not used"
                 self.log.findings.append(LOG_TORN_TAIL.at(segment.name, evidence, offset=offset))
                 return
@@ -193,32 +199,7 @@ class _Reading:
             evidence = f"the database has entries up to {log.from_index}, but the log ends at entry {last_index}"
             log.findings.append(LOG_ENDS_EARLY.at(where, evidence))
 
-    def _take(self, segment: str, offset: int, padded: bytes, length: int) -> None:
-        """Check the record in the first `length` bytes of `padded`, and add its content to the log."""
-        start = offset + layout.LENGTH_FIELD.size
-        try:
-            record = layout.decode_record(padded[:length])
-        except FormatError as error:
-            torn = layout.misses_a_sector(padded, start)
-            raise _Unusable(f"the record cannot be decoded: {error.what}", torn=torn) from None
-        if record.kind == RecordType.CHECKSUM:
-            if self._checksum not in (0, record.checksum):
-                raise _Unusable(_mismatch("the checksum record has", record.checksum, self._checksum), torn=False)
-            self._checksum = record.checksum
-            return
-        if offset == 0:
-            raise _Unusable(f"the segment begins with a record of type {record.kind}, not a checksum", torn=False)
-        checksum = extend(self._checksum, record.data)
-        if checksum != record.checksum:
-            torn = layout.misses_a_sector(padded, start)
-            raise _Unusable(_mismatch("the stored checksum is", record.checksum, checksum), torn=torn)
-        try:
-            self._take_content(segment, offset, record)
-        except FormatError as error:
-            raise _Unusable(f"the checksum is right, but the content is not: {error.what}", torn=False) from None
-        self._checksum = checksum
-
-    def _take_content(self, segment: str, offset: int, record: WalRecord) -> None:
+    def _take(self, segment: str, offset: int, record: WalRecord) -> None:
         """Add a record whose checksum is right. Raises `FormatError`, and `_Stop` if the record contradicts earlier records."""
         log = self.log
         if record.kind == RecordType.ENTRY:
@@ -231,7 +212,10 @@ class _Reading:
                 )
             log.hard_state = state
         elif record.kind == RecordType.SNAPSHOT:
-            log.snapshots.append(layout.decode_snapshot(record.data))
+            snapshot = layout.decode_snapshot(record.data)
+            log.snapshots.append(snapshot)
+            if any(entry.index == snapshot.index and entry.term != snapshot.term for entry in log.earlier):
+                log.earlier.clear()  # a snapshot from the leader has replaced these entries
         elif record.kind == RecordType.METADATA:
             metadata = layout.decode_metadata(record.data)
             if log.metadata not in (None, metadata):
@@ -240,7 +224,7 @@ class _Reading:
                 )
                 self._stop(LOG_METADATA_MISMATCH, segment, offset, evidence)
             log.metadata = metadata
-        else:
+        elif record.kind != RecordType.CHECKSUM:
             raise FormatError(f"record type {record.kind} is unknown", offset=0)
 
     def _take_entry(self, segment: str, offset: int, entry: LogEntry) -> None:
@@ -251,6 +235,9 @@ class _Reading:
         if position < 0:
             log.last_index, log.last_term = entry.index, entry.term
             log.entries.clear()
+            while log.earlier and log.earlier[-1].index != entry.index - 1:
+                log.earlier.pop()
+            log.earlier.append(entry)
             return
         if position > len(log.entries):
             expected = self._base + len(log.entries) + 1
@@ -270,28 +257,59 @@ class _Reading:
         raise _Stop
 
 
+def read_record(data: Buffer, offset: int, checksum: int) -> tuple[WalRecord, int] | None:
+    """The record at `offset`, and the offset after it; None at the end of the segment. Raises `UnusableRecord`.
+
+    `checksum` is the running checksum before the record, or 0 if no record was read yet.
+    """
+    frame = _next_frame(data, offset)
+    if frame is None:
+        return None
+    length, padded = frame
+    start = offset + layout.LENGTH_FIELD.size
+    try:
+        record = layout.decode_record(padded[:length])
+    except FormatError as error:
+        torn = layout.misses_a_sector(padded, start)
+        raise UnusableRecord(f"the record cannot be decoded: {error.what}", torn=torn) from None
+    if record.kind == RecordType.CHECKSUM:
+        if checksum not in (0, record.checksum):
+            raise UnusableRecord(_mismatch("the checksum record has", record.checksum, checksum), torn=False)
+    elif offset == 0:
+        raise UnusableRecord(f"the segment begins with a record of type {record.kind}, not a checksum", torn=False)
+    elif (computed := extend(checksum, record.data)) != record.checksum:
+        torn = layout.misses_a_sector(padded, start)
+        raise UnusableRecord(_mismatch("the stored checksum is", record.checksum, computed), torn=torn)
+    return record, start + len(padded)
+
+
+def wrong_content(error: FormatError) -> UnusableRecord:
+    """The error for a record whose checksum is right, but whose content breaks a rule."""
+    return UnusableRecord(f"the checksum is right, but the content is not: {error.what}", torn=False)
+
+
 def _next_frame(data: Buffer, offset: int) -> tuple[int, bytes] | None:
     """(length of the record, record and padding) of the frame at `offset`; None at the end of the segment."""
     available = len(data) - offset - layout.LENGTH_FIELD.size
     if available < 0:
         if offset == len(data):
             return None
-        raise _Unusable("the file ends inside a length field", torn=True)
+        raise UnusableRecord("the file ends inside a length field", torn=True)
     (value,) = layout.LENGTH_FIELD.unpack_from(data, offset)
     if value == 0:
         return None
     length, pad = layout.split_length_field(value)
     if length + pad > available:
-        raise _Unusable(f"a record of {length} bytes does not fit into the file", torn=True)
+        raise UnusableRecord(f"a record of {length} bytes does not fit into the file", torn=True)
     start = offset + layout.LENGTH_FIELD.size
     padded = data[start : start + length + pad]
     if len(padded) % layout.FRAME_ALIGNMENT:
         torn = layout.misses_a_sector(padded, start)
-        raise _Unusable(f"a record of {length} bytes has {pad} bytes of padding", torn=torn)
+        raise UnusableRecord(f"a record of {length} bytes has {pad} bytes of padding", torn=torn)
     return length, padded
 
 
-def _used_size(data: Buffer, start: int) -> int:
+def used_size(data: Buffer, start: int) -> int:
     """The size of `data` without its trailing zeros, at least `start`. Reads blocks from the end, because a tail can have 64 MB."""
     end = len(data)
     while end > start:

@@ -5,13 +5,16 @@ entries after the database's consistent_index are applied in memory. In a cluste
 larger cluster, only the entries up to the commit index in the log are used. The entries after the commit index may also be
 acknowledged writes, because a follower learns of a commit later than the client. `adopt_log` applies these entries too, as a new
 leader would. The files are not changed, and the directory of a running etcd is refused.
+
+Somebody may have copied the database of another cluster into the directory. So no entry is applied if the entries before it
+contradict the database (`snapshot.overlap`).
 """
 
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterable, Iterator, Sequence
-from itertools import takewhile
+from collections.abc import Iterable, Iterator
+from itertools import chain, takewhile
 from pathlib import Path
 
 from backstay import errors
@@ -24,11 +27,15 @@ from backstay.formats.requests import Message, decode_request
 from backstay.formats.wal import Log, Segment
 from backstay.snapshot.opened.mapped_files import MappedFile, source_error
 from backstay.snapshot.opened.store import LOG_BEYOND_COMMIT, OpenedStore
+from backstay.snapshot.overlap import applied_indexes, compare
 from backstay.store import request_errors
 from backstay.store.apply import apply_entry
 from backstay.store.loader import load_state
-from backstay.store.state import StoreState
+from backstay.store.state import EMPTY_STORE, StoreState
 from backstay.store.touched_keys import Interest
+
+_MANY_WRITES = 16
+"""So many writes without a record are not explained by leases or users that have changed since."""
 
 DATABASE_MISSING = findings.declare(
     "database-missing",
@@ -78,9 +85,15 @@ def open_directory(
         found = list(log.findings)
         tail = None
         mismatch = _mismatch(log, consistent_index, has_database=file is not None)
+        if mismatch is None and log.entries:
+            tail = load_state(database, Interest(_bodies(chain(log.earlier, log.entries))))
+            mismatch = _other_history(tail, log)
         if mismatch is None:
-            tail = _apply(database, log, found, adopt_log=adopt_log)
-        elif file is None or not database_alone:
+            if tail is not None:
+                _apply(tail, log, found, adopt_log=adopt_log)
+        elif file is not None and database_alone:
+            tail = None
+        else:
             raise errors.DIRECTORY_INCONSISTENT.error(
                 f"the database and the log of `{path}` do not match"
                 if file is not None
@@ -143,15 +156,19 @@ def _map(opened: contextlib.ExitStack, path: Path, *, missing_ok: bool = False) 
 
 def map_segments(opened: contextlib.ExitStack, directory: Path) -> Iterator[MappedFile]:
     """Map and lock the segments of the log in `directory` until `opened` closes. Yields nothing if there is no such directory."""
+    for path in segment_paths(directory):
+        if (file := _map(opened, path)) is not None:
+            yield file
+
+
+def segment_paths(directory: Path) -> list[Path]:
+    """The segments of the log in `directory`, in order; none if there is no such directory. Raises the errors of `source_error`."""
     try:
-        names = sorted(path.name for path in directory.iterdir() if wal.parse_segment_name(path.name) is not None)
+        return sorted(path for path in directory.iterdir() if wal.parse_segment_name(path.name) is not None)
     except FileNotFoundError:
-        return  # `read_log` reports the missing segments
+        return []
     except OSError as problem:
         raise source_error(problem, directory) from problem
-    for name in names:
-        if (file := _map(opened, directory / name)) is not None:
-            yield file
 
 
 def _database_of(opened: contextlib.ExitStack, path: Path) -> tuple[MappedFile | None, Database]:
@@ -212,14 +229,51 @@ def _mismatch(log: Log, consistent_index: int, *, has_database: bool) -> str | N
     return None
 
 
-def _apply(database: Database, log: Log, found: list[Finding], *, adopt_log: bool) -> StoreState | None:
-    """The state after applying the log's entries; None if the log has no entries. Adds findings to `found`."""
-    if not log.entries:
+def _other_history(state: StoreState, log: Log) -> str | None:
+    """How the entries that the database has already applied contradict it; None if they do not.
+
+    Unlike rolling a backup forward, this needs no proof that the two agree: they were found together.
+    """
+    if not log.earlier or log.earlier[-1].index != state.consistent_index:
         return None
-    state = load_state(database, Interest(_bodies(log.entries)))
+    if _is_restored_into_new_cluster(state, log):
+        return "the database comes from a restore, but the log belongs to a cluster that began empty"
+    reasons = []
+    for applied in applied_indexes(state):
+        entries = (
+            entry for entry in reversed(log.earlier) if entry.index <= applied and entry.kind is EntryType.NORMAL
+        )
+        later = (entry.data for entry in log.entries if entry.kind is EntryType.NORMAL)
+        try:
+            overlap = compare(state, ((entry.index, entry.data) for entry in entries), later)
+        except FormatError:
+            return None  # the damage is reported when the records are read
+        if overlap.contradiction:
+            reasons.append(overlap.contradiction)
+        elif not overlap.confirmed and overlap.unexplained >= _MANY_WRITES:
+            reasons.append(f"the database has none of the last {overlap.unexplained} writes that it should have")
+        else:
+            return None
+    return f"the database is damaged, or was copied from another cluster: {reasons[0]}"
+
+
+def _is_restored_into_new_cluster(state: StoreState, log: Log) -> bool:
+    """Whether the database has records before the first election in a log that no restore has made.
+
+    Other programs may write such a directory, but once etcd has run on it, its database has the entry of that election.
+    """
+    has_only_members = log.earlier[0].index == 1 and all(entry.kind is not EntryType.NORMAL for entry in log.earlier)
+    following = next((entry for entry in log.entries if entry.kind is EntryType.NORMAL), None)
+    if not has_only_members or following is None or following.data:
+        return False
+    return state.revision > EMPTY_STORE and not wal.follows_a_restore(following.index - 1, log.snapshots)
+
+
+def _apply(state: StoreState, log: Log, found: list[Finding], *, adopt_log: bool) -> None:
+    """Apply the log's entries, and add findings to `found`."""
     commit = log.hard_state.commit if log.hard_state is not None else 0
     for number, entry in enumerate(log.entries):
-        if entry.index > commit and not adopt_log and not _counts_without_commit(state, entry):
+        if entry.index > commit and not adopt_log and not counts_without_commit(state, entry):
             # Do not count empty entries, because they are not writes: every new leader begins with an empty entry.
             if left_out := sum(bool(log_entry.data) for log_entry in log.entries[number:]):
                 found.append(
@@ -241,14 +295,10 @@ def _apply(database: Database, log: Log, found: list[Finding], *, adopt_log: boo
                 )
             )
             break
-    found.extend(
-        PASSWORD_LOST.at(f"user {name}", "cannot log in, because the log has the new password without its hash")
-        for name in _lost(state)
-    )
-    return state
+    found.extend(lost_passwords(state))
 
 
-def _counts_without_commit(state: StoreState, entry: LogEntry) -> bool:
+def counts_without_commit(state: StoreState, entry: LogEntry) -> bool:
     """Whether an entry above the commit index counts as committed.
 
     In a cluster with one member, every entry is committed, but 3.6 and 3.7 often store a commit index that is one less than the
@@ -257,7 +307,7 @@ def _counts_without_commit(state: StoreState, entry: LogEntry) -> bool:
     return state.cluster.is_single or (not state.cluster.is_founded and entry.kind is EntryType.CONF_CHANGE)
 
 
-def _bodies(entries: Sequence[LogEntry]) -> Iterator[Message]:
+def _bodies(entries: Iterable[LogEntry]) -> Iterator[Message]:
     for entry in entries:
         if entry.kind is EntryType.NORMAL and entry.data:
             with contextlib.suppress(FormatError):  # reported when the entry is applied
@@ -266,6 +316,11 @@ def _bodies(entries: Sequence[LogEntry]) -> Iterator[Message]:
                     yield body
 
 
-def _lost(state: StoreState) -> Iterable[str]:
+def lost_passwords(state: StoreState) -> list[Finding]:
+    """A finding for each user whose password was set by an applied entry of etcd 3.4."""
     users = state.access.users
-    return (name for name in dict.fromkeys(state.access.unhashed) if name in users and not users[name].password)
+    return [
+        PASSWORD_LOST.at(f"user {name}", "cannot log in, because the log has the new password without its hash")
+        for name in dict.fromkeys(state.access.unhashed)
+        if name in users and not users[name].password
+    ]

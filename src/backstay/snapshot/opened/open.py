@@ -99,6 +99,16 @@ def open_file(path: Path, *, refuse_in_use: bool = False, unpacking: Unpacking |
         return store
 
 
+def open_nameless(descriptor: int) -> OpenedStore:
+    """Open the snapshot in a file without a name. The store has a descriptor of its own, so the caller may close `descriptor`."""
+    file = MappedFile(Path(f"/dev/fd/{descriptor}"), refuse_in_use=False)
+    try:
+        return OpenedStore(Path(f"/dev/fd/{file.descriptor}"), open_database(file.buffer), [file])
+    except BaseException:
+        file.close()
+        raise
+
+
 def unpacked_file(file: MappedFile, unpacking: Unpacking) -> MappedFile:
     """The unpacked content of `file`, mapped. The file has no name."""
     with os.fdopen(os.dup(file.descriptor), "rb") as source, unpacked(source, file.path, unpacking) as inside:

@@ -28,7 +28,7 @@ from backstay.store.state import StoreState
 from backstay.store.write_transaction import WriteBatch
 from backstay.text.values import Revision
 
-__all__ = ["Applied", "apply_entry", "apply_request"]
+__all__ = ["Applied", "apply_entry", "apply_request", "check_alarms"]
 
 
 class Applied(NamedTuple):
@@ -66,7 +66,7 @@ def apply_request(state: StoreState, request: Request) -> Applied:
     try:
         if body is None:
             raise Refused(request_errors.UNKNOWN_REQUEST)
-        _check_alarms(state, body)
+        check_alarms(state, body)
         check_permission(state, Login(request.username, request.auth_revision), body)
         answer = _change(state, body, batch)
     except Refused as refused:
@@ -94,7 +94,8 @@ _STOPPED_BY_CORRUPTION = (
 )
 
 
-def _check_alarms(state: StoreState, body: Message) -> None:
+def check_alarms(state: StoreState, body: Message) -> None:
+    """Raise `Refused` if an active alarm forbids `body`."""
     if not state.alarms:
         return
     if state.has_alarm(AlarmType.CORRUPT) and isinstance(body, _STOPPED_BY_CORRUPTION):

@@ -33,6 +33,7 @@ from backstay.snapshot.opened import Unpacking
 from backstay.snapshot.restore import Changes, LeaseTreatment, RestorePlan, RestoreResult, members
 from backstay.snapshot.restore.directories import refuse_occupied_targets
 from backstay.snapshot.restore.targets import all_targets, own_target
+from backstay.snapshot.roll_forward.report import RollForward
 from backstay.text.values import NO_COMPACTION, size_text
 
 _FORMATS = {EtcdFormat.JSON: Format.JSON, EtcdFormat.YAML: Format.YAML}
@@ -40,10 +41,11 @@ _FORMATS = {EtcdFormat.JSON: Format.JSON, EtcdFormat.YAML: Format.YAML}
 
 @dataclass(frozen=True, slots=True)
 class RestoreOutput:
-    """The output for JSON and YAML: the plan, and the result, which is null with --dry-run."""
+    """The output for JSON and YAML: the plan, and the result, which is null with --dry-run; and what --roll-forward adds."""
 
     plan: RestorePlan
     result: RestoreResult | None
+    roll_forward: RollForward | None = None
 
 
 @etcd_command(
@@ -54,6 +56,8 @@ class RestoreOutput:
     backstay snapshot restore backup.db --all-members new --initial-cluster a=http://h1:2380,b=http://h2:2380
     # a directory whose etcd no longer starts, with the writes that are only in its log
     sudo backstay snapshot restore /var/lib/etcd --data-dir /var/lib/etcd-new
+    # its database is destroyed: a backup, and all later writes from its log
+    sudo backstay snapshot restore backup.db --roll-forward /var/lib/etcd --data-dir /var/lib/etcd-new
     """,
     failure=1,
 )
@@ -105,6 +109,13 @@ class RestoreOutput:
     "drop-keys: delete both.",
 )
 @switch_option("--clear-alarms", help="Do not restore active alarms.")
+@click.option(
+    "--roll-forward",
+    "log_of",
+    type=click.Path(path_type=Path, readable=False),
+    metavar="DIR",
+    help="Add the later writes from the log of the data directory DIR, if it is proven that this log continues the backup.",
+)
 @click.option("--initial-memory-map-size", type=click.IntRange(0), hidden=True)
 @dry_run_option
 @unpacking_options
@@ -126,6 +137,7 @@ def command(
     keep_revision: bool,
     lease: str,
     clear_alarms: bool,
+    log_of: Path | None,
     initial_memory_map_size: int | None,
     dry_run: bool,
     unpacking: Unpacking,
@@ -171,13 +183,23 @@ def command(
     try:
         unpacking = replace(unpacking, progress=progress)
         with contextlib.ExitStack() as stack:
-            store = stack.enter_context(
-                snapshot_restore.open_source(source, skip_hash_check=skip_hash_check, unpacking=unpacking)
-            )
+            rolled = None
+            if log_of is None:
+                store = stack.enter_context(
+                    snapshot_restore.open_source(source, skip_hash_check=skip_hash_check, unpacking=unpacking)
+                )
+            else:
+                from backstay.snapshot.roll_forward.source import open_rolled_source
+
+                rolled = stack.enter_context(
+                    open_rolled_source(source, log_of, skip_hash_check=skip_hash_check, unpacking=unpacking)
+                )
+                store = rolled.store
             digest = None
             if not dry_run and not skip_hash_check and store.trailer is not None and not store.path.is_dir():
                 digest = stack.enter_context(snapshot_restore.SourceDigest(store))
             facts = snapshot_restore.examine(store, skip_hash_check=skip_hash_check, progress=progress, digest=digest)
+            facts = rolled.described(facts) if rolled is not None else facts
             plan = snapshot_restore.make_plan(facts, changes, cluster, targets)
             result = None
             if not dry_run:
@@ -188,7 +210,7 @@ def command(
                 give_restored(targets[0].directory, *directories)
     finally:
         progress.finish()
-    shown = RestoreOutput(plan, result)
+    shown = RestoreOutput(plan, result, rolled.report if rolled is not None else None)
     show(shown, _FORMATS.get(output, Format.TABLE), lambda: _text(shown))
 
 
@@ -208,10 +230,11 @@ def next_steps(plan: RestorePlan) -> str:
 
 
 def _text(output: RestoreOutput) -> str:
-    plan, result = output.plan, output.result
+    plan, result, rolled = output.plan, output.result, output.roll_forward
     compact = "none" if plan.compact_revision_after == NO_COMPACTION else plan.compact_revision_after
     rows: list[tuple[str, object]] = [
         ("Source", plan.source + (", SHA-256 verified" if plan.hash_checked else "")),
+        *([("Rolled forward", f"from revision {rolled.backup_revision}: {rolled.summary}")] if rolled else []),
         ("Revision before", plan.revision_before),
         ("Revision after", plan.revision_after),
         ("Compact revision", compact),
@@ -230,8 +253,8 @@ def _text(output: RestoreOutput) -> str:
     listed = [(member.name, member.id, ",".join(member.peer_urls), member.directory or "-") for member in plan.members]
     parts.append(columns(("MEMBER", "ID", "PEER URLS", "DIRECTORY"), listed))
     parts.append("Changed:\n" + bullets(plan.changes))
-    if plan.notices:
-        parts.append("Note:\n" + bullets(plan.notices))
+    if notices := (*(rolled.notes if rolled else ()), *plan.notices):
+        parts.append("Note:\n" + bullets(notices))
     if result is None:
         parts.append("Steps:\n" + "\n".join(f"  {i}. {printable(step)}" for i, step in enumerate(plan.steps, start=1)))
     else:

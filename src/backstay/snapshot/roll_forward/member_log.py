@@ -1,0 +1,101 @@
+"""Opens the write-ahead log of a member whose database may be damaged or missing."""
+
+from __future__ import annotations
+
+from contextlib import ExitStack, suppress
+from functools import cached_property
+from pathlib import Path
+
+from backstay import errors
+from backstay.errors import FormatError
+from backstay.formats import raft_snapshot, wal
+from backstay.formats.bbolt import Buffer
+from backstay.formats.bbolt.damaged_file import open_remains
+from backstay.formats.wal.stretches import Stretch, Stretches
+from backstay.runtime.closeable import Closing
+from backstay.snapshot.opened import MappedFile, source_error
+from backstay.snapshot.opened.data_directory import member_directory, segment_paths
+from backstay.snapshot.roll_forward.witnesses import DatabaseRemains
+from backstay.store.durable.wal_replay import copied, unmap
+from backstay.telemetry import Progress, SilentProgress
+
+
+class MemberLog(Closing):
+    """The log of the member in the data directory `path`. Use it as a context manager; one log serves any number of backups."""
+
+    def __init__(
+        self, path: Path, stretches: Stretches, database: Buffer, files: list[MappedFile], opened: ExitStack
+    ) -> None:
+        self.path = path
+        self.stretches = stretches
+        self._database, self._files, self._opened = database, files, opened
+
+    def reaches(self, index: int) -> bool:
+        """Whether the log has the entry `index`. If not, a backup with this consistent_index cannot be rolled forward."""
+        return self.stretch_with(index) is not None
+
+    def stretch_with(self, index: int) -> Stretch | None:
+        """The undamaged part of the log that has the entry `index`."""
+        return next((stretch for stretch in self.stretches if stretch.holds(index)), None)
+
+    @cached_property
+    def remains(self) -> DatabaseRemains | None:
+        """What can be read of the member's database; None if nothing can."""
+        try:
+            return DatabaseRemains(open_remains(self._database))
+        except FormatError:
+            return None
+
+    @cached_property
+    def highest_index(self) -> int:
+        """The newest entry of which the member's files show that it existed. The log may have lost it."""
+        names = (raft_snapshot.parse_name(file.name) for file in (member_directory(self.path) / "snap").glob("*.snap"))
+        applied = self.remains.consistent_index if self.remains is not None else 0
+        return max(self.stretches.highest_index, applied, *(name.index for name in names if name is not None))
+
+    def require_unchanged(self) -> None:
+        """Raise `SOURCE_CHANGED` if a file of the log has changed since it was opened."""
+        for file in self._files:
+            file.require_unchanged()
+
+    def close(self) -> None:
+        """Close every file. Raises the errors of `MappedFile.close`."""
+        self._opened.close()
+
+
+def open_log(
+    path: Path, wal_directory: Path | None = None, *, refuse_in_use: bool = True, progress: Progress | None = None
+) -> MemberLog:
+    """Open and check the log of the data directory `path`; `wal_directory` is for a log outside of it. Damage raises no error.
+
+    Without `refuse_in_use`, an etcd may run or start on the directory meanwhile, and the log is read as it is now.
+    Raises `DIRECTORY_IN_USE`, `SOURCE_UNKNOWN` and the errors of `source_error`.
+    """
+    progress = progress or SilentProgress()
+    member = member_directory(path)
+    with ExitStack() as opened:
+        database: Buffer = b""
+        if (member / "snap" / "db").exists():
+            file = MappedFile(member / "snap" / "db", refuse_in_use=refuse_in_use)
+            opened.callback(_close_witness, file)
+            database = file.buffer
+        paths, files, segments = segment_paths(wal_directory or member / "wal"), list[MappedFile](), list[wal.Segment]()
+        for segment in paths:
+            if refuse_in_use or segment != paths[-1]:
+                files.append(MappedFile(segment, refuse_in_use=refuse_in_use))
+                opened.callback(files[-1].close)
+                segments.append(wal.Segment(segment.name, files[-1].buffer))
+                continue
+            try:
+                segments.append(wal.Segment(segment.name, copied(segment)))
+            except OSError as problem:
+                raise source_error(problem, segment) from problem
+            opened.callback(unmap, segments[-1].data)
+        progress.begin("reading the log", sum(len(segment.data) for segment in segments))
+        return MemberLog(path, Stretches(segments, progress.advance), database, files, opened.pop_all())
+
+
+def _close_witness(database: MappedFile) -> None:
+    """No data is taken from the database, so it does not matter if it has changed, or if the disk cannot read parts of it."""
+    with suppress(errors.SourceChanged, errors.InputOutput):
+        database.close()

@@ -1,0 +1,205 @@
+"""Proves that a log continues a backup, and finds the entry after which it does. docs/decisions/0092 explains the rules.
+
+1. The log has the backup's last entry (consistent_index), and the entries after it without a gap.
+2. If the backup has the term of this entry, the terms are equal.
+3. The overlap agrees. If the log has the whole history of its cluster, replaying it must give the backup. Otherwise the entries
+   before the backup must fit its records (`snapshot.overlap`), and one of these writes must be distinctive.
+4. Every witness agrees. `roll` checks this during the replay.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import suppress
+from dataclasses import dataclass
+
+from backstay import errors
+from backstay.errors import BackstayError, FormatError
+from backstay.formats import mvcc, requests, schema, wal
+from backstay.formats.requests import Message, decode_request
+from backstay.formats.wal.stretches import Stretch
+from backstay.snapshot.opened import OpenedStore
+from backstay.snapshot.opened.data_directory import empty_database
+from backstay.snapshot.overlap import Overlap, applied_indexes, compare, index_lags
+from backstay.snapshot.roll_forward.member_log import MemberLog
+from backstay.snapshot.roll_forward.replay import Replay
+from backstay.store.durable.wal_replay import consistent_index
+from backstay.store.key_ranges import KeyRange
+from backstay.store.state import EMPTY_STORE, StoreState
+from backstay.telemetry import Progress
+from backstay.text.values import hex_id
+
+_ALL_KEYS = KeyRange(b"", None)
+
+
+@dataclass(frozen=True, slots=True)
+class Proof:
+    """`state` is the backup, ready for the entries of `stretch` after its `consistent_index`."""
+
+    state: Replay
+    stretch: Stretch
+    logged_after: int
+    """The log has every revision after this one."""
+    doubtful_leases: frozenset[int] = frozenset()
+    """Leases in the backup that may have been granted after its `consistent_index`."""
+
+
+def unproven(log: MemberLog, why: str, next_step: str = "") -> BackstayError:
+    """The error `ROLL_FORWARD_UNPROVEN`."""
+    what = f"the backup cannot be rolled forward with the log of `{log.path}`"
+    return errors.ROLL_FORWARD_UNPROVEN.error(what, where=str(log.path), why=why, next_step=next_step)
+
+
+def prove(backup: OpenedStore, log: MemberLog, progress: Progress) -> Proof:
+    """Check the rules 1 to 3. Raises `ROLL_FORWARD_UNPROVEN`, and `FormatError` if the backup is damaged."""
+    if backup.item(schema.META, schema.SALVAGED) is not None:
+        raise unproven(log, "the backup was salvaged, so it may lack records on which later writes depend")
+    index = consistent_index(backup.database)
+    stretch = log.stretch_with(index)
+    if stretch is None:
+        raise unproven(log, _why_not_reached(log, index))
+    state = Replay(backup.database, stretch)
+    if not index_lags(state) and state.term != stretch.term(index):
+        raise unproven(
+            log, f"entry {index} has term {stretch.term(index)} in the log, but term {state.term} in the backup"
+        )
+    problems = []
+    for applied in applied_indexes(state):
+        try:
+            proof = _prove_at(backup, log, state, stretch, applied, progress)
+        except errors.RollForwardUnproven as problem:
+            problems.append(problem)
+            continue
+        # etcd 3.5.0 to 3.5.2 may not have applied the last entry. No revision shows this for these requests; they can be repeated.
+        is_repeated = len(applied_indexes(state)) > 1 and isinstance(_body(stretch, index), _REPEATABLE)
+        state.consistent_index = index - 1 if is_repeated else applied
+        return proof
+    raise problems[0]
+
+
+_REPEATABLE = (requests.LeaseGrant, requests.LeaseRevoke, requests.Alarm, requests.Compaction)
+
+
+def check_first_write(proof: Proof, log: MemberLog, start: int, value: bytes) -> None:
+    """Check a record of the first revision that the replay has made; it began after entry `start`.
+
+    If the put has a lease that was granted only later, etcd has refused it.
+    """
+    lease = mvcc.decode_key_value(value).lease
+    earlier = (_body(proof.stretch, index) for index in range(start + 1, proof.state.consistent_index + 1))
+    if lease in proof.doubtful_leases and not any(
+        isinstance(body, requests.LeaseGrant) and body.id == lease for body in earlier
+    ):
+        raise unproven(
+            log, f"a backup of etcd 3.4 does not show whether lease {lease:x} existed at the first write after it"
+        )
+
+
+def check_member(state: StoreState, log: MemberLog) -> None:
+    """Check that the log's member has belonged to the cluster in `state`, to which the whole log was applied."""
+    metadata, cluster = log.stretches.metadata, state.cluster
+    if metadata is not None and cluster.members and metadata.node_id not in {*cluster.members, *cluster.removed}:
+        raise unproven(
+            log, f"the log belongs to member {hex_id(metadata.node_id)}, which is not in the cluster of the backup"
+        )
+
+
+def _why_not_reached(log: MemberLog, index: int) -> str:
+    stretches = list(log.stretches)
+    if not stretches:
+        return "the log has no readable entries"
+    if not index:
+        return "the backup does not name the last entry that it contains"
+    if index < stretches[0].first_index:
+        return f"the backup ends at entry {index}, but the log begins only with entry {stretches[0].first_index}"
+    before = [stretch for stretch in stretches if stretch.last_index < index][-1]
+    why = f"the backup ends at entry {index}, but the log ends at entry {before.last_index}"
+    return f"{why}: {before.damage}" if before.damage else why
+
+
+def _prove_at(
+    backup: OpenedStore, log: MemberLog, state: Replay, stretch: Stretch, index: int, progress: Progress
+) -> Proof:
+    """Prove rule 3 for the case that the backup has the effects of the entries up to `index`."""
+    progress.begin("comparing the backup with the log", stretch.size(range(stretch.first_index, index + 1)))
+    is_restored = stretch.first_index == 1 and wal.follows_a_restore(stretch.founding_changes, log.stretches.snapshots)
+    if stretch.first_index == 1 and not is_restored:
+        replayed = Replay(empty_database(), stretch)
+        if difference := _difference(backup, state, replayed, index, progress):
+            raise unproven(log, f"the log has the whole history of its cluster, and {difference}")
+        if not replayed.unusable:
+            if index_lags(state):
+                state.alarms, state.leases.granted = replayed.alarms, replayed.leases.granted
+            return Proof(state, stretch, EMPTY_STORE)
+    overlap = compare(state, _backwards(stretch, index, progress), _later(stretch, index))
+    if why := _why_not_enough(overlap, stretch, index, is_restored=is_restored):
+        raise unproven(log, why)
+    if not index_lags(state):
+        return Proof(state, stretch, overlap.confirmed_after)
+    state.alarms = {alarm for alarm in {*state.alarms, *overlap.alarms} if overlap.alarms.get(alarm, True)}
+    doubtful = (
+        lease for lease in state.leases.granted if not overlap.leases.get(lease) and not state.leases.keys(lease)
+    )
+    return Proof(state, stretch, overlap.confirmed_after, frozenset(doubtful))
+
+
+def _why_not_enough(overlap: Overlap, stretch: Stretch, index: int, *, is_restored: bool) -> str:
+    if overlap.contradiction:
+        return f"the log has another history than the backup: {overlap.contradiction}"
+    if overlap.unexplained:
+        return "the log has writes from before the backup that the backup does not have"
+    if not overlap.confirmed:
+        return "the log has no write from before the backup, by which the two could be compared"
+    if is_restored and overlap.lowest_start == overlap.confirmed_after == EMPTY_STORE:
+        return "the log begins with a restore, but the backup has nothing from before that restore"
+    if not overlap.is_distinctive(_later(stretch, index)):
+        return "the log and the backup share only writes that repeat, which another cluster could have as well"
+    return ""
+
+
+def _difference(backup: OpenedStore, state: StoreState, replayed: Replay, index: int, progress: Progress) -> str:
+    """Apply the entries up to `index` to the empty store `replayed`. Returns how the result differs from the backup in `state`."""
+    stored = iter(backup.all_elements())
+    expected = next(stored, None)
+    for element in replayed.elements(index, index, progress):
+        if element == expected:
+            expected = next(stored, None)
+        elif (main := mvcc.decode_revision(element[0]).main) > state.compact_revision or (
+            expected and expected[0] <= element[0]
+        ):
+            return f"its revision {main} is not the one in the backup"
+    if replayed.unusable:
+        return ""
+    if expected is not None or replayed.revision != state.revision:
+        return f"it has revision {replayed.revision} at entry {index}, where the backup has revision {state.revision}"
+    if replayed.count(_ALL_KEYS) != state.count(_ALL_KEYS) or any(
+        replayed.read(key) != state.read(key) for key in state.keys(_ALL_KEYS)
+    ):
+        return f"it has other keys at entry {index} than the backup"
+    if not index_lags(state) and _rules(replayed) != _rules(state):
+        return f"it has other leases, users or alarms at entry {index} than the backup"
+    return ""
+
+
+def _rules(state: StoreState) -> tuple[object, ...]:
+    """What decides, apart from the keys, whether a request is refused."""
+    access = state.access
+    return set(state.leases.granted), state.alarms, access.enabled, set(access.users), set(access.roles)
+
+
+def _backwards(stretch: Stretch, last: int, progress: Progress) -> Iterator[tuple[int, bytes]]:
+    for index, _, data in stretch.requests(range(last, stretch.first_index - 1, -1)):
+        yield index, data
+        if index % 1_000 == 0:
+            progress.advance(stretch.size(range(index, min(index + 1_000, last + 1))))
+
+
+def _later(stretch: Stretch, index: int) -> Iterator[bytes]:
+    return (data for _, _, data in stretch.requests(range(index + 1, stretch.last_index + 1)))
+
+
+def _body(stretch: Stretch, index: int) -> Message | None:
+    ((_, _, data),) = stretch.requests(range(index, index + 1))
+    with suppress(FormatError):
+        return decode_request(data).body
+    return None

@@ -1,0 +1,205 @@
+"""Proves, replays and checks the witnesses; and writes the result as a snapshot while it is replayed.
+
+All three functions take the same arguments. `backup` is an opened file. With `adopt_log`, uncommitted entries are used too, as for
+a data directory. `archive` are records that the archive has of the time after the backup, in order. All raise
+`ROLL_FORWARD_UNPROVEN`, `FormatError` if the backup is damaged, and `SOURCE_CHANGED`.
+"""
+
+from __future__ import annotations
+
+import tempfile
+from collections import deque
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+
+from backstay.durable import Disk, DurableFile, Held, LocalDisk, durable_file, translated
+from backstay.formats import mvcc, schema
+from backstay.formats.mvcc import Record
+from backstay.snapshot.canonical import Bucket, Element, SnapshotFile, build_in_any_order
+from backstay.snapshot.opened import OpenedStore
+from backstay.snapshot.opened.data_directory import lost_passwords
+from backstay.snapshot.opened.open import open_nameless
+from backstay.snapshot.restore.source_check import SourceDigest
+from backstay.snapshot.roll_forward.member_log import MemberLog
+from backstay.snapshot.roll_forward.proof import check_first_write, check_member, prove, unproven
+from backstay.snapshot.roll_forward.report import Ending, RollForward
+from backstay.snapshot.roll_forward.witnesses import Disagreement, Witness
+from backstay.telemetry import Progress, SilentProgress
+from backstay.text.plural import counted
+
+
+def plan(
+    backup: OpenedStore,
+    log: MemberLog,
+    *,
+    adopt_log: bool = False,
+    archive: Iterable[Record] = (),
+    progress: Progress | None = None,
+) -> RollForward:
+    """What `save` would do, with the whole proof. Nothing is written, and the SHA-256 of the backup is not compared."""
+    roll = _Roll(backup, log, adopt_log, archive, progress or SilentProgress())
+    deque(roll.new_elements(), maxlen=0)
+    return roll.report()
+
+
+def save(
+    backup: OpenedStore,
+    log: MemberLog,
+    target: Path,
+    *,
+    disk: Disk,
+    adopt_log: bool = False,
+    archive: Iterable[Record] = (),
+    skip_hash_check: bool = False,
+    progress: Progress | None = None,
+) -> RollForward:
+    """Write the snapshot `target`. Also raises `TRAILER_MISMATCH`, and the errors of `durable_file`."""
+    roll = _Roll(backup, log, adopt_log, archive, progress or SilentProgress(), skip_hash_check=skip_hash_check)
+    with durable_file(disk, target) as file:
+        return roll.write(file, target, is_scratch=False)
+
+
+def open_rolled(
+    backup: OpenedStore,
+    log: MemberLog,
+    directory: Path,
+    *,
+    adopt_log: bool = False,
+    archive: Iterable[Record] = (),
+    skip_hash_check: bool = False,
+    progress: Progress | None = None,
+) -> tuple[OpenedStore, RollForward]:
+    """Like `save`, but the snapshot is a file without a name in `directory`. It exists until the caller closes the store."""
+    roll = _Roll(backup, log, adopt_log, archive, progress or SilentProgress(), skip_hash_check=skip_hash_check)
+    with translated(directory), tempfile.TemporaryFile(prefix="backstay-", dir=directory, buffering=0) as nameless:
+        rolled = roll.write(DurableFile(LocalDisk(), Held(directory, nameless.fileno())), directory, is_scratch=True)
+        return open_nameless(nameless.fileno()), rolled
+
+
+class _Roll:
+    """One attempt. Creating it checks the rules 1 to 3 of the proof; `new_elements` checks the witnesses."""
+
+    def __init__(
+        self,
+        backup: OpenedStore,
+        log: MemberLog,
+        adopt_log: bool,
+        archive: Iterable[Record],
+        progress: Progress,
+        *,
+        skip_hash_check: bool = True,
+    ) -> None:
+        # The result gets a new SHA-256, which must not vouch for a backup that has changed since it was saved.
+        if not skip_hash_check and backup.trailer is not None:
+            with SourceDigest(backup) as digest:
+                digest.require()
+        self._backup, self._log, self._progress = backup, log, progress
+        self._proof = prove(backup, log, progress)
+        self._state, self._stretch = self._proof.state, self._proof.stretch
+        self._start = self._state.consistent_index
+        # Damage may hide that a new leader has replaced the uncommitted entries before it.
+        self._is_adopted = adopt_log and not self._stretch.damage
+        self._archive = archive
+        self._ahead = ""
+        """Which witness has newer records than the log."""
+
+    def new_elements(self) -> Iterator[Element]:
+        """The records that the log adds. They count only if the iteration ends without an error."""
+        state, stretch, last = self._state, self._stretch, self._stretch.last_index
+        witnesses = self._witnesses()
+        elements = self._with_first_write_checked(
+            state.elements(last, last if self._is_adopted else stretch.commit, self._progress)
+        )
+        try:
+            for witness in witnesses:
+                self._progress.begin(f"comparing the backup with {witness.name}", None)
+                deque(witness.checked(self._backup.all_elements()), maxlen=0)
+                elements = witness.checked(elements)
+            self._progress.begin("applying the log", stretch.size(range(self._start + 1, last + 1)))
+            yield from elements
+            for witness in witnesses:
+                if (newest := witness.newest_revision(state.revision)) > state.revision:
+                    self._ahead = f"{witness.name} has revisions up to {newest}"
+                    if (remains := self._log.remains) is not None and witness.name == remains.name:
+                        remains.check_distance(newest, state.revision, state.consistent_index)
+        except Disagreement as disagreement:
+            raise unproven(self._log, f"backup and log may not belong together: {disagreement}") from None
+        if state.consistent_index == self._log.stretches.highest_index:
+            check_member(state, self._log)
+        self._log.require_unchanged()
+        self._backup.require_unchanged()
+
+    def _witnesses(self) -> list[Witness]:
+        compact_revision, remains = self._backup.compact_revision, self._log.remains
+        witnesses = [Witness.of_archive(self._archive, compact_revision)]
+        if remains is not None:
+            is_final = not self._is_adopted or self._state.cluster.is_single
+            logged = range(self._proof.logged_after + 1, mvcc.MAX_REVISION if is_final else self._backup.revision + 1)
+            witnesses.append(Witness(remains.name, remains.testimony(compact_revision), compact_revision, logged))
+        return [witness for witness in witnesses if not witness.is_silent]
+
+    def _with_first_write_checked(self, elements: Iterator[Element]) -> Iterator[Element]:
+        for key, value in elements:
+            is_first = mvcc.decode_revision(key).main == self._backup.revision + 1
+            if is_first:
+                check_first_write(self._proof, self._log, self._start, value)
+            yield key, value
+            if not is_first:
+                break
+        yield from elements
+
+    def write(self, file: DurableFile, where: Path, *, is_scratch: bool) -> RollForward:
+        """Write the snapshot into `file`."""
+        page_size = self._backup.database.page_size
+        needed = self._backup.file_size + self._stretch.size(range(self._start + 1, self._stretch.last_index + 1))
+        with translated(where, needed_bytes=needed):
+            snapshot = SnapshotFile(file, page_size)
+            built = build_in_any_order(self._buckets(), page_size=page_size, sink=snapshot.add)
+            self._progress.begin("reading the new file back", None)
+            snapshot.finish(built, where, is_scratch=is_scratch)
+        return self.report()
+
+    def _buckets(self) -> Iterator[Bucket]:
+        """The records come first, because the other buckets are known only after the last entry."""
+        records = self._backup.all_elements()
+        records.more = self.new_elements()
+        yield schema.KEY, records
+        for name in sorted({*schema.BUCKETS, *self._backup.bucket_names()} - {schema.KEY}):
+            yield name, self._state.bucket_items(name)
+
+    def report(self) -> RollForward:
+        """The result, after `new_elements`."""
+        state = self._state
+        ending, why = self._ending()
+        return RollForward(
+            backup_revision=self._backup.revision,
+            backup_index=self._start,
+            revision=state.revision,
+            last_index=state.consistent_index,
+            last_term=state.term,
+            writes=state.revision - self._backup.revision,
+            records=state.added_records,
+            ending=ending,
+            is_complete=not why,
+            why=why,
+            left_out=max(0, self._log.highest_index - state.consistent_index),
+            notes=tuple(f"{finding.sentence}; {finding.remedy}" for finding in lost_passwords(state)),
+        )
+
+    def _ending(self) -> tuple[Ending, str]:
+        stretch, highest, following = self._stretch, self._log.highest_index, self._state.consistent_index + 1
+        if self._state.unusable:
+            return Ending.UNUSABLE, f"entry {following} of {highest} was not applied, because {self._state.unusable}"
+        if stretch.damage:
+            return Ending.DAMAGED, f"the log cannot be used after entry {following - 1}: {stretch.damage}"
+        # Every new leader begins with an empty entry, which is not a write.
+        if rest := sum(bool(stretch.entry(index).data) for index in range(following, stretch.last_index + 1)):
+            what = counted(rest, "entry", "entries")
+            return (
+                Ending.UNCOMMITTED,
+                f"this member does not know whether the cluster accepted the last {what} (see --adopt-log)",
+            )
+        if highest > stretch.last_index or self._ahead:
+            evidence = self._ahead or f"the member had entries up to {highest}"
+            return Ending.ENDS_EARLY, f"the log ends at entry {stretch.last_index}, but {evidence}"
+        return Ending.TORN if self._log.stretches.is_torn else Ending.END, ""

@@ -1,0 +1,57 @@
+"""Opens a snapshot file together with a member's log as the source of a restore."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from backstay import errors
+from backstay.snapshot.opened import OpenedStore, Unpacking
+from backstay.snapshot.opened.data_directory import is_data_directory
+from backstay.snapshot.restore import SourceFacts, examine, open_source
+from backstay.snapshot.roll_forward.member_log import open_log
+from backstay.snapshot.roll_forward.report import RollForward
+from backstay.snapshot.roll_forward.roll import open_rolled
+
+
+@dataclass(frozen=True, slots=True)
+class RolledSource:
+    """`store` is the rolled-forward backup; `backup` has the facts about the file that the user has named."""
+
+    store: OpenedStore
+    report: RollForward
+    backup: SourceFacts
+    directory: Path
+
+    def described(self, facts: SourceFacts) -> SourceFacts:
+        """The `facts` about `store`, with the name and the SHA-256 of the backup instead of those of a temporary file."""
+        description = f"{self.backup.description} with the log of {self.directory}"
+        # As in a data directory, the log has the writes that a bare `db` lacks.
+        return replace(facts, description=description, trailer=self.backup.trailer, is_directory=True)
+
+
+@contextmanager
+def open_rolled_source(
+    path: Path, directory: Path, *, skip_hash_check: bool, unpacking: Unpacking
+) -> Iterator[RolledSource]:
+    """Verify the snapshot `path`, and roll it forward with the log of the data directory `directory`, into a temporary file.
+
+    Raises `USAGE` if `path` is a data directory, and the errors of `open_source`, `examine`, `open_log` and `open_rolled`.
+    """
+    if path.is_dir() and is_data_directory(path):
+        raise errors.USAGE.error(
+            f"--roll-forward needs a backup, but `{path}` is a data directory",
+            where="--roll-forward",
+            next_step="specify the backup as SOURCE, and the data directory after --roll-forward",
+        )
+    progress = unpacking.progress
+    with open_source(path, skip_hash_check=skip_hash_check, unpacking=replace(unpacking, adopt_log=False)) as backup:
+        facts = examine(backup, skip_hash_check=skip_hash_check, progress=progress)
+        with open_log(directory, unpacking.log_of(directory), progress=progress) as log:
+            store, report = open_rolled(
+                backup, log, unpacking.directory, adopt_log=unpacking.adopt_log, skip_hash_check=True, progress=progress
+            )
+    with store:
+        yield RolledSource(store, report, facts, directory)

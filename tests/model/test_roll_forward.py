@@ -1,0 +1,44 @@
+"""Backups of real etcds, rolled forward with wrecked logs: the result is a state that etcd has had, or there is no result."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from tests.model.roll_forward_histories import STRANGERS, overwritten_tail, own_history, strangers
+from tests.support import peers
+from tests.support.peers import Peer
+from tests.support.sampling import few
+
+RELEASES = len(peers.VERSIONS)
+
+
+def _seed(peer: Peer, number: int) -> int:
+    return number * RELEASES + peers.VERSIONS.index(peer.version)
+
+
+@pytest.mark.parametrize("number", few(range(1_000 // RELEASES), 1))
+def test_the_result_has_the_hash_that_etcd_reported_at_its_revision(
+    etcd_peer: Peer, number: int, tmp_path: Path
+) -> None:
+    endings = own_history(etcd_peer, tmp_path, _seed(etcd_peer, number))
+    assert endings.total() >= 4
+
+
+@pytest.mark.parametrize("kind", few(STRANGERS, 3))
+def test_a_log_of_another_cluster_never_gives_a_mixture(newest_peer: Peer, kind: str, tmp_path: Path) -> None:
+    endings = strangers(newest_peer, tmp_path, 0, kind)
+    assert any(ending.startswith("refused") for ending in endings)
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("number", range(5 * len(STRANGERS)))
+def test_no_release_gives_a_mixture_of_two_clusters(etcd_peer: Peer, number: int, tmp_path: Path) -> None:
+    strangers(etcd_peer, tmp_path, _seed(etcd_peer, number), STRANGERS[number % len(STRANGERS)])
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("number", range(4))
+def test_a_tail_that_a_new_leader_has_overwritten_is_not_applied(etcd_peer: Peer, number: int, tmp_path: Path) -> None:
+    overwritten_tail(etcd_peer, tmp_path, _seed(etcd_peer, number))
