@@ -80,6 +80,14 @@ def test_a_missing_image_is_refused_unless_the_administrator_insists(
     assert "may not start again" in said and image in said
 
 
+def test_the_image_of_a_pod_that_is_not_stopped_is_only_a_note(
+    node: ControlPlane, runtime: Runtime, plan: Plan
+) -> None:
+    node.write_manifest("kube-vip", ["kube-vip"])
+    status, said = plan()
+    assert status == 0 and "so kube-vip cannot start again" in said
+
+
 def test_a_danger_to_the_data_cannot_be_skipped(node: ControlPlane, plan: Plan) -> None:
     node.write_manifest("etcd", node.etcd_command("--force-new-cluster"))
     status, said = plan("--skip-preflight")

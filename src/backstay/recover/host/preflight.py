@@ -18,7 +18,7 @@ from backstay.cluster.certificates.inspect import CertificatePaths
 from backstay.cluster.start_timeouts import lasts
 from backstay.etcd.connection_options import Endpoint
 from backstay.host import Host, UnitState
-from backstay.host.control_plane import API_SERVER, ETCD, KUBELET, Component, Supervisor, processes_of
+from backstay.host.control_plane import API_SERVER, ETCD, KUBELET, STOP_ORDER, Component, Supervisor, processes_of
 from backstay.host.discovery import EtcdHost, HostFiles, Installation, etcd_flags
 from backstay.host.discovery.pod_manifest import read_pod
 from backstay.host.images import ImageState, check_images
@@ -75,6 +75,7 @@ def refuse_obstacles(
     return (
         *(f"the control plane may not start again (--skip-preflight): {why}; {step}" for why, step in obstacles),
         *(_doubts(host, images) if images is not None else ()),
+        *(_of_other_pods(host, found) if images is not None and images.answers else ()),
     )
 
 
@@ -113,6 +114,19 @@ def _doubts(host: Host, state: ImageState) -> Iterator[str]:
             "that the kubelet deletes unused images, and may delete those of the control plane while it is stopped: if this "
             "host cannot download them again, make more room first"
         )
+
+
+def _of_other_pods(host: Host, found: EtcdHost) -> Iterator[str]:
+    """Missing images of static pods that a recovery does not stop. kube-vip, for one, ends by itself without an API server."""
+    others = [pod.path for pod in found.static_pods if pod.programs.isdisjoint(STOP_ORDER)]
+    if others:
+        state = check_images(host, others)
+        for image in state.missing:
+            if not image.is_pause:
+                yield (
+                    f"this host does not have {image}, so {' and '.join(image.needed_by)} cannot start again if it ends: "
+                    f"download it with `{state.pull_command(image)}`"
+                )
 
 
 def _of_kubelet(host: Host, components: tuple[Component, ...], clock: Clock) -> Iterator[tuple[str, str]]:
