@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+import stat
 import sys
 import time
 from collections.abc import Callable, Iterator
@@ -11,6 +13,7 @@ import pytest
 
 from backstay.lab.cluster.kubelet import MANIFESTS, Kubelet
 from backstay.lab.cluster.manifests import static_pod
+from backstay.lab.cluster.pods import read_pods
 from backstay.lab.cluster.scene import read_containers
 
 PORTS = frozenset({4711})
@@ -56,7 +59,22 @@ def host(tmp_path: Path) -> Iterator[Host]:
 def test_a_path_lies_where_the_volume_leads_and_is_made(host: Host) -> None:
     host.write("etcd.yaml", "--data-dir=/var/lib/etcd", volume="/srv/new")
     host.wait_for(lambda: f"--data-dir={host.root}/srv/new" in host.command())
-    assert (host.root / "srv/new").is_dir()
+    assert stat.filemode((host.root / "srv/new").stat().st_mode) == "drwxr-xr-x"
+
+
+def test_a_file_in_the_place_of_a_directory_prevents_the_start(host: Host) -> None:
+    (host.root / "data").touch()
+    host.write("etcd.yaml", volume="/data")
+    host.wait_for(lambda: any("/data is not a directory" in each.problem for each in read_containers(host.behind)))
+
+
+def test_only_regular_files_with_a_valid_pod_count(tmp_path: Path) -> None:
+    text = static_pod("etcd", ["etcd"], {})
+    os.mkfifo(tmp_path / "pipe.yaml")
+    (tmp_path / "etcd.yaml~").write_text(text)
+    for name in ("kind", "apiVersion", "image"):
+        (tmp_path / f"{name}.yaml").write_text(text.replace(f"{name}:", "misspelled:"))
+    assert [pod.path.name for pod in read_pods(tmp_path)] == ["etcd.yaml~"]
 
 
 def test_a_path_without_a_volume_lies_in_the_container(host: Host) -> None:

@@ -8,7 +8,8 @@ volume's type allows it. It restarts a process that ends, and waits longer each 
 files outside its volumes.
 
 The stand-in does not support images, probes, more than one container, or anything about nodes. It reads the directory every three
-seconds; the real kubelet is notified of changes, or reads the directory every twenty seconds.
+seconds; the real kubelet is notified of changes, or reads the directory every twenty seconds. Its longest pause before a restart is
+16 seconds instead of five minutes, and it keeps one log for each pod instead of /var/log/pods.
 
 `crictl` and the judge read `containers.json` in `behind`. The kubelet ends only processes that it started.
 """

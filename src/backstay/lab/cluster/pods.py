@@ -9,6 +9,7 @@ from __future__ import annotations
 import functools
 import hashlib
 import json
+import stat
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
@@ -16,8 +17,8 @@ from typing import Any
 
 import yaml
 
-_MADE = ("", "DirectoryOrCreate")
-"""Types of hostPath whose directory is created if it is missing."""
+_DIRECTORY_MODE, _FILE_MODE = 0o755, 0o644
+"""The modes of what the kubelet creates for a hostPath. etcd warns about a data directory with this mode."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,7 +58,7 @@ def _read_once(path: Path) -> Pod | None:
         status = path.stat()
     except OSError:
         return None  # it was removed in the meantime
-    return _read(path, status.st_ino, status.st_mtime_ns, status.st_size)
+    return _read(path, status.st_ino, status.st_mtime_ns, status.st_size) if stat.S_ISREG(status.st_mode) else None
 
 
 @functools.lru_cache(maxsize=256)
@@ -69,6 +70,8 @@ def _read(path: Path, inode: int, modified: int, size: int) -> Pod | None:
         words = tuple(str(word) for part in ("command", "args") for word in container.get(part) or ())
     except (OSError, ValueError, yaml.YAMLError, TypeError, KeyError, IndexError, AttributeError):
         return None  # the real kubelet logs this and continues
+    if (body.get("apiVersion"), body.get("kind")) != ("v1", "Pod") or not container.get("image"):
+        return None
     identity = hashlib.sha256(f"{path}\n{json.dumps(body, sort_keys=True, default=str)}".encode()).hexdigest()
     volumes, problem = _volumes(body["spec"], container)
     return Pod(path, name, identity, words, volumes, problem if words else "the container has no command")
@@ -95,16 +98,25 @@ def command_of(pod: Pod, root: Path, private: Path) -> list[str]:
     """The pod's command, with the container's paths translated to this machine.
 
     A path that a volume covers becomes a path below `root`; every other path becomes a path below `private`. Raises `OSError`
-    in the kubelet's words if the directory of a volume is missing.
+    in the kubelet's words if the path of a volume does not have its type.
     """
     for volume in pod.volumes:
-        path = root / volume.outside.lstrip("/")
-        if volume.outside and not path.exists():
-            if volume.kind not in _MADE:
-                raise FileNotFoundError(f"hostPath type check failed: {volume.outside} is not a {volume.kind}")
-            path.mkdir(parents=True)
-            path.chmod(0o755)  # like the real kubelet, whatever the umask; etcd warns about this mode
+        if volume.outside:
+            _prepare(volume, root / volume.outside.lstrip("/"))
     return [pod.words[0], *(_mapped(word, pod.volumes, root, private) for word in pod.words[1:])]
+
+
+def _prepare(volume: Volume, path: Path) -> None:
+    """Create a missing hostPath if its type allows that, and check the type."""
+    if not path.exists() and volume.kind in ("", "DirectoryOrCreate"):
+        path.mkdir(parents=True)
+        path.chmod(_DIRECTORY_MODE)
+    elif not path.exists() and volume.kind == "FileOrCreate":
+        path.touch()  # the kubelet does not create the parents of a file
+        path.chmod(_FILE_MODE)
+    wanted = volume.kind.removesuffix("OrCreate").lower()
+    if not {"directory": path.is_dir, "file": path.is_file}.get(wanted, path.exists)():
+        raise OSError(f"hostPath type check failed: {volume.outside} is not a {wanted}")
 
 
 def _mapped(word: str, volumes: tuple[Volume, ...], root: Path, private: Path) -> str:
