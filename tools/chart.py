@@ -39,7 +39,7 @@ def pack_chart(target: Path, version: str, image: str = "") -> Path:
         shutil.copytree(CHART, place)
         for path in place.rglob("*"):
             path.chmod(0o755 if path.is_dir() else 0o644)
-        _replace(place / "Chart.yaml", "ersion: 0.0.0", f"ersion: {version}", times=2)
+        _replace(place / "Chart.yaml", f"ersion: {backstay.__version__}", f"ersion: {version}", times=2)
         _replace(place / "values.yaml", '  repository: ""', f'  repository: "{image}"', times=1)
         _, packed = packed_tree(place, epoch(), below="backstay")
     target.mkdir(parents=True, exist_ok=True)

@@ -2,8 +2,8 @@ apiVersion: v2
 name: backstay
 description: Verified backups of the cluster's etcd, stored where you choose, and the proof that they restore
 type: application
-# `make release` writes the version of backstay into both.
-version: 0.0.0
-appVersion: 0.0.0
+# `make version` writes the version of backstay into both.
+version: 0.2.0
+appVersion: 0.2.0
 kubeVersion: ">=1.22.0-0"
 keywords: [etcd, backup, disaster-recovery]

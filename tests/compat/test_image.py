@@ -24,6 +24,7 @@ from tests.support.kubelet import PKI, ControlPlane
 from tests.support.peers import NOT_FOUND, Peer
 from tools.image.__main__ import main as build_image
 from tools.image.archive import add_starters
+from tools.image.facts import image_name
 from tools.image.layout import unpack_layout
 from tools.peers.sources import Unavailable, download_debian
 from tools.setup_environment import native_cache
@@ -56,6 +57,10 @@ def image(tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, dict[str, Any
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("BACKSTAY_NATIVE_CACHE", str(native_cache()))  # what `make environment` has compiled
         assert build_image(["--output", str(place / "layout")]) == 0
+    (named,) = json.loads((place / "layout/index.json").read_text("utf-8"))["manifests"]
+    assert named["annotations"]["io.containerd.image.name"] == image_name(), (
+        "without it, containerd cannot run the image"
+    )
     return place / "root", unpack_layout(place / "layout", place / "root")
 
 

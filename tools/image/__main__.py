@@ -4,7 +4,7 @@
     python -m tools.image --root DIR          only the files, for a Containerfile
     python -m tools.image --output DIR --tag 0.1.0
 
-Push it with whatever you have: `skopeo copy oci:build/image:TAG docker://registry.example/backstay:TAG`. The digest that is
+Push it with whatever you have: `skopeo copy oci:build/image docker://registry.example/backstay:TAG`. The digest that is
 printed depends on Debian's packages of the day, requirements/base.lock and the sources; on nothing else.
 """
 
@@ -17,7 +17,7 @@ import tempfile
 from pathlib import Path
 
 import backstay
-from tools.image.facts import image_facts
+from tools.image.facts import image_facts, image_name
 from tools.image.layout import write_layout
 from tools.image.root import OWN_MACHINE, ROOT, ImageFailed, make_backstay, make_debian
 from tools.image.wheel import build_wheel, epoch
@@ -30,7 +30,9 @@ def main(arguments: list[str]) -> int:
     parser.add_argument(
         "--output", type=Path, default=ROOT / "build" / "image", help="the layout; replaced if it is one"
     )
-    parser.add_argument("--tag", default=backstay.__version__)
+    parser.add_argument(
+        "--tag", default=backstay.__version__, help="TAG, or NAME:TAG for another name than that of releases"
+    )
     parser.add_argument("--root", type=Path, help="write the files here and no layout")
     chosen = parser.parse_args(arguments)
     try:
@@ -50,7 +52,7 @@ def main(arguments: list[str]) -> int:
             if (chosen.output / "oci-layout").exists():
                 shutil.rmtree(chosen.output)
             layers = [("Debian's Python and certificates", debian), ("backstay and its locked dependencies", own)]
-            digest = write_layout(chosen.output, {OWN_MACHINE: layers}, image_facts(chosen.tag, epoch()))
+            digest = write_layout(chosen.output, {OWN_MACHINE: layers}, image_facts(image_name(chosen.tag), epoch()))
     except (ImageFailed, Unavailable, OSError) as problem:
         sys.stderr.write(f"image: {problem}\n")
         return 1

@@ -4,10 +4,16 @@ from __future__ import annotations
 
 import backstay
 from tools.image.layout import ImageFacts
-from tools.image.root import PROGRAM
+from tools.image.root import PROGRAM, ROOT
+from tools.release.names import read_names
 
 _USER = "65532:65532"
 """Nobody who owns anything; the CronJob says root where the keys of etcd are root's."""
+
+
+def image_name(tag: str = backstay.__version__) -> str:
+    """NAME:TAG, with the name of releases unless `tag` has one. containerd cannot run an imported image that has only a tag."""
+    return tag if ":" in tag else f"{read_names(ROOT).image}:{tag}"
 
 
 def image_facts(tag: str, epoch: int) -> ImageFacts:

@@ -14,7 +14,7 @@ from pathlib import Path
 import backstay
 from tools.chart import pack_chart
 from tools.image.archive import write_archive
-from tools.image.facts import image_facts
+from tools.image.facts import image_facts, image_name
 from tools.image.layout import tree_as_tar, write_layout
 from tools.image.root import OWN_MACHINE, ROOT, ImageFailed, run
 from tools.image.wheel import build_wheel, epoch
@@ -74,7 +74,7 @@ def write_image(path: Path, layout: Path, files: dict[str, HostFiles]) -> None:
         machine: [("Debian's Python and certificates", each.debian), ("backstay", each.backstay)]
         for machine, each in files.items()
     }
-    write_layout(layout, images, image_facts(f"{read_names(ROOT).image}:{VERSION}", epoch()))
+    write_layout(layout, images, image_facts(image_name(), epoch()))
     path.write_bytes(tree_as_tar(layout, epoch()))
 
 

@@ -3,6 +3,7 @@
     pyproject.toml                      the version; [tool.backstay.release] has the addresses, which a fork replaces by its own:
                                         make version VERSION=0.3.0 DOWNLOADS=https://... IMAGE=registry.../backstay
     src/backstay/__init__.py            the version
+    deploy/chart/Chart.yaml             the version, which is also the tag of the chart's image
     README.md, docs/guide/              commands that build, download and install a file
     CHANGELOG.md                        the section that is "not released yet" gets the version and the date
 
@@ -28,6 +29,7 @@ _UNRELEASED = re.compile(r"^## \S+ \(not released yet\)$", re.MULTILINE)
 _SOURCES = {
     "pyproject.toml": '\nversion = "{}"\n',
     "src/backstay/__init__.py": '\n__version__ = "{}"\n',
+    "deploy/chart/Chart.yaml": "\nversion: {0}\nappVersion: {0}\n",
 }
 
 

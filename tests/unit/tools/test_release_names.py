@@ -11,7 +11,7 @@ import pytest
 import backstay
 from tools.release.names import CHANGES, PAGES, ROOT, NamesFailed, changes_of, chosen_names, read_names, write_names
 
-NAMING = ("pyproject.toml", "src/backstay/__init__.py", CHANGES, *PAGES)
+NAMING = ("pyproject.toml", "src/backstay/__init__.py", "deploy/chart/Chart.yaml", CHANGES, *PAGES)
 
 
 @pytest.fixture
@@ -47,6 +47,7 @@ def test_every_file_names_the_new_version_and_the_addresses_of_a_fork(tree: Path
     before = read_names(tree)
     chosen(tree, "7.8.9", "https://files.example/v{version}/", "registry.fork.example/team/backstay")
     assert '\n__version__ = "7.8.9"\n' in (tree / "src/backstay/__init__.py").read_text("utf-8")
+    assert "\nappVersion: 7.8.9\n" in (tree / "deploy/chart/Chart.yaml").read_text("utf-8")
     guide = (tree / "docs/guide/install.md").read_text("utf-8")
     assert "curl -fLO https://files.example/v7.8.9/backstay_7.8.9_amd64.deb" in guide
     assert "registry.fork.example/team/backstay:7.8.9" in guide
