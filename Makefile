@@ -8,7 +8,7 @@ RUN := .venv/bin/python
 PYTEST_ARGS ?=
 
 .DEFAULT_GOAL := help
-.PHONY: help environment demo test pythons test-kubernetes image etcd-suite peers peers-kubernetes lint format labs soak fuzz bench bench-large version release test-release lock clean
+.PHONY: help environment demo test pythons test-kubernetes test-cluster image etcd-suite peers peers-kubernetes lint format labs soak fuzz bench bench-large version release test-release lock clean
 
 help: ## say what there is
 	@echo "backstay: make TARGET, where TARGET is one of"
@@ -39,6 +39,10 @@ peers-kubernetes: environment ## three releases of Kubernetes' API server, contr
 
 test-kubernetes: peers peers-kubernetes ## restore and recover under real API servers; Kubernetes on backstay serve
 	@BACKSTAY_KUBERNETES=1 $(RUN) -m pytest tests/kubernetes -m kubernetes -s $(PYTEST_ARGS)
+
+test-cluster: peers ## the course on a real kubeadm cluster, in virtual machines; needs root, apt and micromamba
+	@$(RUN) -m tools.cluster
+	@BACKSTAY_CLUSTER=1 $(RUN) -m pytest tests/cluster -m cluster --timeout=3600 -n 2 --dist worksteal -v $(PYTEST_ARGS)
 
 lint: environment ## everything that reads the code without running it
 	@$(RUN) -m tools.run_tests lint

@@ -27,6 +27,7 @@ from tests.support.sampling import Sample
 ELSEWHERE = {
     "soak": ("BACKSTAY_SOAK", "make soak"),
     "kubernetes": ("BACKSTAY_KUBERNETES", "make test-kubernetes"),
+    "cluster": ("BACKSTAY_CLUSTER", "make test-cluster"),
     "labs": ("BACKSTAY_LABS", "make labs"),
     "release": ("BACKSTAY_RELEASE", "make test-release"),
 }

@@ -13,6 +13,7 @@ import shutil
 import subprocess
 import sys
 import zipfile
+from collections.abc import Sequence
 from pathlib import Path
 
 from tools.peers.catalogue import REQUIREMENTS, PeerRelease, module_directory, npm_directory
@@ -146,16 +147,17 @@ def from_npm(release: PeerRelease, scratch: Path) -> Path:
 
 def from_conda(release: PeerRelease, scratch: Path) -> Path:
     """Install packages of conda-forge, which are pinned by version and build, into a directory of their own."""
+    install_conda(release.packages, scratch / "root")
+    return scratch / "root"
+
+
+def install_conda(packages: Sequence[str], root: Path) -> None:
+    """Install packages of conda-forge into the new directory `root`."""
     tool = next((each for each in ("micromamba", "mamba", "conda") if shutil.which(each)), None)
     if tool is None:
-        raise Unavailable("`micromamba` is not on this machine (the release consists of packages of conda-forge)")
-    root = scratch / "root"
-    run(
-        [tool, "create", "--yes", "--quiet", "--prefix", str(root), "--channel", "conda-forge", *release.packages],
-        scratch,
-        FETCH_SECONDS,
-    )
-    return root
+        raise Unavailable(f"`micromamba` is not on this machine ({packages[0]} comes from conda-forge)")
+    create = [tool, "create", "--yes", "--quiet", "--prefix", str(root), "--channel", "conda-forge"]
+    run([*create, *packages], root.parent, FETCH_SECONDS)
 
 
 def go_packages(module: Path) -> list[str]:

@@ -1,0 +1,98 @@
+"""Backups on a real kubeadm node, typed as the guides print them: by hand, by systemd, by the CronJob and by the chart."""
+
+from __future__ import annotations
+
+import pytest
+
+import backstay
+from tests.support.real_cluster import ETCD_MANIFEST, Host, Scenario
+from tools.cluster.images import REGISTRY
+from tools.cluster.root import INSTALLED
+from tools.image.facts import image_name
+
+pytestmark = pytest.mark.cluster
+
+README, HELM, UNDELETE = "README.md", "docs/guide/helm.md", "docs/guide/undelete.md"
+ETCD_IMAGE = f"etcd:{INSTALLED.etcd}-0"
+
+
+def set_up(host: Host) -> None:
+    host.check("mkdir -p /mnt/nas; mount -t tmpfs nas /mnt/nas")
+    host.type(README, "sudo backstay config init --to /mnt/backups --to /mnt/nas")
+
+
+def backups(host: Host, repository: str = "near") -> list[str]:
+    return [point["id"] for point in host.backstay(f"list {repository}")["points"]]
+
+
+def test_a_snapshot_is_drilled_by_a_real_etcd_wherever_the_node_has_one(host: Host) -> None:
+    assert host.run("command -v etcd").status != 0, "a kubeadm node has etcd only in its image"
+    assert host.diagnosis()["cause"] == "none"
+    assert "Verified: all" in host.type(README, "sudo backstay snapshot save backup.db").out
+
+    def drill(*status: int) -> str:
+        return host.type(README, "sudo backstay drill backup.db", status=status or (0,)).text
+
+    assert "passed: a real etcd" in drill(), "with the program of the running process"
+
+    host.check(f"mv {ETCD_MANIFEST} .")
+    host.until("! pgrep -x etcd")
+    assert "passed: a real etcd" in drill(), "with containerd's image"
+
+    host.check("systemctl stop kubelet; pkill -KILL '^kube-'")
+    host.check("for image in $(ctr -n k8s.io images ls -q); do ctr -n k8s.io images rm --sync $image; done")
+    without = drill(3)
+    assert "passed" not in without
+    assert "--etcd" in without
+
+    host.check(f"systemctl start docker; docker load -i images/{ETCD_IMAGE.replace(':', '-')}.tar")
+    assert f"{REGISTRY}/etcd" in host.check("docker images")
+    assert "passed: a real etcd" in drill(), "with docker's image"
+
+
+def test_the_timer_saves_again_after_a_reboot(host: Host) -> None:
+    set_up(host)
+    started = host.type(README, "sudo backstay deploy systemd --start")
+    assert "saved to 2 of 2 places" in started.text
+    (first,) = backups(host)
+    created = host.create("later")
+
+    host.check("date -s '+61 minutes'")
+    host.until("test $(backstay list near -o json | grep -c '\"id\"') -ge 2")
+    assert first in backups(host)
+    host.check("sudo backstay restore near --to back.db")
+    assert created in host.check(f"backstay keys back.db {created}")
+
+
+def test_the_cronjob_saves_and_the_chart_takes_it_over(host: Host) -> None:
+    set_up(host)
+    host.check(f"backstay deploy cronjob --image {image_name()} | kubectl apply --validate=false -f -")
+    host.until("kubectl get jobs -n kube-system -o jsonpath='{.items[*].status.succeeded}' | grep 1")
+    assert len(backups(host)) == len(backups(host, "far")) == 1
+
+    host.type(
+        HELM,
+        f"helm install backstay backstay-{backstay.__version__}.tgz -n kube-system --take-ownership "
+        "--set image.repository=registry.example/backstay --set-file configuration=backstay.toml",
+        "--server-side=false",
+        **{f"backstay-{backstay.__version__}.tgz": "./chart"},
+    )
+    host.type(HELM, "helm test backstay -n kube-system --logs", "--timeout 10m")
+    assert len(backups(host)) == 2
+
+
+def test_a_deleted_namespace_comes_back_and_its_pods_run(host: Host, scenario: Scenario) -> None:
+    host.open_shop()
+    host.save("/backup/monday.db")
+    with scenario.outage(host):
+        host.check("kubectl delete namespace production --timeout 10m")
+        scenario.begin_repair()
+        lost = host.type(UNDELETE, "backstay kube lost --from monday.db", status=(0, 3), monday="/backup/monday")
+        assert all(name in lost.out for name in ("settings", "word", "web"))
+        host.type(
+            UNDELETE,
+            "backstay kube restore /backup/monday.db -n production --kubeconfig /etc/kubernetes/admin.conf --yes",
+        )
+    host.until_rolled_out()
+    assert {key for key in scenario.lost if "/endpointslices/" not in key} == set(), "slices get new names"
+    assert host.check("kubectl get secret word -n production -o jsonpath='{.data.word}' | base64 -d") == "open"

@@ -1,0 +1,174 @@
+"""A real control plane of one node dies, and `doctor` and `recover` bring it back."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.support.real_cluster import ETCD_MANIFEST, MANIFESTS, Host, Scenario
+from tools.cluster.images import CONTROL_PLANE, PAUSE, REGISTRY
+from tools.cluster.root import INSTALLED, UPGRADE
+
+pytestmark = pytest.mark.cluster
+
+FRIDAY = "docs/guide/friday-evening.md"
+OVER_A_HEALTHY_ONE = "sudo backstay recover --from /backup/etcd.db --cluster-name cp1 --yes"
+WRITES = 2000
+WRITER = """\
+import base64, http.client, json, re, ssl
+with open("/run/writer.pem", "wb") as pem:
+    for data in re.findall(r"client-(?:certificate|key)-data: (.*)", open("/etc/kubernetes/admin.conf").read()):
+        pem.write(base64.b64decode(data))
+context = ssl.create_default_context(cafile="/etc/kubernetes/pki/ca.crt")
+context.load_cert_chain("/run/writer.pem")
+server = http.client.HTTPSConnection("cp1", 6443, context=context, timeout=90)
+for number in range(100_000):
+    body = json.dumps({"metadata": {"name": f"order-{number}"}, "data": {"text": "x" * 2000}})
+    server.request("POST", "/api/v1/namespaces/default/configmaps", body, {"Content-Type": "application/json"})
+    answer = server.getresponse()
+    answer.read()
+    if answer.status != 201:
+        break
+    print(f"/registry/configmaps/default/order-{number}", flush=True)
+"""
+"""Creates ConfigMaps until the API server fails, and prints the key of each one that was acknowledged."""
+
+
+def outgrow_the_first_log_file(host: Host) -> None:
+    """As on a cluster that has run for weeks: etcd has purged the file with its first start."""
+    host.set_flag("--max-wals=1")
+    host.set_flag("--snapshot-count=50")
+    host.until_etcd_has("--snapshot-count=50")
+    host.check("head -c 1400000 /dev/urandom >/run/large; for i in $(seq 50); do ectl put large </run/large; done")
+    host.check(
+        "ectl del large; ectl compact --physical $(ectl get x -w fields | awk '/Revision/{print $3}'); ectl defrag"
+    )
+    host.until("ectl put tick 1 && ! ls /var/lib/etcd/member/wal/0000000000000000-*")
+
+
+def import_images(host: Host, *names: str) -> None:
+    for name in names:
+        host.check(f"ctr -n k8s.io images import images/{name.replace(':', '-')}.tar")
+
+
+def test_a_full_disk_and_a_destroyed_database_lose_no_acknowledged_write(host: Host, scenario: Scenario) -> None:
+    outgrow_the_first_log_file(host)
+    host.check("mkdir /backup")
+    host.type(FRIDAY, "sudo backstay snapshot save /backup/")
+    host.guest.write("writer.py", WRITER)
+    writer = host.guest.start("python3 writer.py >/run/acknowledged")
+    host.until(f"test $(wc -l </run/acknowledged) -ge {WRITES}")
+
+    with scenario.outage(host):
+        # The second file also takes what the kubelet frees by removing logs and images.
+        host.check("fallocate -l $(($(stat -f -c '%a * %S' /) - 1000000)) /var/lib/core.1")
+        filler = host.guest.start(
+            "while [ ! -e /run/enough ]; do cat /dev/zero >>/var/lib/core.2 2>/dev/null; sleep 1; done"
+        )
+        writer.result(600)
+        acknowledged = set(host.check("cat /run/acknowledged").split())
+        host.check("dd if=/dev/urandom of=/var/lib/etcd/member/snap/db bs=4096 seek=2 count=400 conv=notrunc")
+        host.run("pkill -KILL -x etcd")
+
+        scenario.begin_repair()
+        assert "disk-full-and-database-damaged" in host.type(FRIDAY, "sudo backstay doctor", "-o json", status=(4,)).out
+        host.check("touch /run/enough")
+        filler.result(600)
+        host.check("rm /var/lib/core.*")
+        present = host.check("ctr -n k8s.io images ls -q")
+        needed = (PAUSE, f"etcd:{INSTALLED.etcd}-0", *(f"{name}:v{INSTALLED.kubernetes}" for name in CONTROL_PLANE))
+        import_images(host, *(name for name in needed if name not in present))  # a real node would pull them again
+        report = host.type(FRIDAY, "sudo backstay recover", "--yes")
+
+    assert len(acknowledged) >= WRITES
+    assert acknowledged - scenario.after == set()
+    assert scenario.lost == set()
+    assert "Lost: nothing" in " ".join(report.out.split())
+
+
+def test_a_deleted_data_directory_comes_back_and_the_loss_is_unknown(host: Host, scenario: Scenario) -> None:
+    host.open_shop()
+    host.save()
+    later = host.create("later")
+    with scenario.outage(host):
+        host.lose_data()
+        host.until("ectl endpoint health")  # the kubelet has started an empty cluster
+        scenario.begin_repair()
+        diagnosis = host.until_cause("cluster-emptied")
+        assert diagnosis["next_command"].startswith("sudo backstay recover")
+        report = host.type(FRIDAY, "sudo backstay recover", "--yes --cluster-name cp1")
+    assert scenario.lost == {later}
+    assert "Lost: unknown" in " ".join(report.out.split())
+    assert host.check("stat -c %a /var/lib/etcd") == "700\n"
+
+    host.check("kubectl scale deployment web -n production --replicas 2")
+    host.until_rolled_out()
+    assert host.diagnosis()["cause"] == "none"
+
+
+def test_recover_stops_nothing_while_an_image_is_missing(host: Host) -> None:
+    host.save()
+    host.check(f"ctr -n k8s.io images rm {REGISTRY}/{PAUSE}")
+    host.check(
+        "for id in $(ctr -n k8s.io images ls | awk '/^sha256.* KiB/{print $1}'); do ctr -n k8s.io images rm $id; done"
+    )
+    before = host.check("pgrep -l 'etcd|kube-'"), host.checksums(MANIFESTS)
+    assert host.diagnosis()["cause"] == "image-missing"
+
+    refused = host.run(OVER_A_HEALTHY_ONE)
+    assert refused.status != 0
+    assert PAUSE in refused.text
+    assert (host.check("pgrep -l 'etcd|kube-'"), host.checksums(MANIFESTS)) == before
+
+    import_images(host, PAUSE)
+    assert host.diagnosis()["cause"] == "none"
+
+
+def cut_power_during_a_recovery(host: Host, condition: str) -> None:
+    host.guest.start(OVER_A_HEALTHY_ONE)
+    host.check(f"timeout 600 sh -c 'until {condition}; do sleep 0.1; done'")
+    host.guest.power_off()
+    host.guest.power_on()
+    assert host.until_cause("recovery-open")["next_command"].startswith("sudo backstay recover --resume")
+
+
+def test_a_recovery_is_resumed_after_a_power_cut_and_kubeadm_upgrades_the_result(
+    host: Host, scenario: Scenario
+) -> None:
+    host.open_shop()
+    host.save()
+    later = host.create("later")
+    with scenario.outage(host, "(resume)"):
+        cut_power_during_a_recovery(host, f"! test -e {ETCD_MANIFEST}")
+        scenario.begin_repair()
+        host.type(FRIDAY, "backstay recover --resume", "--yes")
+    assert scenario.lost == {later}
+
+    import_images(host, f"etcd:{UPGRADE.etcd}-0", *(f"{name}:v{UPGRADE.kubernetes}" for name in CONTROL_PLANE))
+    host.check(f"ctr -n k8s.io images tag {REGISTRY}/{PAUSE} {REGISTRY}/{PAUSE}.1")
+    host.check(
+        "kubectl get configmap kubeadm-config -n kube-system -o yaml"
+        f" | sed s/{INSTALLED.etcd}/{UPGRADE.etcd}/ | kubectl replace --validate=false -f -"
+    )
+    with scenario.outage(host, "(upgrade)"):
+        host.check(
+            f"/opt/upgrade/kubeadm upgrade apply v{UPGRADE.kubernetes} --yes --patches patches"
+            " --ignore-preflight-errors SystemVerification"
+        )
+    assert scenario.lost == set()
+    assert UPGRADE.etcd in host.check("ectl endpoint status")
+    assert UPGRADE.kubernetes in host.check("api /version")
+    host.save("/backup/upgraded.db")
+    assert UPGRADE.etcd in host.check("sudo backstay drill /backup/upgraded.db")
+
+
+def test_a_recovery_is_rolled_back_after_a_power_cut(host: Host, scenario: Scenario) -> None:
+    host.save()
+    later = host.create("later")
+    manifests = host.checksums(MANIFESTS)
+    with scenario.outage(host):
+        cut_power_during_a_recovery(host, f"ls -d /var/lib/etcd.before-recover-* && test -e {ETCD_MANIFEST}")
+        scenario.begin_repair()
+        host.type(FRIDAY, "backstay recover --rollback", "--yes")
+    assert later in scenario.after
+    assert scenario.lost == set()
+    assert host.checksums(MANIFESTS) == manifests

@@ -1,0 +1,67 @@
+"""Three hosts that `kubeadm join --control-plane` has made, each with its etcd and its API server."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from tests.support.real_cluster import Boot, Host, Scenario
+
+pytestmark = pytest.mark.cluster
+
+GUIDE = "docs/guide/three-members.md"
+
+
+@pytest.fixture
+def hosts(boot: Boot) -> list[Host]:
+    hosts = boot("three-hosts")
+    for host in hosts:
+        host.until_ready()
+    return hosts
+
+
+def assert_three_equal_voters(hosts: list[Host]) -> None:
+    for host in hosts:
+        host.until_ready()
+    members = hosts[0].until("ectl member list").splitlines()
+    assert sorted((each.split(", ")[2], each.split(", ")[-1]) for each in members) == [(h.name, "false") for h in hosts]
+    revision = hosts[0].until("ectl get x -w fields | awk '/Revision/{print $3; found=1} END{exit !found}'").strip()
+    hashes = {host.until(f"ectl endpoint hashkv --rev {revision}").split(", ")[1] for host in hosts}
+    assert len(hashes) == 1
+
+
+def test_a_member_that_has_lost_its_data_joins_again(hosts: list[Host], scenario: Scenario) -> None:
+    first, second, _ = hosts
+    written = first.create("before")
+    with scenario.outage(second):
+        second.lose_data()
+        second.until("! pgrep -x etcd")
+        scenario.begin_repair()
+        assert "recover --join" in second.diagnosis()["next_command"]
+        second.type(GUIDE, f"sudo backstay recover --join {first.url}", "--yes")
+    assert written in scenario.after
+    assert scenario.lost == set()
+    assert_three_equal_voters(hosts)
+
+
+def test_the_last_disk_of_three_brings_the_quorum_back(hosts: list[Host], scenario: Scenario) -> None:
+    first, *others = hosts
+    written = first.create("before")
+    with scenario.outage(first):
+        for host in others:
+            host.lose_data()
+            host.guest.power_off()
+        scenario.begin_repair()
+        first.until_cause("quorum-lost")
+        first.type(GUIDE, "sudo backstay recover --stand-by --for cp1 --yes")
+        report = first.type(GUIDE, "sudo backstay recover --from /var/lib/etcd", "--gone cp2 --gone cp3 --yes")
+    assert written in scenario.after
+    assert scenario.lost == set()
+
+    (join,) = set(re.findall(r"sudo backstay recover --join .*", report.out))
+    for host in others:
+        host.guest.power_on()
+        host.until("ctr version")
+        host.check(f"{join} --yes")
+    assert_three_equal_voters(hosts)

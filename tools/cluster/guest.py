@@ -1,0 +1,172 @@
+"""A running guest. The host talks to the agent in it over a serial line, one line of JSON for each command and each answer."""
+
+from __future__ import annotations
+
+import base64
+import itertools
+import json
+import os
+import shlex
+import signal
+import socket
+import subprocess
+import threading
+import time
+from collections.abc import Sequence
+from concurrent.futures import Future
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+
+from tools.cluster.hypervisor import Devices, Hypervisor
+from tools.cluster.switch import Switch
+
+PATIENCE_SECONDS = 900.0
+"""For a boot, a command or a state. Only a broken test waits so long."""
+_PAUSE_SECONDS = 2.0
+_BOOTED = 0
+"""The number of the answer with which the agent says that it runs."""
+
+
+class GuestFailed(Exception):
+    """A guest has ended, did not answer, or a command in it has failed."""
+
+
+@dataclass(frozen=True, slots=True)
+class Result:
+    """What a command has printed, and how it ended."""
+
+    script: str
+    status: int
+    out: str
+    err: str
+
+    @property
+    def text(self) -> str:
+        """Both streams."""
+        return self.err + self.out
+
+    def __str__(self) -> str:
+        return f"$ {self.script}\n{self.text}[status {self.status}]"
+
+
+class Guest:
+    """The host `cpN` with the address 10.0.0.N. It writes to `disks`; `place` gets its console and a log of all commands."""
+
+    def __init__(
+        self, number: int, disks: Sequence[Path], place: Path, *, hypervisor: Hypervisor, kernel: Path, switch: Switch
+    ) -> None:
+        self.name, self.address = f"cp{number}", f"10.0.0.{number}"
+        self.disks, self.place = list(disks), place
+        self._mac = f"02:00:00:00:00:{number:02x}"
+        self._hypervisor, self._kernel, self._switch = hypervisor, kernel, switch
+        self._numbers = itertools.count(_BOOTED + 1)
+        self._waiting: dict[int, tuple[str, Future[Result]]] = {}
+        self._sending = threading.Lock()
+        self._process: subprocess.Popen[bytes] | None = None
+        self._begun = time.monotonic()
+
+    @property
+    def is_on(self) -> bool:
+        """Whether the guest runs."""
+        return self._process is not None and self._process.poll() is None
+
+    def power_on(self, *parameters: str) -> None:
+        """Start to boot, with these parameters for the kernel. The first command waits until the guest is up."""
+        self._booted = self._expect(_BOOTED, "(boot)")
+        self._serial, serial = socket.socketpair()
+        with serial, self._switch.plug(self._mac) as cable, (self.place / "console.log").open("ab") as console:
+            devices = Devices(self.disks, serial.fileno(), cable.fileno(), self._mac)
+            identity = (f"systemd.hostname={self.name}", f"agent.address={self.address}")
+            self._process = subprocess.Popen(
+                # setpriv ends the guest with us. User-mode Linux signals its whole session, and keeps its memory in TMPDIR.
+                [
+                    *("setpriv", "--pdeathsig", "KILL"),
+                    *self._hypervisor.command(self._kernel, devices, (*identity, *parameters), self.place),
+                ],
+                stdin=subprocess.DEVNULL,
+                stdout=console,
+                stderr=console,
+                pass_fds=(devices.serial, devices.network),
+                env=os.environ | {"TMPDIR": "/dev/shm"},
+                start_new_session=True,
+            )
+        self._reader = threading.Thread(target=self._read_answers, name=self.name, daemon=True)
+        self._reader.start()
+
+    def power_off(self) -> None:
+        """Pull the plug: what the guest has not written to its disks is lost."""
+        if self._process is None:
+            return
+        with suppress(ProcessLookupError):
+            os.killpg(self._process.pid, signal.SIGKILL)
+        self._process.wait()
+        self._process = None
+        self._reader.join()
+        self._serial.close()
+
+    def shut_down(self) -> None:
+        """End all programs in order, write everything to the disks, and power off."""
+        self.check("guest-halt")
+        self.power_off()
+
+    def start(self, script: str) -> Future[Result]:
+        """Begin `script` in root's bash, in /root."""
+        self._booted.result(PATIENCE_SECONDS)
+        number = next(self._numbers)
+        answer = self._expect(number, script)
+        with self._sending:
+            self._serial.sendall(json.dumps({"number": number, "script": script}).encode() + b"\n")
+        return answer
+
+    def run(self, script: str) -> Result:
+        """Run `script` to its end, whatever its status."""
+        return self.start(script).result(PATIENCE_SECONDS)
+
+    def check(self, script: str) -> str:
+        """The standard output of `script`, every line of which must succeed."""
+        result = self.run(f"set -e; {script}")
+        if result.status != 0:
+            raise GuestFailed(f"{self.name}: {result}")
+        return result.out
+
+    def until(self, script: str, seconds: float = PATIENCE_SECONDS) -> str:
+        """Repeat `script` until it succeeds; returns its standard output."""
+        deadline = time.monotonic() + seconds
+        while (result := self.run(script)).status != 0:
+            if time.monotonic() > deadline:
+                raise GuestFailed(f"{self.name}: still failing after {seconds:.0f} s: {result}")
+            time.sleep(_PAUSE_SECONDS)
+        return result.out
+
+    def read(self, path: str) -> bytes:
+        """A small file of the guest."""
+        return base64.b64decode(self.check(f"base64 -w0 {shlex.quote(path)}"))
+
+    def write(self, path: str, content: bytes | str) -> None:
+        """Create a small file in the guest, and its directory."""
+        encoded = base64.b64encode(content.encode() if isinstance(content, str) else content).decode()
+        self.check(
+            f"mkdir -p {shlex.quote(os.path.dirname(path) or '.')}; base64 -d >{shlex.quote(path)} <<<'{encoded}'"
+        )
+
+    def _expect(self, number: int, script: str) -> Future[Result]:
+        answer = Future[Result]()
+        self._waiting[number] = script, answer
+        return answer
+
+    def _read_answers(self) -> None:
+        with suppress(ConnectionError), self._serial.makefile("rb") as lines:
+            for line in lines:
+                if line.endswith(b"\n"):  # a power cut may have torn the last one
+                    self._answer(**json.loads(line))
+        while self._waiting:
+            script, answer = self._waiting.popitem()[1]
+            answer.set_exception(GuestFailed(f"{self.name} ended during `{script}`: see {self.place / 'console.log'}"))
+
+    def _answer(self, number: int, status: int, out: str, err: str) -> None:
+        script, answer = self._waiting.pop(number)
+        result = Result(script[:2000], status, out, err)
+        with (self.place / "commands.log").open("a", encoding="utf-8") as log:
+            log.write(f"{result} after {time.monotonic() - self._begun:.0f} s\n")
+        answer.set_result(result)

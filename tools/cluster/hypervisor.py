@@ -1,0 +1,107 @@
+"""What runs a guest: KVM where the host has it, and user-mode Linux elsewhere. A guest gets no files or network of the host."""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Protocol
+
+from tools.peers.sources import download_debian, run, unpack_debian
+
+MEMORY = "3G"
+QEMU = "qemu-system-x86_64"
+
+
+@dataclass(frozen=True, slots=True)
+class Devices:
+    """The hardware of one guest. `serial` and `network` are file descriptors of sockets, and the first disk is the root."""
+
+    disks: Sequence[Path]
+    serial: int
+    network: int
+    mac: str
+
+
+class Hypervisor(Protocol):
+    """The kernel of the guests, and the program that runs it."""
+
+    name: str
+    packages: tuple[str, ...]
+    """What a guest needs from Debian for this hypervisor."""
+
+    def install_kernel(self, root: Path, kernel: Path, scratch: Path) -> None:
+        """Put the files that boot a guest into the directory `kernel`, and their modules into the guest's `root`."""
+
+    def command(self, kernel: Path, devices: Devices, parameters: Sequence[str], scratch: Path) -> list[str]:
+        """The command that runs a guest, with its console on standard output. `parameters` go to its kernel."""
+
+
+class Kvm:
+    """Debian's kernel for clouds, in qemu."""
+
+    name = "kvm"
+    packages: tuple[str, ...] = ("linux-image-cloud-amd64",)
+    accelerator = ("-accel", "kvm", "-cpu", "host")
+
+    def install_kernel(self, root: Path, kernel: Path, scratch: Path) -> None:
+        for name in ("vmlinuz", "initrd.img"):
+            (built,) = (root / "boot").glob(f"{name}-*")
+            shutil.copy(built, kernel / name)
+
+    def command(self, kernel: Path, devices: Devices, parameters: Sequence[str], scratch: Path) -> list[str]:
+        return [
+            QEMU, *self.accelerator, "-smp", "2", "-m", MEMORY, "-nodefaults", "-display", "none", "-no-reboot",
+            "-kernel", str(kernel / "vmlinuz"), "-initrd", str(kernel / "initrd.img"),
+            "-append", " ".join(["root=/dev/vda", "rw", "console=ttyS0", "net.ifnames=0", "panic=-1", *parameters]),
+            *(word for disk in devices.disks for word in ("-drive", f"file={disk},format=raw,if=virtio,cache=unsafe")),
+            "-serial", "file:/dev/stdout",
+            "-chardev", f"socket,id=agent,fd={devices.serial}", "-serial", "chardev:agent",
+            "-netdev", f"socket,id=switch,fd={devices.network}",
+            "-device", f"virtio-net-pci,netdev=switch,mac={devices.mac},romfile=",
+        ]  # fmt: skip
+
+
+class UserModeLinux:
+    """Linux as an ordinary process, with one processor. It runs anywhere; emulated hardware is too slow for Kubernetes."""
+
+    name = "uml"
+    packages: tuple[str, ...] = ()
+
+    def __init__(self, worker: int) -> None:
+        self._started = worker
+
+    def install_kernel(self, root: Path, kernel: Path, scratch: Path) -> None:
+        (archive,) = download_debian(["user-mode-linux"], scratch)
+        unpack_debian(archive, scratch)
+        shutil.copy(scratch / "usr/bin/linux.uml", kernel)
+        (modules,) = (scratch / "usr/lib/uml/modules").iterdir()
+        shutil.copytree(modules, root / "usr/lib/modules" / modules.name, symlinks=True)
+        run(["chroot", str(root), "depmod", modules.name], scratch, 600)
+
+    def command(self, kernel: Path, devices: Devices, parameters: Sequence[str], scratch: Path) -> list[str]:
+        # The kernel and its processes wake each other at every system call, which is twice as fast on one core.
+        cores = sorted(os.sched_getaffinity(0))
+        self._started += 1
+        return [
+            "taskset", "-c", str(cores[-self._started % len(cores)]), str(kernel / "linux.uml"), f"mem={MEMORY}",
+            *(f"ubd{number}={disk}" for number, disk in enumerate(devices.disks)),
+            f"vec0:transport=fd,fd={devices.network},mac={devices.mac},vec=0", f"uml_dir={scratch}", "umid=uml",
+            "con=null", "con0=null,fd:1", "ssl=null", f"ssl1=fd:{devices.serial}",
+            # With barriers, each sync of the guest waits for the host's disk: ten seconds on a busy host.
+            "root=/dev/ubda", "rw", "rootflags=nobarrier", *parameters,
+        ]  # fmt: skip
+
+
+def hypervisor(worker: int = 0) -> Hypervisor:
+    """KVM if this user may use it, qemu is installed, and the processor virtualises; otherwise user-mode Linux.
+
+    Processes that run guests at the same time pass different numbers as `worker`, and so begin on different cores.
+    """
+    can_virtualise = re.search(r"^flags.* (vmx|svm)\b", Path("/proc/cpuinfo").read_text("utf-8"), re.MULTILINE)
+    if can_virtualise and os.access("/dev/kvm", os.R_OK | os.W_OK) and shutil.which(QEMU):
+        return Kvm()
+    return UserModeLinux(worker)

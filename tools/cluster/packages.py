@@ -1,0 +1,29 @@
+"""What an administrator downloads, built from this checkout for this machine: the .deb, the image and the chart."""
+
+from __future__ import annotations
+
+import shutil
+from pathlib import Path
+
+import backstay
+from tools.chart import CHART
+from tools.image.facts import image_facts, image_name
+from tools.image.layout import tree_as_tar, write_layout
+from tools.image.root import OWN_MACHINE, ROOT
+from tools.image.wheel import build_wheel, epoch
+from tools.release.files import make_files
+from tools.release.packages import make_tree, write_deb
+
+SOURCES = tuple(ROOT / name for name in ("src", "deploy", "requirements/base.lock", "tools/image", "tools/release"))
+"""The packages are built again when a file in one of these changes."""
+
+
+def write_packages(target: Path, scratch: Path) -> None:
+    """Into the directory `target`: backstay_VERSION_amd64.deb, backstay-image.tar, and the chart as a checkout has it."""
+    files = make_files(scratch / "files", OWN_MACHINE, build_wheel(scratch / "wheel"), None)
+    make_tree(scratch / "package", files.whole, epoch())
+    write_deb(target, scratch / "package", OWN_MACHINE, backstay.__version__)
+    layers = [("Debian's Python and certificates", files.debian), ("backstay", files.backstay)]
+    write_layout(scratch / "image", {OWN_MACHINE: layers}, image_facts(image_name(), epoch()))
+    (target / "backstay-image.tar").write_bytes(tree_as_tar(scratch / "image", epoch()))
+    shutil.copytree(CHART, target / "chart")
