@@ -24,6 +24,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
 
+from backstay.host.discovery.command_lines import serve_arguments
 from backstay.host.discovery.default_route import addresses_in
 from backstay.host.interface import LockHolder, Process
 
@@ -64,6 +65,8 @@ def processes(proc: Path) -> Iterator[Process]:
             continue  # it has ended in the meantime
         if command_line:
             arguments = tuple(part.decode(errors="surrogateescape") for part in command_line.rstrip(b"\0").split(b"\0"))
+            if serve_arguments(arguments) is not None:
+                name = "etcd"
             age = uptime - started if uptime is not None else None
             is_workload = len(pod) > 32 and pod != own_pod  # the whole host may run in a pod, including this process
             is_stopped = state in ("T", "t")

@@ -5,6 +5,7 @@ Pure. The readers of systemd units and of static pods call it.
 
 from __future__ import annotations
 
+import itertools
 import posixpath
 import re
 import shlex
@@ -24,13 +25,27 @@ def split_words(text: str) -> list[str]:
 
 
 def arguments_of(program: str, words: Sequence[str]) -> list[str] | None:
-    """The arguments of `program` in a command line or in a shell script inside it; None if neither runs the program."""
+    """The arguments of `program` in a command line or in a shell script inside it; None if neither runs the program.
+
+    `backstay serve` takes etcd's flags and keeps etcd's directory, so it counts as the program `etcd`.
+    """
+    if program == "etcd" and (served := serve_arguments(words)) is not None:
+        return served
     for index, word in enumerate(words):
         if posixpath.basename(word) == program and " " not in word and not _is_value(words, index):
             return list(words[index + 1 :])
     for word in words:
         if (found := _in_script(program, word)) is not None:
             return found
+    return None
+
+
+def serve_arguments(words: Sequence[str]) -> list[str] | None:
+    """The arguments of `backstay serve` in a command line; None if it runs something else, or serves a backup."""
+    for index, (program, command) in enumerate(itertools.pairwise(words)):
+        if command == "serve" and (posixpath.basename(program) == "backstay" or program.endswith("/backstay/start.py")):
+            arguments = list(words[index + 2 :])
+            return None if any(word.partition("=")[0] == "--from" for word in arguments) else arguments
     return None
 
 

@@ -118,6 +118,21 @@ def test_a_unit_is_recognized_by_its_program_and_not_by_its_text(host: Host) -> 
 
 
 @pytest.mark.parametrize(
+    ("command", "units"),
+    [
+        ("/usr/bin/backstay serve --data-dir=/srv/store", ["etcd-store.service"]),
+        ("/usr/bin/python3 -m backstay serve --data-dir /srv/store", ["etcd-store.service"]),
+        ("/usr/bin/backstay serve --from /backup/etcd.db", []),
+        ("/usr/bin/backstay run --cluster serve", []),
+    ],
+)
+def test_backstay_serve_is_an_etcd_unless_it_serves_a_backup(host: Host, command: str, units: list[str]) -> None:
+    host.write({"etc/systemd/system/etcd-store.service": f"[Service]\nExecStart={command}\n"})
+    found = host.find().found
+    assert [(each.unit, each.data_dir) for each in found] == [(name, host.root / "srv/store") for name in units]
+
+
+@pytest.mark.parametrize(
     "command",
     [
         "/usr/bin/docker run --rm --name etcd -v /srv/etcd:/data:Z quay.io/coreos/etcd:v3.6.1 etcd --data-dir=/data/one",
