@@ -15,7 +15,7 @@ from tools.cluster.disks import Disks
 from tools.cluster.guest import Guest
 from tools.cluster.hypervisor import hypervisor
 
-_LAST_WORDS = "journalctl --no-pager -n 300; tail -n 40 /var/log/pods/*/*/*.log; ps -eo pid,stat,time,args"
+_LAST_WORDS = "journalctl --no-pager -n 300; tail -n 40 /var/log/pods/*/*/*.log; ps -N --ppid 2 -o pid,stat,time,args"
 
 
 def pytest_terminal_summary(terminalreporter: Any) -> None:

@@ -348,7 +348,9 @@ def test_more_than_the_spool_may_hold_is_one_hole(
         following.reach(client)
         with without(runs, away):
             lost = write(client, *(os.urandom(10_000) for _ in range(10)))
-            client.kv.compact(lost[-1])  # first: after a failed backup, the follower reads from etcd what it has deleted
+            client.kv.compact(
+                lost[-1]
+            )  # first: after a failed backup, the follower reads from etcd what it has deleted
             following.until(lambda standing: standing.state is State.BACKING_UP)
         following.until(lambda _: len(read_catalogue(repository).points) == 2)
         following.until(lambda standing: standing.known is not None)

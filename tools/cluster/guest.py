@@ -23,7 +23,9 @@ from tools.cluster.switch import Switch
 
 PATIENCE_SECONDS = 900.0
 """For a boot, a command or a state. Only a broken test waits so long."""
-_PAUSE_SECONDS = 2.0
+_CONFINED = ("setpriv", "--pdeathsig", "KILL", "unshare", "--net", "--pid", "--fork", "--kill-child")
+"""The hypervisor has no network of the host, and all its processes end with ours."""
+_PAUSE_SECONDS = 3.0
 _BOOTED = 0
 """The number of the answer with which the agent says that it runs."""
 
@@ -79,16 +81,12 @@ class Guest:
             devices = Devices(self.disks, serial.fileno(), cable.fileno(), self._mac)
             identity = (f"systemd.hostname={self.name}", f"agent.address={self.address}")
             self._process = subprocess.Popen(
-                # setpriv ends the guest with us. User-mode Linux signals its whole session, and keeps its memory in TMPDIR.
-                [
-                    *("setpriv", "--pdeathsig", "KILL"),
-                    *self._hypervisor.command(self._kernel, devices, (*identity, *parameters), self.place),
-                ],
+                [*_CONFINED, *self._hypervisor.command(self._kernel, devices, (*identity, *parameters), self.place)],
                 stdin=subprocess.DEVNULL,
                 stdout=console,
                 stderr=console,
                 pass_fds=(devices.serial, devices.network),
-                env=os.environ | {"TMPDIR": "/dev/shm"},
+                env=os.environ | {"TMPDIR": "/dev/shm"},  # where user-mode Linux keeps its memory
                 start_new_session=True,
             )
         self._reader = threading.Thread(target=self._read_answers, name=self.name, daemon=True)

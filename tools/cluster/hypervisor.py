@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import re
 import shutil
+import tempfile
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -14,6 +15,9 @@ from tools.peers.sources import download_debian, run, unpack_debian
 
 MEMORY = "3G"
 QEMU = "qemu-system-x86_64"
+_UML_SUITE = "forky"
+"""Since Linux 6.16, user-mode Linux can use seccomp, and is almost twice as fast. It needs the C library of its suite."""
+_LOADER = "ld-linux-x86-64.so.2"
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,9 +79,13 @@ class UserModeLinux:
         self._started = worker
 
     def install_kernel(self, root: Path, kernel: Path, scratch: Path) -> None:
-        (archive,) = download_debian(["user-mode-linux"], scratch)
-        unpack_debian(archive, scratch)
-        shutil.copy(scratch / "usr/bin/linux.uml", kernel)
+        for names, suite in ((["user-mode-linux", "libc6"], _UML_SUITE), (["patchelf"], "")):
+            for archive in download_debian(names, Path(tempfile.mkdtemp(dir=scratch)), suite=suite):
+                unpack_debian(archive, scratch)
+        for name in ("bin/linux.uml", f"lib/x86_64-linux-gnu/{_LOADER}", "lib/x86_64-linux-gnu/libc.so.6"):
+            shutil.copy(scratch / "usr" / name, kernel)
+        own_library = ["--set-interpreter", f"./{_LOADER}", "--set-rpath", "$ORIGIN"]
+        run([str(scratch / "usr/bin/patchelf"), *own_library, "linux.uml"], kernel, 600)
         (modules,) = (scratch / "usr/lib/uml/modules").iterdir()
         shutil.copytree(modules, root / "usr/lib/modules" / modules.name, symlinks=True)
         run(["chroot", str(root), "depmod", modules.name], scratch, 600)
@@ -87,7 +95,8 @@ class UserModeLinux:
         cores = sorted(os.sched_getaffinity(0))
         self._started += 1
         return [
-            "taskset", "-c", str(cores[-self._started % len(cores)]), str(kernel / "linux.uml"), f"mem={MEMORY}",
+            "taskset", "-c", str(cores[-self._started % len(cores)]), "env", "-C", str(kernel), "./linux.uml",
+            f"mem={MEMORY}", "seccomp=on",
             *(f"ubd{number}={disk}" for number, disk in enumerate(devices.disks)),
             f"vec0:transport=fd,fd={devices.network},mac={devices.mac},vec=0", f"uml_dir={scratch}", "umid=uml",
             "con=null", "con0=null,fd:1", "ssl=null", f"ssl1=fd:{devices.serial}",

@@ -20,6 +20,7 @@ from tools.peers.catalogue import REQUIREMENTS, PeerRelease, module_directory, n
 
 FETCH_SECONDS = 600.0
 BUILD_SECONDS = 3600.0
+_DEBIAN = "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] http://deb.debian.org/debian {} main\n"
 
 
 class Unavailable(Exception):
@@ -54,17 +55,20 @@ def from_debian(release: PeerRelease, scratch: Path) -> Path:
     return scratch / "root"
 
 
-def download_debian(names: list[str], scratch: Path, *, architecture: str = "") -> list[Path]:
-    """The packages of these names as files in `scratch`, by name; `architecture` is Debian's word for another one than ours."""
+def download_debian(names: list[str], scratch: Path, *, architecture: str = "", suite: str = "") -> list[Path]:
+    """The packages of these names as files in `scratch`, by name; `architecture` and `suite` name others than this machine's."""
     for tool in ("apt-get", "dpkg-deb"):
         if shutil.which(tool) is None:
             raise Unavailable(f"`{tool}` is not on this machine (what is wanted comes from Debian's packages)")
     options = ["-o", "APT::Sandbox::User=root"] if os.geteuid() == 0 else []
     if architecture:
         options += ["-o", f"APT::Architecture={architecture}", "-o", f"APT::Architectures={architecture}"]
+    if suite:
+        (scratch / "sources.list").write_text(_DEBIAN.format(suite), encoding="utf-8")
+        options += ["-o", f"Dir::Etc::SourceList={scratch / 'sources.list'}", "-o", "Dir::Etc::SourceParts=-"]
     try:
-        if architecture:
-            raise Unavailable("this machine's lists are of its own architecture")
+        if architecture or suite:
+            raise Unavailable("this machine's lists are of its own architecture and suite")
         run(["apt-get", *options, "download", *names], scratch, FETCH_SECONDS)
     except Unavailable as first:
         # The machine's package lists may be empty or old. Fresh ones go into the scratch directory, not the system.
