@@ -93,7 +93,7 @@ class Host:
         """Wait until this host's API server answers `ok` at /readyz."""
         self.until(READY)
 
-    def keys(self) -> set[str]:
+    def stored_keys(self) -> set[str]:
         """The keys in etcd that stay unless somebody deletes them."""
         listed = self.until("ectl get '' --prefix --keys-only")
         return {key for key in listed.split() if not _SHORT_LIVED.match(key)}
@@ -158,12 +158,12 @@ class Scenario:
     @contextmanager
     def outage(self, host: Host, name: str = "") -> Iterator[None]:
         """The block breaks the cluster and mends it. Afterwards the API server of `host` must become ready."""
-        self.before = host.keys()
+        self.before = host.stored_keys()
         self.begin_repair()
         yield
         host.until_ready()
         seconds = time.monotonic() - self._begun
-        self.after = host.keys()
+        self.after = host.stored_keys()
         self._record(FIGURES, (name, len(self.before), len(self.after), len(self.lost), round(seconds)))
 
     def begin_repair(self) -> None:
