@@ -190,7 +190,7 @@ def test_the_result_is_printed_even_if_the_storage_cannot_record_it(cli: Reposit
     assert cli.run("verify", cli.place, "--level", "rebuilt", "-i", cli.key) == 3
     assert "rebuilt" in cli.out and "not stored" in cli.err
     assert cli.run("drill", cli.place, "-i", cli.key, PATH="") == 3
-    assert "passed" in cli.out and "not stored" in cli.out
+    assert "was restored and verified" in cli.out and "not stored" in cli.out
     assert cli.run("recipient", "test", cli.place, "-i", cli.key) == 0
     assert "opens" in cli.out and "was not stored" in cli.err
 

@@ -20,6 +20,7 @@ from backstay.kube.objects import Objects, Settings
 from backstay.repository import object_names
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.repository import Repository
+from backstay.resolve.buckets import is_address
 from backstay.resolve.point_in_time import opened_objects
 from backstay.resolve.quota import quota_of
 from backstay.resolve.repositories import Access, opened_repository
@@ -169,7 +170,8 @@ def books_of(source: str, access: Access, cluster: str, options: Options) -> lis
     """
     found = find_repository(source, access)
     if found is None:
-        return [Book(LIVE if source == LIVE else Path(source).absolute().name or "files", source, options)]
+        path = Path(source.partition("?")[0] if is_address(source) else source)
+        return [Book(LIVE if source == LIVE else path.absolute().name or "files", source, options)]
     location, point, access = found
     if point:
         raise errors.USAGE.error(
