@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import shutil
 import subprocess
+import tarfile
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -93,6 +94,17 @@ def test_a_link_in_an_image_never_leads_to_the_host(store: str, target: str, tmp
     outside = write(tmp_path / "outside/etcd", etcd("9.9.9"))
     STORES[store](tmp_path, {OWN: [{ETCD: target.format(outside=outside)}]})
     assert version_on(tmp_path) is None
+
+
+def test_the_files_of_a_real_containerd_are_understood(tmp_path: Path) -> None:
+    """The archive has the databases, manifests and configurations of a node of `make test-cluster`, without the layers."""
+    with tarfile.open(Path(__file__).parents[1] / "data/containerd-1.6.20.tar.xz") as archive:
+        archive.extractall(tmp_path, filter="data")
+    with_manifest(tmp_path, "images.invalid/etcd:3.5.35-0")
+    for number in range(1, 6):
+        layer = tmp_path / f"var/lib/containerd/io.containerd.snapshotter.v1.overlayfs/snapshots/{number}/fs"
+        write(layer / ETCD, etcd(f"0.0.{number}"))
+    assert version_on(tmp_path) == "0.0.2"
 
 
 def test_a_damaged_store_does_not_hide_the_others(tmp_path: Path) -> None:
