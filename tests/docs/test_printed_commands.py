@@ -18,8 +18,8 @@ SOURCE = ROOT / "src" / "backstay"
 
 CHANGES = re.compile(
     r"""(?<![\w./-])(?:
-        (?:rm|rmdir|mv|cp|ln|sed|tee|dd|shred|chown|chmod|chgrp|chattr|setfacl|restorecon)\ +\S
-      | (?:rsync|scp|umount|mkfs\S*|pkill|killall)\ +\S
+        (?:rm|rmdir|mv|cp|ln|sed|tee|dd|shred|chown|chmod|chgrp|chattr|setfacl|restorecon)[ ]
+      | (?:rsync|scp|umount|mkfs\S*|pkill|killall)[ ]
       | (?:kill|truncate|install|mount|find)\ +(?:-[a-zA-Z0-9]|\S+\ -delete) | (?<=sudo\ )(?:kill|truncate|install|tar)\ +\S
       | (?:docker|podman|nerdctl|crictl)\ (?:compose\ |container\ |volume\ |system\ )?(?:rm[ip]?|kill|down|prune|cp|update)\b
       | (?:kubectl|oc)\ (?:-n\ \S+\ )?(?:delete|patch|edit|replace|scale|drain|label|annotate|set)\b
@@ -30,20 +30,27 @@ CHANGES = re.compile(
     re.VERBOSE,
 )
 """Finds a command that edits, moves or deletes, in any text."""
+_LINE_BREAK = re.compile(r"""["']\n\s*f?["']""")
+"""Between two parts of one string. Searching the joined source first saves parsing most modules."""
 
 LABS = SOURCE / "lab"
 """Its solutions are written with the ordinary tools, and its stories quote the command that caused the damage."""
 
 
 @cache
-def modules() -> dict[Path, ast.Module]:
+def sources() -> dict[Path, str]:
     paths = (path for path in SOURCE.rglob("*.py") if not path.is_relative_to(SOURCE / "doctor"))
-    return {path: ast.parse(path.read_text(encoding="utf-8")) for path in paths}
+    return {path: path.read_text(encoding="utf-8") for path in paths}
+
+
+@cache
+def nodes_of(path: Path) -> list[ast.AST]:
+    return list(ast.walk(ast.parse(sources()[path])))
 
 
 def calls_of(function: str) -> Iterator[tuple[str, ast.Call]]:
-    for path, module in modules().items():
-        for node in ast.walk(module):
+    for path in (path for path, source in sources().items() if f"{function}(" in source):
+        for node in nodes_of(path):
             if isinstance(node, ast.Call) and isinstance(node.func, ast.Name) and node.func.id == function:
                 yield f"{path.relative_to(SOURCE)}:{node.lineno}", node
 
@@ -51,7 +58,7 @@ def calls_of(function: str) -> Iterator[tuple[str, ast.Call]]:
 def template_of(place: str, argument: ast.expr) -> str | None:
     """The text of a literal, or of a name that its module assigns once."""
     if isinstance(argument, ast.Name):
-        nodes = ast.walk(modules()[SOURCE / place.partition(":")[0]])
+        nodes = nodes_of(SOURCE / place.partition(":")[0])
         values = [
             node.value for node in nodes if isinstance(node, ast.Assign) and ast.unparse(node.targets[0]) == argument.id
         ]
@@ -66,14 +73,15 @@ def fits(kind: CommandKind, template: str) -> bool:
 
 def texts() -> Iterator[tuple[str, str]]:
     """Everything that a user can be shown: strings, help, pages of the console, and notes of the chart."""
-    for path, module in modules().items():
-        if path.is_relative_to(LABS):
+    for path, source in sources().items():
+        if path.is_relative_to(LABS) or not CHANGES.search(_LINE_BREAK.sub("", source)):
             continue
-        documented = (node for node in ast.walk(module) if isinstance(node, ast.Expr))
-        has_help = path.is_relative_to(SOURCE / "cli")
-        skipped = {node.value for node in documented if not has_help or node in module.body}
-        skipped |= {part for node in ast.walk(module) if isinstance(node, ast.JoinedStr) for part in node.values}
-        for node in ast.walk(module):
+        nodes = nodes_of(path)
+        docstrings = (node for node in nodes if isinstance(node, ast.Expr))
+        has_help = path.is_relative_to(SOURCE / "cli")  # the docstring of a command is its help
+        skipped = {node.value for node in docstrings if not has_help or node.col_offset == 0}
+        skipped |= {part for node in nodes if isinstance(node, ast.JoinedStr) for part in node.values}
+        for node in nodes:
             if isinstance(node, ast.Constant | ast.JoinedStr) and node not in skipped:
                 parts = node.values if isinstance(node, ast.JoinedStr) else [node]
                 text = "".join(str(part.value) if isinstance(part, ast.Constant) else "{}" for part in parts)
