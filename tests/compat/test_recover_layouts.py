@@ -72,7 +72,7 @@ def test_a_systemd_etcd_is_stopped_restored_sealed_and_started(newest_peer: Peer
         # It had failed before, so it is not started again on what it had failed on. There is no data: the seal stays.
         assert manager.calls[-2:] == ["stop etcd.service", "reload"]
         assert list(data.iterdir()) == []
-        assert "existing" in next((root / f"{UNIT}.d".lstrip("/")).iterdir()).read_text()
+        assert "ETCD_INITIAL_CLUSTER_STATE=existing" in settings.read_text()
     finally:
         manager.close()
 
