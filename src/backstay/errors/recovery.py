@@ -19,6 +19,13 @@ LAYOUT_UNSUPPORTED = declare(
     "stop etcd as the documentation of your distribution describes, restore the data with "
     "`backstay snapshot restore FILE --data-dir DIR`, and start etcd again",
 )
+SOURCE_UNCLEAR = declare(
+    "source-unclear",
+    ExitStatus.USAGE,
+    Side.YOU,
+    "This host has the data of two different clusters, and both have objects. backstay does not guess which one you want.",
+    "specify the source with `backstay recover --from SOURCE`; `backstay kube diff A B` compares the two",
+)
 CLUSTER_HEALTHY = declare(
     "cluster-healthy",
     ExitStatus.REFUSED,
@@ -38,7 +45,7 @@ RECOVERY_ABSENT = declare(
     ExitStatus.USAGE,
     Side.YOU,
     "This host has no recovery to resume or roll back.",
-    "to see what a new recovery would do, run `backstay recover --from FILE --plan`",
+    "to see what a new recovery would do, run `backstay recover --plan`",
 )
 RECOVERY_OVERTAKEN = declare(
     "recovery-overtaken",

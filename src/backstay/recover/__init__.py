@@ -4,6 +4,7 @@ recovery       begins, resumes and rolls back a plan; `tasks` has the steps of e
 journal        the plan and its finished steps, on disk; `step_context` has the tools of a step
 host/          the facts of a host, and the steps that all plans share
 first_member   the rule that lets only one host found the cluster; `votes` reads the votes
+sources/       finds the data to recover from, and chooses the best
 bootstrap/     founds a cluster on this host, from a snapshot or from the data of a member
 join/          joins a running cluster; `standby` stops a host until it joins, and `remove_member` removes a member for good
 rollback       decides whether a host may go back to its old data

@@ -17,6 +17,7 @@ from typing import Any, TypeVar
 
 from backstay import errors
 from backstay.durable import Disk, target_error
+from backstay.durable.rename import move
 from backstay.errors import BackstayError
 from backstay.errors.suggest import OWN, suggest
 from backstay.host import Host
@@ -76,11 +77,15 @@ class Recovery:
     def __init__(self, tools: RecoveryTools) -> None:
         self._tools = tools
 
+    def with_unpacking(self, unpacking: Unpacking | None) -> Recovery:
+        """The same recoveries, with other keys for an encrypted snapshot."""
+        return Recovery(replace(self._tools, unpacking=unpacking))
+
     def refuse_unfinished(self) -> None:
         """Raise `RECOVERY_UNFINISHED` if a recovery must be resumed or rolled back first. Changes nothing."""
         found = self._newest(self._tools.host.path(journals.DIRECTORY))
         if found is not None and not (found.is_finished or found.is_rolled_back or found.is_on_standby):
-            source = f" from {found.plan.snapshot}" if isinstance(found.plan, RecoverPlan) else ""
+            source = f" from {found.plan.source}" if isinstance(found.plan, RecoverPlan) else ""
             raise errors.RECOVERY_UNFINISHED.error(
                 f"the recovery {found.plan.id}{source} is not finished", where=str(found.path)
             )
@@ -166,12 +171,14 @@ class Recovery:
         found = self._newest(self._tools.host.path(journals.DIRECTORY))
         return found.plan.aside if found is not None and not found.is_rolled_back else None
 
-    def begin(self, plan: RecoverPlan, source: SourceFacts | None = None) -> RecoverReport:
+    def begin(self, plan: RecoverPlan, source: SourceFacts | None = None, fetched: Path | None = None) -> RecoverReport:
         """Found a cluster by `plan`. With `source`, the snapshot is not examined again.
+
+        The temporary directory `fetched` becomes the plan's `staging`, so that --resume needs neither the repository nor a key.
 
         Raises `RECOVERY_UNFINISHED`, `RECOVERY_OVERTAKEN`, and the errors of the steps. These errors name the next command.
         """
-        report: RecoverReport = self._begin(plan, "recover", source)
+        report: RecoverReport = self._begin(plan, "recover", source, fetched)
         return report
 
     def join(self, plan: JoinPlan) -> JoinReport:
@@ -192,11 +199,13 @@ class Recovery:
         report: StandByReport = self._begin(plan, "stand-by")
         return report
 
-    def _begin(self, plan: HostPlan, task: str, source: SourceFacts | None = None) -> Any:
+    def _begin(self, plan: HostPlan, task: str, source: SourceFacts | None = None, fetched: Path | None = None) -> Any:
         with journals.exclusive(self._tools.host, self._tools.disk) as directory:
             if task != "stand-by":
                 self.refuse_unfinished()
             _refuse_overtaken(plan, self._newest(directory))
+            if fetched is not None and isinstance(plan, RecoverPlan) and plan.staging is not None:
+                move(fetched, plan.staging, self._tools.disk)
             journal = journals.create(directory, plan, self._tools.disk, self._tools.clock, task)
             journal.after_line = self._tools.after_line
             self._tools.after_line("plan", "")
@@ -345,6 +354,7 @@ class Recovery:
         control_plane.remove_empty(journal.plan.aside)
         report = task.report(work)
         journal.add("finished", report=asdict(report))
+        task.tidy(work)
         return report
 
     def _work(self, journal: RecoveryJournal, source: SourceFacts | None) -> Work[Any]:

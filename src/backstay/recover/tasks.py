@@ -24,11 +24,12 @@ from backstay.recover.votes import answering, voter_of
 
 @dataclass(frozen=True, slots=True)
 class Task:
-    """One kind of plan. `undo` returns the names of the components that run again."""
+    """One kind of plan. `undo` returns the names of the components that run again. `tidy` runs at the very end."""
 
     acts: Mapping[str, Act]
     report: Callable[[Work[Any]], Any]
     undo: Callable[[Work[Any]], tuple[str, ...]]
+    tidy: Callable[[Work[Any]], None] = lambda work: None
 
 
 def _leave(work: Work[StandByPlan]) -> Result:
@@ -51,7 +52,7 @@ def _result(work: Work[Any], step: str) -> Result:
 
 
 TASKS: Mapping[str, Task] = {
-    "recover": Task(steps.ACTS, bootstrap_report.report, steps.undo),
+    "recover": Task(steps.ACTS, bootstrap_report.report, steps.undo, steps.remove_staging),
     "join": Task(join_steps.ACTS, join_report.report, join_steps.undo),
     "stand-by": Task(
         {"remove": _leave, "stop": control_plane.stop_and_hold, "look": _look},

@@ -15,5 +15,5 @@ the terminal: notes go to a `Reporter`, and callers pass functions for questions
     servers           a server of a store, or of a backup
 
 Other modules connect backstay.toml with one command: `configured_status`, `deployments`, `doctor_search`, `new_repository`,
-`repository_status` and `retention_policy`.
+`recovery_choice`, `recovery_sources`, `repository_status` and `retention_policy`.
 """

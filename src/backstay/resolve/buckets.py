@@ -65,9 +65,7 @@ def local_snapshot(text: str, access: Access, progress: Progress, scratch: Path 
         yield path
 
 
-def download_snapshot(  # used by: recover
-    text: str, access: Access, directory: Path, progress: Progress
-) -> Path | None:
+def download_snapshot(text: str, access: Access, directory: Path, progress: Progress) -> Path | None:
     """Download the snapshot at `text` to a path below `directory`, where it stays. None if `text` is no snapshot in a bucket.
 
     Raises `SOURCE_NOT_FOUND`, `SOURCE_UNKNOWN`, `SOURCE_CHANGED`, `TARGET_FULL`, and the errors of storages.

@@ -45,8 +45,7 @@ def find_configured_backups(urls: Iterable[str], environment: Mapping[str, str],
     if not wanted and not configuration.clusters:
         entries = configuration.repositories.values()
         return ConfiguredBackups(tuple(fragment("{}", entry.name) for entry in entries if _has_repository(entry)))
-    known = configuration.clusters.values()
-    clusters = [configured for configured in known if not wanted or wanted & set(map(_plain, configured.endpoints))]
+    clusters = clusters_at(configuration, wanted) if wanted else list(configuration.clusters.values())
     if len(clusters) != 1:
         return ConfiguredBackups()
     (cluster,) = clusters
@@ -57,12 +56,23 @@ def find_configured_backups(urls: Iterable[str], environment: Mapping[str, str],
             if _has_repository(repository)
         ),
         tuple(
-            Path(repository.location.removeprefix("file://"))
+            folder
             for repository in cluster.repositories
-            if repository.form is Form.PLAIN and repository.location.startswith(("/", "file:///"))
+            if repository.form is Form.PLAIN and (folder := folder_of(repository)) is not None
         ),
         _remembered(cluster, configuration, environment),
     )
+
+
+def clusters_at(configuration: Configuration, urls: Iterable[str]) -> list[Cluster]:
+    """The clusters that have one of `urls` among their endpoints."""
+    wanted = set(map(_plain, urls))
+    return [cluster for cluster in configuration.clusters.values() if wanted & set(map(_plain, cluster.endpoints))]
+
+
+def folder_of(entry: RepositoryEntry) -> Path | None:
+    """The directory of `entry`; None for a remote storage."""
+    return Path(entry.location.removeprefix("file://")) if entry.location.startswith(("/", "file:///")) else None
 
 
 def _remembered(
@@ -84,13 +94,13 @@ def _named(configuration: Configuration, cluster: Cluster, repository: str) -> C
 
 def _has_repository(entry: RepositoryEntry) -> bool:
     """Whether `entry` may have a repository. A local directory must contain a repository; a remote storage is not checked."""
-    directory = entry.location.removeprefix("file://")
+    directory = folder_of(entry)
     if entry.form is not Form.REPOSITORY:
         return False
-    if not directory.startswith("/"):
+    if directory is None:
         return True
     try:
-        return (Path(directory) / DESCRIPTION).exists()
+        return (directory / DESCRIPTION).exists()
     except PermissionError:
         return True
 

@@ -248,16 +248,21 @@ def opened_repository(
                 explain_signing_key(problem, repository.id, SYSTEM_STATE, access.environment)
             raise
         except errors.KeyUnavailable as problem:
-            from backstay.resolve.hints import TriedKeys, explain_missing_key
-
-            configured = access.named.entry.identity if access.named is not None else None
-            tried = TriedKeys(
-                access.identity_files, access.environment, configured,
-                is_given=access.is_given, has_passphrase=bool(access.passphrase), asks_services=access.asks_services,
-                has_read=bool(identities), has_asked=bool(more),
-            )  # fmt: skip
-            explain_missing_key(problem, tried)
+            explain_key(problem, access, has_read=bool(identities), has_asked=bool(more))
             raise
+
+
+def explain_key(problem: errors.BackstayError, access: Access, *, has_read: bool, has_asked: bool) -> None:
+    """Complete the error `KEY_UNAVAILABLE` with what was tried; see `TriedKeys`."""
+    from backstay.resolve.hints import TriedKeys, explain_missing_key
+
+    configured = access.named.entry.identity if access.named is not None else None
+    tried = TriedKeys(
+        access.identity_files, access.environment, configured,
+        is_given=access.is_given, has_passphrase=bool(access.passphrase), asks_services=access.asks_services,
+        has_read=has_read, has_asked=has_asked,
+    )  # fmt: skip
+    explain_missing_key(problem, tried)
 
 
 def asked_identities(access: Access, repository: Repository) -> tuple[SlotIdentity, ...]:

@@ -127,19 +127,23 @@ class Sources:
         from backstay.sources.repository import open_point
 
         location, point, access = found
-        if point and at:
-            raise errors.USAGE.error(
-                f"you named two backups: `{point}` after the @, and `{at}` with --at",
-                where="--at",
-                next_step="remove one of the two",
-            )
+        at = chosen_point(point, at)
         with (
             opened_repository(location, access, reporter, read_only=True, cache=self._cache(access)) as repository,
-            open_point(
-                repository, at=point or at or "latest", cluster=self.cluster, in_part=self.in_part
-            ) as looked_into,
+            open_point(repository, at=at or "latest", cluster=self.cluster, in_part=self.in_part) as looked_into,
         ):
             yield looked_into
+
+
+def chosen_point(point: str, at: str) -> str:
+    """The backup that `REPO@POINT` or --at names; empty if neither names one. Raises `USAGE` if both do."""
+    if point and at:
+        raise errors.USAGE.error(
+            f"you named two backups: `{point}` after the @, and `{at}` with --at",
+            where="--at",
+            next_step="remove one of the two",
+        )
+    return point or at
 
 
 def refuse_point(source: str, at: str, cluster: str) -> None:

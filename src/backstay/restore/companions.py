@@ -1,20 +1,20 @@
 """Restores companions below a new directory, each at its path, with its mode and where possible its owner.
 
-They are never written to their original places: a person compares and moves them. The directory is complete or does not
+A person, or `recover` on a new host, moves them to their original places from there. The directory is complete or does not
 exist, and existing files do not change. Links are restored as links, but no file is written through a link.
 """
 
 from __future__ import annotations
 
 import os
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
 from backstay import errors
 from backstay.crypto.key_slots import AgeIdentity
 from backstay.durable import Disk, durable_directory, durable_file, refuse_occupied, translated
-from backstay.repository.points.companions import Companion, companions_of, contents_of
+from backstay.repository.points.companions import Companion, CompanionFile, companions_of, contents_of
 from backstay.repository.points.reader import PointReader
 
 _DIRECTORY_MODE = 0o700
@@ -51,10 +51,17 @@ def restore_companions(
     require_companions(point, directory)
     listing = companions_of(point)
     assert listing is not None
+    return write_companions(contents_of(point, listing, identities), directory, disk=disk, as_root=as_root)
+
+
+def write_companions(
+    files: Iterable[CompanionFile], directory: Path, *, disk: Disk, as_root: bool
+) -> RestoredCompanions:
+    """Write `files` below the new `directory`, all or none. Raises `TARGET_EXISTS`, and the errors of writing."""
     written = []
     with durable_directory(disk, directory) as temporary, translated(directory):
         made = {temporary}
-        for file in contents_of(point, listing, identities):
+        for file in files:
             target = temporary / file.listed.path.lstrip("/")
             _make_parents(disk, temporary, target.parent, made)
             if file.listed.link:

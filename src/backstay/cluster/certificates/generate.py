@@ -124,7 +124,8 @@ def issue(
 
     `hosts` are its names and addresses; the first of them is the common name if `kind` has no common name.
     """
-    subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, kind.common_name or hosts[0])])
+    parts = ((NameOID.ORGANIZATION_NAME, kind.organization), (NameOID.COMMON_NAME, kind.common_name or hosts[0]))
+    subject = x509.Name([x509.NameAttribute(name, value) for name, value in parts if value])
     signer = issuer.key if issuer is not None else key
     builder = (
         x509.CertificateBuilder()

@@ -29,6 +29,8 @@ class CertificateKind:
     common_name: str = ""
     for_servers: bool = False
     is_authority: bool = False
+    organization: str = ""
+    """Kubernetes takes it as the group of the client."""
 
     @property
     def usages(self) -> tuple[str, ...]:

@@ -6,6 +6,7 @@ hosts: `first_member` decides which votes are needed, so that no second host fou
 
 from __future__ import annotations
 
+from dataclasses import replace
 from datetime import UTC, datetime
 
 from backstay import errors
@@ -13,7 +14,7 @@ from backstay.errors import BackstayError
 from backstay.errors.suggest import OWN, fragment, options, suggest
 from backstay.recover.bootstrap.facts import RecoverFacts, refuse_healthy
 from backstay.recover.bootstrap.old_cluster import FRESH_SHARE, client_url_of, name_of
-from backstay.recover.bootstrap.survivors import Survivor, best
+from backstay.recover.bootstrap.survivors import DAMAGED, WHOLE, Survivor, best
 from backstay.recover.first_member import VALID_SECONDS, Vote, missing_votes
 from backstay.recover.votes import refuse_bound
 
@@ -150,14 +151,18 @@ def _vote_for(other: Survivor) -> str:
     """The commands by which another host founds the cluster."""
     vote = suggest(OWN, "sudo backstay recover --stand-by --for {}", other.name)
     return (
-        f"run `{vote}` here, then `sudo backstay recover --from DATA-DIRECTORY --seen 'LINE'` on {other.name}, with the "
+        f"run `{vote}` here, then `sudo backstay recover --seen 'LINE'` on {other.name}, with the "
         "--seen option that the first command printed"
     )
 
 
 def _better(facts: RecoverFacts) -> BackstayError | None:
     """The error if the directory of another host is a better source, else None."""
-    other = best(survivor for survivor in facts.seen if not _is_outdated(facts, survivor))
+    others = [survivor for survivor in facts.seen if not _is_outdated(facts, survivor)]
+    if facts.adopts_log and (facts.choice.local.rolled_with is not None or not facts.choice.is_named):
+        # A log counts even if the database beside it is damaged: a backup can be rolled forward with it there.
+        others = [replace(survivor, data=WHOLE) if survivor.data == DAMAGED else survivor for survivor in others]
+    other = best(others)
     if other is None:
         return None
     if facts.adopts_log:

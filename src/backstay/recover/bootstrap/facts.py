@@ -30,10 +30,14 @@ from backstay.recover.bootstrap.old_cluster import (
     who_runs,
     with_short_deadline,
 )
-from backstay.recover.bootstrap.survivors import Survivor, disagrees, end_of_log
+from backstay.recover.bootstrap.survivors import Survivor, disagrees
 from backstay.recover.first_member import Vote, Voter
 from backstay.recover.host.facts import HostFacts, gather_host
+from backstay.recover.host.new_host import FilesOfNewHost
 from backstay.recover.host.plan import HostPlan
+from backstay.recover.sources.candidate import LocalSource, MemberFiles
+from backstay.recover.sources.choice import Choice, choice_of, why_not_all
+from backstay.recover.sources.reader import reopened
 from backstay.recover.votes import voter_of, votes_of
 from backstay.runtime.clock import Clock
 from backstay.snapshot import restore as snapshot_restore
@@ -58,6 +62,9 @@ class RecoverOptions:
 
     `gone` has the names of members that are lost for good. `seen` describes members on other hosts: the user has pasted the lines
     that `recover --look` or `--stand-by` printed there.
+
+    Without a `choice`, the source is exactly `snapshot`. A caller that has chosen the source has also gathered the `host_facts`,
+    and has the `new_files` of a new host.
     """
 
     snapshot: Path
@@ -68,21 +75,23 @@ class RecoverOptions:
     gone: tuple[str, ...] = ()
     seen: tuple[Survivor, ...] = ()
     skip_preflight: bool = False
+    choice: Choice | None = None
+    host_facts: HostFacts | None = None
+    new_files: FilesOfNewHost | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RecoverFacts(HostFacts):
     """One recoverable host and one sound source. `running` are the other members that still run.
 
-    If the source is a data directory, `adopts_log` is true: the new cluster also keeps log entries that are not marked as
-    committed, as a newly elected leader does. `last_entry` is (term, index) of the last entry in this log. `source_log` is the
-    directory of the log if it is not inside the data directory.
+    If a member's log is a part of the source, `adopts_log` is true: the new cluster also keeps log entries that are not marked as
+    committed, as a newly elected leader does. `last_entry` is (term, index) of the last of these entries.
 
     The hosts elect the host that founds the new cluster (see `first_member`): `voter` is this host, `votes` are the votes of the
     other hosts, and `now` is the time in seconds, by which votes expire.
     """
 
-    source: SourceFacts
+    choice: Choice
     cluster: NewCluster
     old: OldCluster
     running: tuple[RunningMember, ...]
@@ -90,14 +99,26 @@ class RecoverFacts(HostFacts):
     why_healthy: str
     other_directories: tuple[Path, ...]
     is_source_in_use: bool = False
-    source_log: Path | None = None
-    adopts_log: bool = False
-    last_entry: tuple[int, int] = (0, 0)
     voter: Voter
     votes: tuple[Vote, ...]
     now: int
     disagreeing: tuple[str, ...] = ()
     """Hosts whose committed data differs from the source at the same revision."""
+
+    @property
+    def source(self) -> SourceFacts:
+        """The facts of the chosen source."""
+        return self.choice.facts
+
+    @property
+    def adopts_log(self) -> bool:
+        """Whether a member's log is a part of the source."""
+        return self.choice.local.files is not None
+
+    @property
+    def last_entry(self) -> tuple[int, int]:
+        """(term, index) of the last entry of that log."""
+        return self.choice.last_entry
 
     @property
     def is_healthy(self) -> bool:
@@ -113,28 +134,33 @@ def gather_facts(
     `stopped` is the plan that has stopped the control plane of this host; None if the control plane runs. Raises as `gather_host`
     does, and the errors of examining a snapshot.
     """
-    found = gather_host(options.data_dir, host, clock, stopped, skip_preflight=options.skip_preflight)
+    found = options.host_facts or gather_host(
+        options.data_dir, host, clock, stopped, skip_preflight=options.skip_preflight
+    )
     if not found.etcd.version and options.program is not None:  # a systemd unit does not name the release
         found = replace(found, etcd=replace(found.etcd, version=options.program.version))
-    snapshot = options.snapshot.resolve()
-    named_log = options.unpacking.log_of(options.snapshot) if options.unpacking is not None else None
-    source_log = named_log or (found.log_directory if snapshot == found.data_directory else None)
-    if snapshot.is_relative_to(found.data_directory):
-        _refuse_running(found, clock)
-    adopts_log = (snapshot / "member").is_dir()
-    with snapshot_restore.open_source(
-        options.snapshot,
-        skip_hash_check=options.skip_hash_check,
-        wal_directory=source_log,
-        unpacking=unpacking_for(options.unpacking, adopts_log=adopts_log),
-    ) as store:
-        source = snapshot_restore.examine(store, skip_hash_check=options.skip_hash_check, progress=progress)
-        disagreeing = tuple(survivor.name for survivor in options.seen if adopts_log and disagrees(survivor, store))
+    own = MemberFiles.of(found.data_directory, found.log_directory)
+    local = options.choice.local if options.choice is not None else _named(options, found)
+    if local.is_within(own):
+        _refuse_running(found, clock, options.choice)
+    choice = options.choice
+    disagreeing: tuple[str, ...] = ()
+    if choice is None or (options.seen and local.files is not None):
+        with reopened(local, options.unpacking, own.directory.parent, progress) as (store, why_incomplete):
+            if choice is None:
+                examined = snapshot_restore.examine(store, skip_hash_check=local.skip_hash_check, progress=progress)
+                choice = choice_of(local, store, examined, why_not_all(local, why_incomplete, own))
+            disagreeing = tuple(
+                other.name for other in options.seen if local.files is not None and disagrees(other, store)
+            )
+    source = choice.facts
     progress.begin("asking the members", None)
     with ThreadPoolExecutor(1, thread_name_prefix="backstay-own-member") as pool:
         # An etcd that is starting delays this answer, so the other members are asked meanwhile.
         asked = pool.submit(_why_healthy, found.etcd, found.data_directory, clock)
-        old = find_old_cluster(found, source.members, options.seen, clock, source.revision)
+        old = find_old_cluster(
+            found, source.members, options.seen, clock, source.revision, is_new=choice.replaces_new_cluster
+        )
         why_healthy = asked.result()
     if why_healthy and old.was_emptied:
         why_healthy += (
@@ -144,30 +170,55 @@ def gather_facts(
     cluster = snapshot_restore.new_cluster(initial_cluster, secrets.token_hex(TOKEN_BYTES))
     return RecoverFacts(
         **{name: getattr(found, name) for name in HostFacts.__dataclass_fields__},
-        source=source,
+        choice=choice,
         cluster=replace(cluster, fence=old.fence),
         old=old,
         running=_running(old, found.etcd, clock),
         seen=options.seen,
         why_healthy=why_healthy,
         other_directories=_other_directories(found.data_directory),
-        is_source_in_use=snapshot.is_relative_to(found.data_directory),
-        source_log=source_log,
-        adopts_log=adopts_log,
+        is_source_in_use=local.is_within(own),
         voter=voter_of(host, found.cluster_name),
         votes=votes_of(options.seen, known_ids(found.data_directory)),
         now=int(clock.now().timestamp()),
-        last_entry=end_of_log(source_log or snapshot / "member" / "wal").last if adopts_log else (0, 0),
         disagreeing=disagreeing,
     )
 
 
-def _refuse_running(found: HostFacts, clock: Clock) -> None:
-    """Raise `DIRECTORY_IN_USE` while etcd runs on the directory to recover from, because etcd may still write to its log."""
-    if not is_locked(found.data_directory / "member" / "snap" / "db"):
+def _named(options: RecoverOptions, found: HostFacts) -> LocalSource:
+    named_log = options.unpacking.log_of(options.snapshot) if options.unpacking is not None else None
+    own_log = found.log_directory if options.snapshot.resolve() == found.data_directory else None
+    return LocalSource(options.snapshot, options.skip_hash_check, named_log or own_log)
+
+
+def refuse_serving(found: HostFacts, clock: Clock) -> None:
+    """Raise `CLUSTER_HEALTHY` if the etcd of this host serves. For a recovery from the best source, which is then its own data."""
+    if healthy := _why_healthy(found.etcd, found.data_directory, clock):
+        raise errors.CLUSTER_HEALTHY.error(
+            f"there is nothing to recover: the cluster of `{found.cluster_name}` is healthy, and has the newest data",
+            where=found.etcd.endpoint,
+            why=healthy,
+            next_step="if something does not work, run `sudo backstay doctor`; to return to older data, specify it with --from "
+            "or --at",
+        )
+
+
+def _refuse_running(found: HostFacts, clock: Clock, choice: Choice | None) -> None:
+    """Raise an error while etcd runs on the directory to recover from, because etcd may still write to its log.
+
+    A `choice` was read without locks. So an etcd that is alone and does not serve is no obstacle: the recovery stops it first.
+    """
+    database = found.data_directory / "member" / "snap" / "db"
+    if not is_locked(database):
         return
-    healthy = _why_healthy(found.etcd, found.data_directory, clock)
-    if not healthy and not is_locked(found.data_directory / "member" / "snap" / "db"):
+    healthy = ""
+    if choice is None:
+        healthy = _why_healthy(found.etcd, found.data_directory, clock)
+    else:
+        refuse_serving(found, clock)
+        if len(choice.facts.members) <= 1:
+            return
+    if not healthy and not is_locked(database):
         return  # etcd has crashed again
     stand_by = suggest(OWN, "sudo backstay recover --stand-by --for {}", found.cluster_name)
     raise errors.DIRECTORY_IN_USE.error(
@@ -178,11 +229,6 @@ def _refuse_running(found: HostFacts, clock: Clock) -> None:
         if healthy
         else f"stop the control plane of this host with `{stand_by}`, then start the recovery again",
     )
-
-
-def unpacking_for(given: Unpacking | None, *, adopts_log: bool) -> Unpacking | None:
-    """The options for opening the source. From a data directory, every log entry is used, because no majority can confirm them."""
-    return replace(given or Unpacking(), adopt_log=True) if adopts_log else given
 
 
 def _why_healthy(etcd: Installation, data_directory: Path, clock: Clock) -> str:

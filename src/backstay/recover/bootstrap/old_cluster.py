@@ -26,7 +26,7 @@ from backstay.recover.bootstrap.survivors import Survivor, end_of_log, wal_direc
 from backstay.recover.host.facts import HostFacts
 from backstay.runtime.clock import Clock
 from backstay.snapshot.contents import Contents
-from backstay.snapshot.opened import open_file
+from backstay.snapshot.opened import OpenedStore, open_file
 from backstay.snapshot.restore import Fence
 from backstay.snapshot.restore.members import DEFAULT_NAME, DEFAULT_PEER_URLS, DEFAULT_TOKEN
 from backstay.text.values import ClusterId, MemberId, hex_id
@@ -81,15 +81,24 @@ class RunningMember:
 
 
 def find_old_cluster(
-    facts: HostFacts, source_members: Sequence[Member], seen: Sequence[Survivor], clock: Clock, source_revision: int = 0
+    facts: HostFacts,
+    source_members: Sequence[Member],
+    seen: Sequence[Survivor],
+    clock: Clock,
+    source_revision: int = 0,
+    *,
+    is_new: bool = False,
 ) -> OldCluster:
-    """Find the old cluster, as completely as the sources allow. Changes nothing and raises nothing."""
+    """Find the old cluster, as completely as the sources allow. Changes nothing and raises nothing.
+
+    `is_new` is true if this host's data is already known to be a new, empty cluster, whatever its revision.
+    """
     etcd = facts.etcd
     store = present_store(etcd, facts.data_directory, clock)
-    present, was_emptied = store.members, _was_emptied(store, source_members, source_revision)
+    present, was_emptied = store.members, _was_emptied(store, source_members, source_revision, is_new=is_new)
     known = known_members(etcd, () if was_emptied else present, source_members)
     log = end_of_log(wal_directory_of(facts)).owner
-    own = _own_member(etcd, known)
+    own = own_member(etcd, known)
     own = replace(own, id=log.node_id or own.id)  # etcd takes its id from the log
     elsewhere = [
         member for member in known if member.name != own.name and not set(member.peer_urls) & set(own.peer_urls)
@@ -220,14 +229,24 @@ def present_store(etcd: Installation, data_directory: Path, clock: Clock) -> Pre
 
 def stored(data_directory: Path) -> PresentStore:
     """The members and the revision in the database, also while etcd runs on it."""
-    contents = Contents()
+    return stored_in(data_directory / "member" / "snap" / "db")
+
+
+def stored_in(database: Path) -> PresentStore:
+    """Like `stored`, for the file of a database."""
     try:
-        with open_file(data_directory / "member" / "snap" / "db") as store:
-            for key, value in store.bucket_items(schema.MEMBERS):
-                contents.take(schema.MEMBERS, key, value)
-            return PresentStore(tuple(contents.members), store.revision)
+        with open_file(database) as store:
+            return PresentStore(members_of(store), store.revision)
     except BackstayError:
         return PresentStore()
+
+
+def members_of(store: OpenedStore) -> tuple[Member, ...]:
+    """The members that `store` lists. Raises `FormatError`."""
+    contents = Contents()
+    for key, value in store.bucket_items(schema.MEMBERS):
+        contents.take(schema.MEMBERS, key, value)
+    return tuple(contents.members)
 
 
 def known_ids(data_directory: Path) -> dict[str, MemberId]:
@@ -235,13 +254,13 @@ def known_ids(data_directory: Path) -> dict[str, MemberId]:
     return {member.name: member.id for member in stored(data_directory).members if member.name}
 
 
-def _was_emptied(store: PresentStore, source_members: Sequence[Member], source_revision: int) -> bool:
+def _was_emptied(store: PresentStore, source_members: Sequence[Member], source_revision: int, *, is_new: bool) -> bool:
     """Whether this host founded a cluster of its own after the source was saved.
 
     kubeadm's first host does that if its disk is empty. Its store then has less history than the source, but the source has a
     member with its address.
     """
-    if len(store.members) != 1 or store.revision >= source_revision:
+    if len(store.members) != 1 or (store.revision >= source_revision and not is_new):
         return False
     own = set(store.members[0].peer_urls)
     return any(own & set(member.peer_urls) for member in source_members)
@@ -278,7 +297,7 @@ def _once_each(members: Iterable[Member]) -> tuple[Member, ...]:
     return tuple(kept)
 
 
-def _own_member(etcd: Installation, known: Sequence[Member]) -> Member:
+def own_member(etcd: Installation, known: Sequence[Member]) -> Member:
     """This host's member. Its name and peer addresses come from the flags; without such flags, `known` has the addresses."""
     name = etcd.name or DEFAULT_NAME
     was = next((member for member in known if member.name == name), None)

@@ -18,8 +18,11 @@ from backstay.errors.suggest import OWN, suggest
 from backstay.host.control_plane import API_SERVER, CONTROLLERS, ETCD, Supervisor
 from backstay.recover.bootstrap.facts import RecoverFacts, RecoverOptions
 from backstay.recover.bootstrap.old_cluster import client_url_of, ignores_strangers, name_of
+from backstay.recover.bootstrap.survivors import RUNNING
+from backstay.recover.host import new_host
 from backstay.recover.host.data_dir_swap import DirectoryExchange
 from backstay.recover.host.facts import HostFacts, of_host
+from backstay.recover.host.new_host import HostFile
 from backstay.recover.host.plan import (
     ID_FORMAT,
     HostPlan,
@@ -29,8 +32,11 @@ from backstay.recover.host.plan import (
     optional_path,
     plan_to_json,
 )
+from backstay.recover.sources.candidate import LocalSource, MemberFiles
+from backstay.recover.sources.choice import Choice, SourceRow
 from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.restore import DEFAULT_BUMP, Changes, Fence, RestorePlan, Target
+from backstay.text.plural import counted
 from backstay.text.values import ClusterId, MemberId, hex_id, size_text
 
 __all__ = ["CHANGES", "LOG_BYTES", "Owner", "PlannedStep", "RecoverPlan", "make_plan", "plan_from_json", "plan_to_json"]
@@ -60,7 +66,11 @@ class RecoverPlan(HostPlan):
     """The plan of a whole recovery. Revisions are main revisions. Sizes are in bytes.
 
     `program` is None if no real etcd will prove the restored directory.
-    If `snapshot` is a data directory with a separate log, `snapshot_log` is the place of that log.
+    `source` is the name of the source for people, and `sources` has its row and those of the runners-up. `snapshot` is its file or
+    directory on this host. If it was fetched, it is in the directory `staging`, which is removed at the end. If `snapshot` is a
+    data directory with a separate log, `snapshot_log` is the place of that log. With `rolled_with`, the file `snapshot` is rolled
+    forward with the log `snapshot_log` of that data directory. `why_incomplete` is empty only if no acknowledged write is lost;
+    `why_others_unknown` is the part of it that concerns other members. `files` are installed on a new host.
 
     Ids are hex. `founder` is the id of the new member, and `old_member` the id that this host's member had before. `fenced` are the
     ids of old members that can never serve again, and `fence_cluster` is the id of their cluster. `join_url` is the address at
@@ -90,6 +100,27 @@ class RecoverPlan(HostPlan):
     join_url: str = ""
     addresses: tuple[OtherHost, ...] = ()
     given_up: tuple[str, ...] = ()
+    source: str = ""
+    sources: tuple[SourceRow, ...] = ()
+    staging: Path | None = None
+    rolled_with: Path | None = None
+    why_incomplete: str = "an earlier release of backstay has planned this recovery"
+    why_others_unknown: str = ""
+    files: tuple[HostFile, ...] = ()
+
+    @property
+    def local(self) -> LocalSource:
+        """The source on this host."""
+        if self.rolled_with is None:
+            return LocalSource(self.snapshot, self.skip_hash_check, self.snapshot_log)
+        return LocalSource(
+            self.snapshot, self.skip_hash_check, rolled_with=MemberFiles.of(self.rolled_with, self.snapshot_log)
+        )
+
+    @property
+    def own(self) -> MemberFiles:
+        """The files of this host's member."""
+        return MemberFiles.of(self.data_directory, self.log_directory)
 
     @property
     def targets(self) -> tuple[Target, ...]:
@@ -116,11 +147,30 @@ def make_plan(facts: RecoverFacts, options: RecoverOptions, began: datetime, hos
     program = None if why_offline else options.program
     (member,) = facts.cluster.members
     fence, host = facts.cluster.fence, of_host(facts, began, host_root)
+    choice, local, rolled_with = facts.choice, facts.choice.local, facts.choice.local.rolled_with
+    staging = data_target.with_name(data_target.name.replace(f"recover-{identifier}", f"source-{identifier}"))
+    snapshot = local.path.absolute()
+    if local.fetched is not None and snapshot.is_relative_to(local.fetched):
+        snapshot = staging / snapshot.relative_to(local.fetched)
+    why_others_unknown = _why_others_unknown(facts)
+    files = options.new_files.to_install() if options.new_files is not None else ()
+    steps = _steps(facts, restore, program, exchanges, host["aside"])
+    notices = _notices(facts, restore, why_offline)
+    if options.new_files is not None:
+        steps = _on_new_host(steps, files)
+        notices += new_host.notices(options.new_files, facts.etcd, began)
     return RecoverPlan(
         **host,
-        snapshot=options.snapshot.absolute(),
+        source=choice.name,
+        sources=_rows(choice, why_others_unknown),
+        staging=staging if local.fetched is not None else None,
+        rolled_with=rolled_with.directory if rolled_with is not None else None,
+        why_incomplete=choice.why_incomplete or why_others_unknown,
+        why_others_unknown=why_others_unknown,
+        files=files,
+        snapshot=snapshot,
         snapshot_size=facts.source.file_size,
-        skip_hash_check=options.skip_hash_check,
+        skip_hash_check=local.skip_hash_check,
         cluster_name=member.name,
         initial_cluster=",".join(f"{member.name}={url}" for url in member.peer_urls),
         cluster_token=facts.cluster.token,
@@ -131,10 +181,10 @@ def make_plan(facts: RecoverFacts, options: RecoverOptions, began: datetime, hos
         revision_before=restore.revision_before,
         revision_after=restore.revision_after,
         is_healthy=facts.is_healthy,
-        steps=tuple(_steps(facts, restore, program, exchanges, host["aside"])),
+        steps=tuple(steps),
         changes=restore.changes,
-        notices=tuple(_notices(facts, restore, why_offline)),
-        snapshot_log=facts.source_log,
+        notices=tuple(notices),
+        snapshot_log=rolled_with.log if rolled_with is not None else local.log,
         adopts_log=facts.adopts_log,
         founder=hex_id(member.id),
         old_member=hex_id(facts.old.own.id) if facts.old.own.id else "",
@@ -145,6 +195,42 @@ def make_plan(facts: RecoverFacts, options: RecoverOptions, began: datetime, hos
         addresses=tuple(_addresses(facts)),
         given_up=tuple(name_of(running_member.member) for running_member in facts.running),
     )
+
+
+def _why_others_unknown(facts: RecoverFacts) -> str:
+    """Why other members may have acknowledged writes that the source lacks; "" if they cannot.
+
+    Each acknowledged write is in the logs of a majority. So it is enough that no log of a majority goes further than the source.
+    """
+    logs = {
+        survivor.name: survivor.log.last
+        for survivor in facts.seen
+        if survivor.log.last != (0, 0) and survivor.state != RUNNING
+    }
+    if ahead := [name for name, last in logs.items() if last > facts.last_entry]:
+        return f"the log of {ahead[0]} goes further"
+    others = {name_of(member) for member in facts.old.others if not member.is_learner}
+    compared = 1 + len(others.intersection(logs))
+    if facts.running or 2 * compared <= len(others) + 1:
+        return f"only the logs of {compared} of {len(others) + 1} members were compared"
+    return ""
+
+
+def _rows(choice: Choice, why_others_unknown: str) -> tuple[SourceRow, ...]:
+    """The rows of the choice. Their losses count up to the last write of this member, which may not be the cluster's."""
+    if why_others_unknown:
+        return tuple(replace(row, lost_seconds=None, lost_revisions=None) for row in choice.rows)
+    best, *others = choice.rows
+    return (best if choice.why_incomplete else replace(best, lost_seconds=0, lost_revisions=0), *others)
+
+
+def _on_new_host(steps: list[PlannedStep], files: tuple[HostFile, ...]) -> list[PlannedStep]:
+    """The steps for a host on which nothing runs yet: it gets its files instead of a stop."""
+    folders = sorted({"/".join(file.path.split("/")[: 4 if file.path.startswith("/var/") else 3]) for file in files})
+    install = PlannedStep("files", f"install {counted(len(files), 'file')} of the backup: {', '.join(folders)}", 1.0)
+    kubelet = PlannedStep("kubelet", "restart the kubelet with its settings", 5.0)
+    replaced = {"stop": [install]}
+    return [new for step in steps for new in replaced.get(step.name, [kubelet, step] if step.name == ETCD else [step])]
 
 
 def _addresses(facts: RecoverFacts) -> Iterator[OtherHost]:
@@ -181,9 +267,14 @@ def guard_step(facts: HostFacts) -> PlannedStep:
     return PlannedStep("seal", f"set {where} that etcd must never create a new cluster on an empty disk", 1.0)
 
 
+def needed_bytes(size: int, local: LocalSource) -> int:
+    """The free space for restoring a database of `size` bytes. Rolling forward writes a temporary file of that size first."""
+    return size * (1 if local.rolled_with is None else 2) + LOG_BYTES
+
+
 def _why_offline(facts: RecoverFacts, options: RecoverOptions) -> str:
     """The reason why no real etcd can prove the directory before its use; "" if there is no such reason. Raises `TARGET_FULL`."""
-    needed = facts.source.file_size + LOG_BYTES
+    needed = needed_bytes(facts.source.file_size, facts.choice.local)
     if facts.disk is not None and facts.disk.is_read_only:
         raise errors.TARGET_UNWRITABLE.error(
             f"`{facts.disk.mount_point}` is mounted read-only, so backstay cannot restore data there",
@@ -200,7 +291,7 @@ def _why_offline(facts: RecoverFacts, options: RecoverOptions) -> str:
         )
     if options.program is None:
         return "no etcd program was found on this host (specify one with --etcd)"
-    if facts.disk is not None and facts.disk.available < 2 * needed:
+    if facts.disk is not None and facts.disk.available < 2 * (facts.source.file_size + LOG_BYTES):
         return "the disk has too little free space for that copy"
     return ""
 
@@ -250,7 +341,7 @@ def _steps(
 
 
 def _notices(facts: RecoverFacts, restore: RestorePlan, why_offline: str) -> list[str]:
-    notices = list(facts.warnings)
+    notices = [*facts.choice.notices, *facts.warnings]
     if facts.is_healthy:
         notices.append(
             f"the cluster of `{facts.cluster_name}` is healthy ({facts.why_healthy}), and will lose every write since the "
@@ -269,7 +360,7 @@ def _notices(facts: RecoverFacts, restore: RestorePlan, why_offline: str) -> lis
         notices.append(
             f"the kubelet also runs these copies of manifests, so backstay moves them out of its directory for good: {listed}"
         )
-    if facts.other_directories:
+    if facts.choice.is_named and facts.other_directories:
         listed = ", ".join(map(str, facts.other_directories))
         notices.append(
             f"there are other data directories beside the one of etcd, which this recovery does not use: {listed}"
@@ -311,6 +402,11 @@ def plan_from_json(fields: Mapping[str, Any]) -> RecoverPlan:
     values = host_from_json(fields)
     values["snapshot"] = Path(values["snapshot"])
     values["snapshot_log"] = optional_path(values.get("snapshot_log"))  # the first release did not write it
+    for name in ("staging", "rolled_with"):
+        values[name] = optional_path(values.get(name))
+    values["sources"] = tuple(SourceRow(**row) for row in values.get("sources", ()))
+    values["files"] = tuple(HostFile(**file) for file in values.get("files", ()))
+    values.setdefault("source", str(values["snapshot"]))
     if (program := values["program"]) is not None:
         values["program"] = EtcdProgram(**{**program, "path": Path(program["path"])})
     for name in ("changes", "fenced"):

@@ -11,9 +11,9 @@ from pathlib import Path
 
 from backstay.host.control_plane import API_SERVER, ETCD
 from backstay.recover.bootstrap import steps
-from backstay.recover.bootstrap.facts import unpacking_for
 from backstay.recover.bootstrap.lost_changes import Loss, find_loss, nothing, unknown
 from backstay.recover.bootstrap.plan import RecoverPlan
+from backstay.recover.sources.candidate import Kind, unpacking_for
 from backstay.recover.step_context import Work
 from backstay.restore.server_check import ServerAnswer
 from backstay.snapshot.opened import Unpacking
@@ -26,6 +26,9 @@ class RecoverReport:
     `proof` is `quarantine` if an etcd verified a copy of the restored data before the data was used. `proven_by` is the name and
     release of that etcd. Otherwise, `proof` is `offline`.
     `next_hosts` have to join the founded cluster, each with `next_command`.
+
+    `lost_nothing` is true only if it is proven that every acknowledged write is back. `lost_revisions` and `lost_seconds` are those
+    of the plan, for a `loss` that cannot be compared key by key; None if they are unknown too.
     """
 
     id: str
@@ -47,6 +50,9 @@ class RecoverReport:
     next_hosts: tuple[str, ...] = ()
     next_command: str = ""
     proven_by: str = ""
+    lost_nothing: bool = False
+    lost_revisions: int | None = None
+    lost_seconds: int | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,21 +101,34 @@ def report(work: Work[RecoverPlan]) -> RecoverReport:
         else []
     )
     reminders = (*REMINDERS, *(f"when all is well, remove the old data: {path}" for path in kept), *copies)
+    restored = journal.result("restore") or {}  # earlier releases did not write the next two fields
+    before, after = restored.get("revisions", (plan.revision_before, plan.revision_after))
+    why_incomplete = restored.get("why_incomplete", plan.why_incomplete) or plan.why_others_unknown
+    row = plan.sources[0] if plan.sources and plan.why_incomplete else None
+    unread = [
+        f"{place.name} was not read: {place.problem}" for place in plan.sources if place.kind == Kind.LOCATION.value
+    ]
+    notes += unread if why_incomplete else []
+    if plan.files:
+        reminders = ("let the kubelet start at boot: systemctl enable kubelet", *reminders)
     return RecoverReport(
         id=plan.id,
-        snapshot=str(plan.snapshot),
+        snapshot=plan.source,
         cluster_name=plan.cluster_name,
         seconds_to_ready=round((ready - journal.began).total_seconds(), 3),
         seconds=journal.seconds(),
-        revision_before=plan.revision_before,
-        revision_after=plan.revision_after,
+        revision_before=before,
+        revision_after=after,
         keys=sum(prediction.resources.values()),
         resources=prediction.resources,
         proof=proved.get("proof", "offline"),
         proven_by=proved.get("proven_by", ""),
         comparisons=tuple(unique.values()),
         notes=tuple(dict.fromkeys(notes)),
-        loss=_loss(plan, unpacking_for(work.unpacking, adopts_log=plan.adopts_log)),
+        loss=_loss(plan, why_incomplete, unpacking_for(work.unpacking, adopts_log=plan.adopts_log)),
+        lost_nothing=not why_incomplete,
+        lost_revisions=0 if not why_incomplete else row.lost_revisions if row is not None else None,
+        lost_seconds=0 if not why_incomplete else row.lost_seconds if row is not None else None,
         kept=kept,
         reminders=reminders,
         journal=str(journal.path),
@@ -118,14 +137,15 @@ def report(work: Work[RecoverPlan]) -> RecoverReport:
     )
 
 
-def _loss(plan: RecoverPlan, unpacking: Unpacking | None) -> Loss:
+def _loss(plan: RecoverPlan, why_incomplete: str, unpacking: Unpacking | None) -> Loss:
     first, *others = plan.exchanges
     if not first.kept.exists():
         return unknown("there was no old data", None)
     if not any(first.kept.rglob("*.wal")) and plan.log_directory is None:
         return unknown("the old data has no log", first.kept)  # an etcd that found no data leaves an empty database
-    if plan.snapshot.resolve() == plan.data_directory:
-        return nothing(first.kept)
+    if plan.rolled_with is not None or plan.local.reads_log_of(plan.own) or plan.snapshot == plan.own.database:
+        # The source has everything that can be read in the old data, so a comparison would show nothing.
+        return unknown(why_incomplete, first.kept) if why_incomplete else nothing(first.kept)
     log = plan.log_directory
     if others:
         log = others[0].kept

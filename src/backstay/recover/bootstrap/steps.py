@@ -15,16 +15,18 @@ from backstay.durable import remove_leftovers
 from backstay.errors.suggest import OWN, suggest
 from backstay.host.control_plane import API_SERVER, ETCD, Supervisor
 from backstay.recover.bootstrap import verify
-from backstay.recover.bootstrap.facts import unpacking_for
 from backstay.recover.bootstrap.old_cluster import first_answering
-from backstay.recover.bootstrap.plan import CHANGES, LOG_BYTES, RecoverPlan, cluster_of
+from backstay.recover.bootstrap.plan import CHANGES, RecoverPlan, cluster_of, needed_bytes
 from backstay.recover.bootstrap.verify import Prediction
-from backstay.recover.host import control_plane
+from backstay.recover.host import control_plane, new_host
 from backstay.recover.host.bootstrap_guard import install_guard, remove_guard, update_guard
 from backstay.recover.host.data_dir_swap import remove_tree
 from backstay.recover.journal import RecoveryJournal
+from backstay.recover.sources.choice import why_not_all
+from backstay.recover.sources.reader import reopened
 from backstay.recover.step_context import Act, Result, Work
 from backstay.snapshot import restore as snapshot_restore
+from backstay.snapshot.opened.folder import glance
 from backstay.snapshot.restore import RestoreResult
 
 
@@ -38,16 +40,21 @@ def check(work: Work[RecoverPlan]) -> Result:
             next_step="copy the data back to this path",
         )
     size = plan.snapshot.stat().st_size
-    if plan.snapshot.is_file() and size != plan.snapshot_size:
+    if _is_fixed(plan) and size != plan.snapshot_size and not glance(plan.snapshot).packed:
         raise _changed(plan, f"{size} bytes instead of {plan.snapshot_size}")
     disk = work.host.disk(plan.data_target)
-    if disk is not None and disk.available < plan.snapshot_size + LOG_BYTES:
+    if disk is not None and disk.available < needed_bytes(plan.snapshot_size, plan.local):
         raise errors.TARGET_FULL.error(
             f"the disk has too little free space for the restored data in `{plan.data_target}`",
             where=disk.mount_point,
             next_step="delete or move files on this disk that etcd does not need",
         )
     return {}
+
+
+def _is_fixed(plan: RecoverPlan) -> bool:
+    """Whether the source is one file that nothing should change. A log grows, and a database is flushed, until etcd is stopped."""
+    return plan.snapshot.is_file() and plan.rolled_with is None and not plan.local.is_within(plan.own)
 
 
 def _changed(plan: RecoverPlan, why: str) -> errors.BackstayError:
@@ -63,22 +70,43 @@ def restore(work: Work[RecoverPlan]) -> Result:
         if leftover is not None:
             remove_tree(leftover, work.disk)
     cluster, targets = cluster_of(plan), plan.targets
-    with snapshot_restore.open_source(
-        plan.snapshot,
-        skip_hash_check=plan.skip_hash_check,
-        wal_directory=plan.snapshot_log,
-        unpacking=unpacking_for(work.unpacking, adopts_log=plan.adopts_log),
-    ) as store:
+    with reopened(plan.local, work.unpacking, plan.data_target.parent, work.progress) as (store, why_incomplete):
         source = work.source
         if source is None or source.state != store.state:
             source = snapshot_restore.examine(store, skip_hash_check=plan.skip_hash_check, progress=work.progress)
-            if plan.snapshot.is_file() and source.revision != plan.revision_before:
+            if source.revision < plan.revision_before or (_is_fixed(plan) and source.revision != plan.revision_before):
                 raise _changed(plan, f"revision {source.revision} instead of {plan.revision_before}")
         restore_plan = snapshot_restore.make_plan(source, CHANGES, cluster, targets)
         result = snapshot_restore.restore(store, restore_plan, cluster, targets, disk=work.disk, progress=work.progress)
     control_plane.give_to_owner(plan, plan.data_target, plan.log_target)
     resources = verify.count_restored(plan.data_target / "member" / "snap" / "db")
-    return {"restored": asdict(result), "resources": dict(resources)}
+    return {
+        "restored": asdict(result),
+        "resources": dict(resources),
+        "revisions": [restore_plan.revision_before, restore_plan.revision_after],
+        "why_incomplete": why_not_all(plan.local, why_incomplete, plan.own),
+    }
+
+
+def install_files(work: Work[RecoverPlan]) -> Result:
+    """Give a new host the files of the lost host."""
+    plan = work.plan
+    assert plan.staging is not None
+    new_host.install(plan, plan.files, plan.staging / new_host.FILES, work.journal.path.parent, work.disk)
+    return {}
+
+
+def restart_kubelet(work: Work[RecoverPlan]) -> Result:
+    """Let the kubelet of a new host run with the files that it has now."""
+    work.progress.begin("restarting the kubelet", None)
+    new_host.restart_kubelet(work.host)
+    return {}
+
+
+def remove_staging(work: Work[RecoverPlan]) -> None:
+    """Remove what was fetched for this recovery. The repository still has it."""
+    if work.plan.staging is not None:
+        remove_tree(work.plan.staging, work.disk)
 
 
 def prove(work: Work[RecoverPlan]) -> Result:
@@ -140,7 +168,9 @@ ACTS: Mapping[str, Act] = {
     "stop": control_plane.stop,
     "restore": restore,
     "prove": prove,
+    "files": install_files,
     "exchange": exchange,
+    "kubelet": restart_kubelet,
     "seal": guard_manifest,
     ETCD: start_etcd,
     API_SERVER: control_plane.start_api_server,
@@ -162,6 +192,10 @@ def undo(work: Work[RecoverPlan]) -> tuple[str, ...]:
     """
     control_plane.put_old_data_back(work, made="restore")
     _remove_leftovers(work)
+    remove_staging(work)
+    if work.journal.has_begun("files"):
+        new_host.uninstall(work.plan, work.plan.files, work.journal.path.parent, work.disk)
+        control_plane.remove_empty(work.plan.aside)
     if not work.journal.has_begun("stop"):
         return ()
     if work.plan.others:

@@ -19,7 +19,7 @@ from backstay.formats.membership import Member
 from backstay.host.discovery import EtcdHost, HostFiles, InstallationKind, discover
 from backstay.host.discovery.default_route import own_address
 from backstay.host.discovery.etcd_flags import DEFAULT_NAME
-from backstay.recover.bootstrap.facts import RecoverOptions, unpacking_for
+from backstay.recover.bootstrap.facts import RecoverOptions
 from backstay.recover.bootstrap.plan import CHANGES
 from backstay.recover.distributions import k0s, openshift, rancher, talos
 from backstay.recover.distributions.procedure import (
@@ -31,6 +31,7 @@ from backstay.recover.distributions.procedure import (
     Reset,
 )
 from backstay.recover.host.eligibility import OPENSHIFT_MANIFEST
+from backstay.recover.sources.candidate import unpacking_for
 from backstay.repository.points.companions import CompanionFile
 from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.restore import Target

@@ -81,16 +81,18 @@ def gather_host(
     *,
     shall_start: bool = True,
     skip_preflight: bool = False,
+    new_files: HostFiles | None = None,
 ) -> HostFacts:
     """Gather the facts.
 
     `data_dir` selects one of several etcds. `stopped` is the plan that has stopped the control plane; None if the control plane
-    runs. With `shall_start`, a host is refused if its control plane could not start again.
+    runs. With `shall_start`, a host is refused if its control plane could not start again. `new_files` are the files that a new
+    host is about to get.
 
     Raises `HOST_REFUSED` if this user lacks permissions, `NO_ETCD_FOUND`, `INSTALLATION_UNCLEAR`, `LAYOUT_UNSUPPORTED`,
     `START_PREVENTED`.
     """
-    files = files_of(host, stopped)
+    files = new_files or files_of(host, stopped)
     found = discover(host.root, files=files)
     etcd = choose_etcd(found, data_dir)
     refuse_unmounted(etcd)
@@ -102,7 +104,17 @@ def gather_host(
     components = stopped.components if stopped is not None else components_of(host, found, etcd)
     warnings: tuple[str, ...] = ()
     if shall_start:
-        warnings = refuse_obstacles(host, files, found, etcd, components, log_directory, clock, skip=skip_preflight)
+        warnings = refuse_obstacles(
+            host,
+            files,
+            found,
+            etcd,
+            components,
+            log_directory,
+            clock,
+            skip=skip_preflight,
+            is_new=new_files is not None,
+        )
     api_server_port, api_server_address = _api_server(files, components)
     return HostFacts(
         etcd=etcd,

@@ -22,6 +22,7 @@ from backstay.host.control_plane import API_SERVER, ETCD, KUBELET, STOP_ORDER, C
 from backstay.host.discovery import EtcdHost, HostFiles, Installation, etcd_flags
 from backstay.host.discovery.pod_manifest import read_pod
 from backstay.host.images import ImageState, check_images
+from backstay.recover.host.new_host import obstacles as of_new_host
 from backstay.runtime.clock import Clock
 from backstay.text.values import size_text
 
@@ -43,18 +44,20 @@ def refuse_obstacles(
     clock: Clock,
     *,
     skip: bool = False,
+    is_new: bool = False,
 ) -> tuple[str, ...]:
     """Raise `START_PREVENTED` with everything that is in the way. Returns warnings for the plan: what is doubtful or unknown.
 
-    With `skip`, an obstacle to the start is only a warning too. A danger to the data is always refused.
+    With `skip`, an obstacle to the start is only a warning too. A danger to the data is always refused. A host that `is_new`
+    has no running kubelet and no certificates yet.
     """
     pods = [files.host_path(Path(part.place)) for part in components if part.supervisor is Supervisor.STATIC_POD]
     images = check_images(host, map(files.readable_path, pods)) if pods else None
     obstacles = [
-        *_of_kubelet(host, components, clock),
+        *(of_new_host(host, etcd) if is_new else _of_kubelet(host, components, clock)),
         *(_of_runtime(images) if images is not None else ()),
         *_of_port(host, found, etcd, components),
-        *_of_certificates(found, etcd, _of_api_server(files, components), clock.now()),
+        *(() if is_new else _of_certificates(found, etcd, _of_api_server(files, components), clock.now())),
     ]
     dangers = [*_of_flags(etcd), *_of_mounts(host, etcd)]
     if log_directory is not None and os.path.ismount(log_directory):

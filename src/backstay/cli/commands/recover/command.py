@@ -5,6 +5,7 @@ This module reads the arguments. `conversation` shows the plan, asks, and shows 
 
 from __future__ import annotations
 
+from contextlib import ExitStack
 from dataclasses import replace
 from pathlib import Path
 
@@ -13,9 +14,11 @@ import click
 from backstay import errors
 from backstay.cli.commands.recover.distributions import prepare_file, prepare_join
 from backstay.cli.commands.recover.prompts import Conversation
+from backstay.cli.commands.recover.reports import source_text
 from backstay.cli.context import Call, own_command
-from backstay.cli.options.packed_snapshots import unpacking_options
 from backstay.cli.options.shared import switch_option
+from backstay.cli.options.sources import source_options
+from backstay.cli.output.result import show_text
 from backstay.cluster.etcd_search import find_etcd_on
 from backstay.durable import LocalDisk
 from backstay.host import LocalHost
@@ -25,15 +28,22 @@ from backstay.recover.bootstrap.survivors import RUNNING
 from backstay.recover.distributions import Distribution, distribution_of
 from backstay.recover.votes import Answers
 from backstay.resolve.clusters import host_root
-from backstay.snapshot.opened import Unpacking
+from backstay.resolve.recovery_choice import SourceRequest
+from backstay.resolve.sources import Sources
 
 _PATH = click.Path(path_type=Path, readable=False)
 
 
 @own_command(
     examples="""
-    sudo backstay recover --from /backup/etcd.db --plan
+    # from the best source that this host knows
+    sudo backstay recover --plan
+    sudo backstay recover
+    # exactly this state
     sudo backstay recover --from /backup/etcd.db
+    sudo backstay recover --from near --at 2026-11-27T18:00
+    # a new host: certificates, manifests and data
+    sudo backstay recover --from s3://bucket/etcd --identity recovery-kit.txt
     # after a power cut in the middle of it
     sudo backstay recover --resume
     sudo backstay recover --rollback
@@ -41,7 +51,7 @@ _PATH = click.Path(path_type=Path, readable=False)
     sudo backstay recover --from /backup/etcd.db --cluster-name control-plane-1 --yes
     # three hosts: on cp2, then on cp1 with the line that cp2 printed, then on cp2 and cp3
     sudo backstay recover --stand-by --for cp1
-    sudo backstay recover --from /backup/etcd.db --seen "$LINE"
+    sudo backstay recover --seen "$LINE"
     sudo backstay recover --join https://10.0.0.1:2379 --founder 8e9e05c52164694d
     # one broken member of a cluster that lives
     sudo backstay recover --join https://10.0.0.1:2379
@@ -49,7 +59,13 @@ _PATH = click.Path(path_type=Path, readable=False)
     changes=True,
     asks=True,
 )
-@click.option("--from", "source", type=_PATH, metavar="FILE", help="The snapshot or data directory to recover from.")
+@click.option(
+    "--from",
+    "source",
+    metavar="SOURCE",
+    help="The snapshot, data directory or repository to recover from. Without it, the best source that this host knows.",
+)
+@switch_option("--roll-forward", help="With --from: add the later writes from the log of this host's member.")
 @click.option("--join", metavar="URL", help="Let this host join the running cluster that has a member at URL.")
 @click.option(
     "--stand-by",
@@ -62,9 +78,7 @@ _PATH = click.Path(path_type=Path, readable=False)
     is_flag=True,
     help="Print a line that describes the etcd data of this host. Specify this line on another host with --seen.",
 )
-@click.option(
-    "--leave", "leave_name", default="", metavar="NAME", help="Remove the member NAME from the cluster permanently."
-)
+@click.option("--leave", "leave_name", metavar="NAME", help="Remove the member NAME from the cluster permanently.")
 @click.option("--resume", is_flag=True, help="Finish the recovery that was interrupted.")
 @click.option(
     "--rollback", is_flag=True, help="Undo a finished or interrupted recovery: restore the old data and the manifests."
@@ -120,15 +134,16 @@ _PATH = click.Path(path_type=Path, readable=False)
     "--skip-preflight",
     help="Go on although an image, the container runtime, the kubelet or a certificate seems to prevent the next start.",
 )
-@unpacking_options
+@source_options
 def command(
     call: Call,
     *,
-    source: Path | None,
+    source: str | None,
+    roll_forward: bool,
     join: str | None,
     stand_by: bool,
     looks: bool,
-    leave_name: str,
+    leave_name: str | None,
     resume: bool,
     rollback: bool,
     before: str,
@@ -143,20 +158,35 @@ def command(
     cluster_name: str,
     skip_hash_check: bool,
     skip_preflight: bool,
-    unpacking: Unpacking,
+    sources: Sources,
 ) -> int | None:
     """Restore the control plane of this host, whose etcd is a static pod (kubeadm) or a systemd unit.
 
-    --from stops the API server, the controllers and etcd, and restores the data beside the old one. If this host has an
+    Without options, it finds the best source: the member's own directory, a backup with the later writes from the member's log, a
+    repository or archive of backstay.toml, or a snapshot file. The plan shows what would be lost. --from and --at choose exactly
+    one state instead. On a new host, --from REPO also installs the certificates and manifests of the backup.
+
+    The command stops the API server, the controllers and etcd, and restores the data beside the old one. If this host has an
     etcd program, the command verifies the restored data with it. Then the command moves the old data aside, starts everything
     again, and waits for the API server. With several hosts, do this on the first one. Its report ends with the --join command for
     the others. --join also repairs one broken or emptied member of a running cluster. Nothing is deleted. After an interruption,
     --resume finishes the recovery and --rollback undoes it.
     """
-    ways = {"--from": source, "--join": join, "--leave": leave_name, "--stand-by": stand_by, "--look": looks}
-    _refuse_contradictions({**ways, "--resume": resume, "--rollback": rollback})
+    _refuse_empty({"--from": source, "--join": join, "--leave": leave_name})
+    others = {
+        "--join": join,
+        "--leave": leave_name,
+        "--stand-by": stand_by,
+        "--look": looks,
+        "--resume": resume,
+        "--rollback": rollback,
+    }
+    _refuse_contradictions({"--from": source, **others})
+    founds = not any(others.values())
+    _refuse_strays("--from", source, {"--roll-forward": roll_forward})
+    _refuse_strays("--from, or alone", founds, {"--at": sources.at, "--cluster": sources.cluster})
     _refuse_strays("--join", join, {"--founder": founder, "--replaces": replaces})
-    has_others = source or stand_by or rollback or resume
+    has_others = founds or stand_by or rollback or resume
     _refuse_strays("--from, --stand-by, --resume or --rollback", has_others, {"--gone": gone, "--seen": seen})
     _refuse_strays("--stand-by or --from", stand_by or source, {"--for": whom})
     _refuse_strays("--rollback", rollback, {"--before": before})
@@ -164,20 +194,23 @@ def command(
     environment = call.environment
     host, clock = LocalHost(host_root(environment)), call.clock
     progress = call.reporting.watch()
-    unpacking = replace(unpacking, progress=progress)
+    unpacking = sources.access.unpacking(progress, adopt_log=sources.adopt_log, source_wal_dir=sources.source_wal_dir)
     recovery = Recovery(RecoveryTools(host, LocalDisk(), clock, progress, unpacking=unpacking))
     conversation = Conversation(call, recovery, host, progress, cluster_name)
     distribution = (
-        _distribution(whom) if whom and source else distribution_of(discover(host.root)) if source or join else None
+        _distribution(whom) if whom and source else distribution_of(discover(host.root)) if founds or join else None
     )
     survivors = tuple(map(parse_survivor, seen))
     answers = Answers(survivors, gone)
+    request = SourceRequest(source or "", sources, roll_forward)
+    options = RecoverOptions(
+        Path(source or ""), data_dir, None, skip_hash_check, unpacking, gone, survivors, skip_preflight
+    )
     try:
         if distribution is not None and join is not None:
             return prepare_join(call, distribution, join, host, LocalDisk())
-        if distribution is not None and source is not None:
-            options = RecoverOptions(source, skip_hash_check=skip_hash_check, unpacking=unpacking)
-            return prepare_file(call, distribution, options, host, LocalDisk(), progress)
+        if distribution is not None and founds:
+            return _prepare(conversation, distribution, options, request)
         if rollback:
             if taken_back := recovery.taken_back(before):
                 call.confirm(
@@ -197,18 +230,28 @@ def command(
                     "stops the control plane of this host, and checks the data"
                 )
         elif stand_by or leave_name:
-            conversation.stand_by(data_dir, leave_name, whom or "", answers)
+            conversation.stand_by(data_dir, leave_name or "", whom or "", answers)
         elif join is not None:
             conversation.join(JoinOptions(join, founder, data_dir, replaces, skip_preflight))
         else:
-            assert source is not None
-            program = find_etcd_on(host, etcd, environment.get("PATH", ""))
-            conversation.found(
-                RecoverOptions(source, data_dir, program, skip_hash_check, unpacking, gone, survivors, skip_preflight)
-            )
+            conversation.found(replace(options, program=find_etcd_on(host, etcd, environment.get("PATH", ""))), request)
     finally:
         progress.finish()
     return None
+
+
+def _prepare(
+    conversation: Conversation, distribution: Distribution, options: RecoverOptions, request: SourceRequest
+) -> int:
+    """Prepare the restore of a distribution from the chosen source."""
+    with ExitStack() as sources:
+        chosen = conversation.chosen(request, sources, lambda chooser: chooser.for_distribution(options))
+        if (choice := chosen.choice) is not None:
+            conversation.progress.finish()
+            show_text(lambda: f"{source_text(choice)}\n", err=True)
+        companions = choice.companions() if choice is not None else ()
+        call, host, progress = conversation.call, conversation.host, conversation.progress
+        return prepare_file(call, distribution, chosen, host, LocalDisk(), progress, companions=companions)
 
 
 def _distribution(name: str) -> Distribution:
@@ -221,16 +264,18 @@ def _distribution(name: str) -> Distribution:
         ) from problem
 
 
+def _refuse_empty(given: dict[str, str | None]) -> None:
+    """An empty value must not count as a missing option, because `recover` without options replaces the data."""
+    if empty := next((name for name, value in given.items() if value == ""), ""):
+        raise errors.USAGE.error(
+            f"{empty} is empty", next_step="if a variable should contain its value, check that it is set"
+        )
+
+
 def _refuse_contradictions(ways: dict[str, object]) -> None:
     wanted = [name for name, given in ways.items() if given]
     if len(wanted) > 1:
         raise errors.USAGE.error(f"{' and '.join(wanted)} cannot be combined")
-    if not wanted:
-        raise errors.USAGE.error(
-            "no action for `backstay recover` was specified",
-            next_step="to recover from a backup, add --from FILE (`backstay doctor` names the newest backup); after an interrupted "
-            "recovery, add --resume or --rollback",
-        )
 
 
 def _refuse_strays(way: str, is_given: object, options: dict[str, object]) -> None:

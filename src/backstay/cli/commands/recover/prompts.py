@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable
-from dataclasses import dataclass
+from contextlib import ExitStack
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -13,6 +14,7 @@ import click
 from backstay.cli.commands.recover import reports as texts
 from backstay.cli.context import Call
 from backstay.cli.output.result import show_text
+from backstay.errors import BackstayError
 from backstay.host import LocalHost
 from backstay.recover import (
     JoinOptions,
@@ -35,8 +37,10 @@ from backstay.recover import (
     refuse_unasked,
     wants_name,
 )  # fmt: skip
+from backstay.recover.sources.reader import LOCKED
 from backstay.recover.standby import later_than, refuse_unknown_founder
 from backstay.recover.votes import NO_ANSWERS, Answers
+from backstay.resolve.recovery_choice import SourceChooser, SourceRequest
 from backstay.telemetry import Progress
 
 
@@ -50,20 +54,54 @@ class Conversation:
     progress: Progress
     cluster_name: str
 
-    def found(self, options: RecoverOptions) -> None:
-        """Start a new cluster on this host from a backup."""
+    def found(self, options: RecoverOptions, request: SourceRequest) -> None:
+        """Start a new cluster on this host from the source that `request` names, or from the best one."""
         # The time is taken first, so that any later recovery makes this plan invalid.
         began = later_than(options.seen, self.recovery.moment())
-        with self.recovery.planning():
-            facts = gather_facts(options, self.host, self.call.clock, self.progress, self.recovery.stopped())
-            plan = make_plan(facts, options, began, self.host.root)
-        if self._planned(plan, lambda: texts.plan_text(plan)):
-            typed = self._typed_name(facts.cluster_name, is_wanted=wants_name(facts))
-            refuse_unasked(facts, typed, options.gone)
-            if not self.call.yes:
-                self.call.confirm("Do this now?")
-                refuse_unasked(look_again(facts, self.call.clock), typed, options.gone)
-            self.tell(self.recovery.begin(plan, facts.source))
+        with ExitStack() as sources:
+            with self.recovery.planning():
+                stopped = self.recovery.stopped()
+                options = self.chosen(request, sources, lambda chooser: chooser.for_host(options, stopped))
+                facts = gather_facts(options, self.host, self.call.clock, self.progress, stopped)
+                plan = make_plan(facts, options, began, self.host.root)
+            if self._planned(plan, lambda: texts.plan_text(plan)):
+                typed = self._typed_name(facts.cluster_name, is_wanted=wants_name(facts))
+                refuse_unasked(facts, typed, options.gone)
+                if not self.call.yes:
+                    self.call.confirm("Do this now?")
+                    refuse_unasked(look_again(facts, self.call.clock), typed, options.gone)
+                recovery = self.recovery.with_unpacking(options.unpacking)
+                self.tell(recovery.begin(plan, facts.source, facts.choice.local.fetched))
+
+    def chosen(
+        self, request: SourceRequest, sources: ExitStack, choose: Callable[[SourceChooser], RecoverOptions]
+    ) -> RecoverOptions:
+        """The result of `choose`, whose files last as long as `sources`. If the source needs a key, a person is asked for it."""
+        while True:
+            with ExitStack() as attempt:
+                chooser = SourceChooser(request, self.host, self.call.clock, self.call.reporting, self.progress)
+                attempt.callback(chooser.close)
+                try:
+                    options = choose(chooser)
+                except LOCKED as problem:
+                    request = self._with_key(request, problem)
+                    continue
+                sources.enter_context(attempt.pop_all())
+                return options
+
+    def _with_key(self, request: SourceRequest, problem: BackstayError) -> SourceRequest:
+        """`request` with the key file that the user types. Raises `problem` if nobody answers."""
+        if self.call.yes or not sys.stdin.isatty():
+            raise problem
+        self.progress.finish()
+        self.call.reporting.note(problem.what)
+        typed: str = click.prompt(
+            "File with the secret key, or the recovery kit (Enter to stop)", default="", show_default=False, err=True
+        )
+        if not typed.strip():
+            raise problem
+        access = replace(request.sources.access, identity_files=(typed.strip(),))
+        return replace(request, sources=replace(request.sources, access=access))
 
     def join(self, options: JoinOptions) -> None:
         """Join a running cluster."""

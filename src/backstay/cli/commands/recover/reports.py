@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
+from datetime import datetime, timedelta
 
 from backstay.cli.output.tables import bullets, columns, pairs, printable
 from backstay.errors.suggest import options
@@ -20,6 +21,9 @@ from backstay.recover import (
     StandByReport,
 )
 from backstay.recover.first_member import VALID_SECONDS
+from backstay.recover.sources.choice import Choice, SourceRow
+from backstay.text.plural import counted
+from backstay.text.values import span_text
 
 _RESOURCES_SHOWN = 12
 
@@ -29,17 +33,67 @@ def plan_text(plan: RecoverPlan) -> str:
     head = pairs(
         [
             ("Cluster", f"{plan.cluster_name} at {plan.client_url}"),
-            ("Snapshot", plan.snapshot),
+            ("Source", plan.source),
+            ("Loses", _loss_in_plan(plan)),
             ("Revision", f"{plan.revision_before}, raised to {plan.revision_after}"),
             ("Data", f"{plan.data_directory}, owner {plan.owner.uid}:{plan.owner.gid}, mode {plan.owner.mode:04o}"),
             ("Old data", f"kept as {', '.join(str(exchange.kept) for exchange in plan.exchanges)}"),
             ("Seconds", f"about {plan.seconds:.0f}"),
         ]
     )
-    parts = [head, _steps(plan.steps), "Changed in the data:\n" + bullets(plan.changes)]
+    parts = [head, *runners_up(plan.sources), _steps(plan.steps), "Changed in the data:\n" + bullets(plan.changes)]
     if plan.notices:
         parts.append("Note:\n" + bullets(plan.notices))
     return "\n\n".join(parts)
+
+
+def runners_up(rows: Sequence[SourceRow]) -> list[str]:
+    """The paragraphs about the sources after the first: those that could be used, and those that were left out."""
+    usable = [(row.options, _time(row), _known(row.revision), _lost(row)) for row in rows[1:] if not row.problem]
+    left_out = [f"{row.name}: {row.problem}" for row in rows[1:] if row.problem]
+    table = columns(("OPTIONS", "TIME", "REVISION", "LOSES"), usable)
+    return [
+        *([f"Other sources:\n{table}"] if usable else []),
+        *([f"Not used:\n{bullets(left_out)}"] if left_out else []),
+    ]
+
+
+def source_text(choice: Choice) -> str:
+    """The chosen source and the runners-up, for a distribution that restores the data itself."""
+    lost = _lost(choice.rows[0]) if choice.why_incomplete else "nothing that this member has acknowledged"
+    parts = [pairs([("Source", choice.name), ("Loses", lost)]), *runners_up(choice.rows)]
+    return "\n\n".join([*parts, *([f"Note:\n{bullets(choice.notices)}"] if choice.notices else [])])
+
+
+def _loss_in_plan(plan: RecoverPlan) -> str:
+    if not plan.why_incomplete:
+        return "nothing (0 revisions, 0 seconds): the log of this member is used to its end"
+    row = plan.sources[0]
+    if row.lost_revisions is not None:
+        return _lost(row)
+    if plan.adopts_log:
+        return f"{_lost(row)}, because {plan.why_incomplete}"
+    return f"{_lost(row)}: everything that was written after {_time(row) if row.time else 'this state'}"
+
+
+def _lost(row: SourceRow) -> str:
+    return _amounts(row.lost_seconds, row.lost_revisions) or "unknown"
+
+
+def _amounts(seconds: int | None, revisions: int | None) -> str:
+    """A loss in time and in revisions; empty if both are unknown."""
+    if seconds is None and revisions is None:
+        return ""
+    time = "an unknown time" if seconds is None else span_text(timedelta(seconds=seconds))
+    return f"{time}, {'unknown revisions' if revisions is None else counted(revisions, 'revision')}"
+
+
+def _time(row: SourceRow) -> str:
+    return f"{datetime.fromisoformat(row.time):%Y-%m-%dT%H:%M:%S}Z" if row.time else "unknown"
+
+
+def _known(number: int | None) -> object:
+    return "unknown" if number is None else number
 
 
 def join_plan_text(plan: JoinPlan) -> str:
@@ -95,7 +149,7 @@ def report_text(report: RecoverReport) -> str:
     parts = [head, spent]
     if shown:
         parts.append(columns(("RESOURCE", "KEYS"), shown))
-    parts.append(loss_text(report.loss))
+    parts.append(_lost_text(report))
     if report.notes:
         parts.append("\n".join(f"Note: {printable(note)}" for note in report.notes))
     parts.append("Now:\n" + bullets(report.reminders))
@@ -141,6 +195,16 @@ def stand_by_text(report: StandByReport) -> str:
         where = f"On {report.founder}, within {VALID_SECONDS // 60} minutes,"
     line = f"{where} add to `backstay recover --from`:\n {options('--seen', [report.survivor])}"
     return f"{pairs(rows)}\n\n{line}"
+
+
+def _lost_text(report: RecoverReport) -> str:
+    if report.lost_nothing:
+        return "Lost: nothing. The log of the member was applied to its end, so every acknowledged write is back."
+    loss = report.loss
+    if loss.why_unknown and report.lost_revisions is not None:
+        amounts = _amounts(report.lost_seconds, report.lost_revisions)
+        return f"Lost: {amounts}, as the log of the member shows\n  the old data is {loss.old_directory}"
+    return loss_text(loss)
 
 
 def loss_text(loss: Loss) -> str:

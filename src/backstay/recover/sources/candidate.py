@@ -1,0 +1,134 @@
+"""A source that a recovery could use. Finding a candidate is cheap; its data is fetched only if the ranking needs it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime
+from enum import Enum
+from pathlib import Path
+
+from backstay.errors import BackstayError
+from backstay.repository.points.companions import CompanionFile
+from backstay.snapshot import restore as snapshot_restore
+from backstay.snapshot import roll_forward
+from backstay.snapshot.opened import OpenedStore, Unpacking
+from backstay.telemetry import Progress
+
+
+class Kind(Enum):
+    """The kinds of sources, as the plan names them."""
+
+    DIRECTORY = "data directory"
+    FILE = "snapshot file"
+    BACKUP = "backup"
+    ARCHIVE = "archive"
+    LOCATION = "location"
+    """A repository or directory that cannot be listed."""
+
+
+@dataclass(frozen=True, slots=True)
+class MemberFiles:
+    """A data directory, the directory `member` in it, and the directory of its log."""
+
+    directory: Path
+    member: Path
+    log: Path
+
+    @classmethod
+    def of(cls, directory: Path, log: Path | None = None) -> MemberFiles:
+        """The files in `directory`, which may also be a renamed `member`. `log` is for a log outside of it."""
+        is_member = not (directory / "member").is_dir() and (directory / "snap").is_dir()
+        member = directory if is_member else directory / "member"
+        return cls(directory, member, log or member / "wal")
+
+    @property
+    def database(self) -> Path:
+        """The path of the database, which may not exist."""
+        return self.member / "snap" / "db"
+
+    def open_log(self, progress: Progress) -> roll_forward.MemberLog:
+        """The log, for rolling backups forward. It is not locked, because a failing etcd may hold the locks."""
+        return roll_forward.open_log(self.directory, wal_directory=self.log, refuse_in_use=False, progress=progress)
+
+
+@dataclass(frozen=True, slots=True)
+class LocalSource:
+    """A snapshot file or a data directory on this host, and how to read it.
+
+    `log` is the log of a data directory, if it is not inside. `rolled_with` is the member with whose log the file is rolled
+    forward. `fetched` is the temporary directory into which `path` was written; None if `path` existed before.
+    """
+
+    path: Path
+    skip_hash_check: bool = False
+    log: Path | None = None
+    rolled_with: MemberFiles | None = None
+    fetched: Path | None = None
+
+    @property
+    def files(self) -> MemberFiles | None:
+        """The member whose log is read; None for a file alone. All entries are used, because no majority can confirm them."""
+        is_directory = self.log is not None or (self.path / "member").is_dir()
+        return self.rolled_with or (MemberFiles.of(self.path, self.log) if is_directory else None)
+
+    def reads_log_of(self, files: MemberFiles | None) -> bool:
+        """Whether the log of `files` is a part of this source."""
+        return self.files is not None and files is not None and self.files.log.resolve() == files.log.resolve()
+
+    def is_within(self, files: MemberFiles | None) -> bool:
+        """Whether an etcd on `files` may still change this source."""
+        return files is not None and (self.path.resolve().is_relative_to(files.directory) or self.reads_log_of(files))
+
+    def open(self, unpacking: Unpacking | None) -> OpenedStore:
+        """Open `path`, without rolling it forward; the caller closes the store. Raises the errors of `open_source`."""
+        is_directory = self.rolled_with is None and self.files is not None
+        return snapshot_restore.open_source(
+            self.path,
+            skip_hash_check=self.skip_hash_check,
+            wal_directory=self.log,
+            unpacking=unpacking_for(unpacking, adopts_log=is_directory),
+        )
+
+
+def unpacking_for(given: Unpacking | None, *, adopts_log: bool) -> Unpacking | None:
+    """The options for opening a source; see `LocalSource.files`."""
+    return replace(given or Unpacking(), adopt_log=True) if adopts_log else given
+
+
+NewDirectory = Callable[[], Path]
+"""Creates an empty temporary directory, for data that has to be fetched."""
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Candidate:
+    """One source. `options` are the options of `recover` that choose it.
+
+    `time` is when the cluster had this data. It `is_dated` if the time was recorded; otherwise it is that of a file, which a copy
+    may have changed. `revision` is None if it is unknown before the data is read.
+    """
+
+    name: str
+    kind: Kind
+    options: str
+    time: datetime | None
+    fetch: Callable[[NewDirectory], LocalSource]
+    revision: int | None = None
+    is_dated: bool = False
+    problem: str = ""
+    """Why the source cannot be used, if that is known without reading it."""
+    files: MemberFiles | None = None
+    """Only for a data directory."""
+    backup: Candidate | None = None
+    """For a moment of an archive or of a history: the backup from which it is built. Only that backup can be rolled forward."""
+    companions: Callable[[], Sequence[CompanionFile]] = tuple
+    """Reads the certificates and the configuration that were stored with the backup."""
+
+
+def unreachable(name: str, problem: BackstayError) -> Candidate:
+    """Stands for the backups at a location that cannot be listed."""
+
+    def fetch(_: NewDirectory) -> LocalSource:
+        raise problem
+
+    return Candidate(name, Kind.LOCATION, "", None, fetch, problem=str(problem))

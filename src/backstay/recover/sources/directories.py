@@ -1,0 +1,83 @@
+"""Finds the data directories of this host: the member's own, and those that a person or a recovery has moved aside."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator
+from datetime import UTC, datetime
+from pathlib import Path
+
+from backstay.durable import is_temporary
+from backstay.errors.suggest import fragment
+from backstay.host.control_plane import is_locked
+from backstay.recover.bootstrap.old_cluster import stored_in
+from backstay.recover.sources.candidate import Candidate, Kind, LocalSource, MemberFiles
+from backstay.recover.sources.member_log import last_write
+
+_UNFINISHED = ("recover-", ".quarantine")
+_REJECTED = ".recovered-"
+_KEPT = ".before-recover-"
+"""Parts of the names that `data_dir_swap` gives to directories."""
+
+
+def find_directories(own: MemberFiles) -> Iterator[Candidate]:
+    """The member's directory if it has any data, then the data directories beside it and inside it."""
+    if own.database.exists() or last_write(own) is not None:
+        yield of_directory(own)
+    for parent in (own.directory.parent, own.directory):
+        for directory in _directories(parent):
+            if directory in (own.directory, own.member) or _is_unfinished(directory):
+                continue
+            files = MemberFiles.of(directory, _log_of(directory, own))
+            with contextlib.suppress(OSError):  # another user's directory
+                # A directory that is locked belongs to another etcd of this host.
+                if files.database.parent.is_dir() and not is_locked(files.database):
+                    yield of_directory(files, "its recovery was rolled back" if _REJECTED in directory.name else "")
+
+
+def of_directory(files: MemberFiles, problem: str = "") -> Candidate:
+    """The candidate for one data directory."""
+    is_inside = files.log == files.directory / "member" / "wal"
+    source = LocalSource(files.directory, log=None if is_inside else files.log)
+    return Candidate(
+        name=str(files.directory),
+        kind=Kind.DIRECTORY,
+        options=fragment("--from {}", files.directory),
+        time=last_write(files) or changed(files.database),
+        fetch=lambda _: source,
+        revision=stored_in(files.database).revision or None,
+        problem=problem,
+        files=files,
+    )
+
+
+def changed(path: Path) -> datetime | None:
+    """The time of the last change of a file; None if it does not exist."""
+    try:
+        return datetime.fromtimestamp(path.stat().st_mtime, UTC)
+    except OSError:
+        return None
+
+
+def _is_unfinished(directory: Path) -> bool:
+    """Whether a restore has written `directory`, and no etcd has served it."""
+    return is_temporary(directory) or (
+        _KEPT not in directory.name and any(part in directory.name for part in _UNFINISHED)
+    )
+
+
+def _log_of(directory: Path, own: MemberFiles) -> Path | None:
+    """The log that was moved aside together with `directory`, if the member keeps its log outside of `member`."""
+    if own.log == own.member / "wal":
+        return None
+    if own.log.is_relative_to(own.directory):
+        return directory / own.log.relative_to(own.directory)
+    suffix = directory.name.removeprefix(own.directory.name).removeprefix(own.member.name)
+    return own.log.with_name(own.log.name + suffix)
+
+
+def _directories(parent: Path) -> list[Path]:
+    try:
+        return sorted(entry for entry in parent.iterdir() if entry.is_dir() and not entry.is_symlink())
+    except OSError:
+        return []

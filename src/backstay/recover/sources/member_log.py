@@ -1,0 +1,60 @@
+"""Decides whether a store has everything that a member has acknowledged: the rule behind the report "Lost: nothing".
+
+etcd writes each entry to its log before it answers. So nothing is missing if the store has applied the last entry of the log, and
+if that entry really is the last one. People delete and truncate `.wal` files to free space, so the end itself must be proven.
+"""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime
+
+from backstay.errors import BackstayError
+from backstay.formats import raft_snapshot, schema
+from backstay.formats.wal import SEGMENT_SIZE, parse_segment_name
+from backstay.recover.bootstrap.survivors import end_of_log
+from backstay.recover.sources.candidate import MemberFiles
+from backstay.recover.sources.history import index_of
+from backstay.snapshot.opened import OpenedStore
+from backstay.store.durable.wal_replay import copied, read_segments
+
+
+def last_write(files: MemberFiles) -> datetime | None:
+    """The time of the last change of the log; None if there is no log."""
+    try:
+        times = [path.stat().st_mtime for path in files.log.iterdir() if parse_segment_name(path.name) is not None]
+    except OSError:
+        return None
+    return datetime.fromtimestamp(max(times), UTC) if times else None
+
+
+def last_entry(store: OpenedStore, files: MemberFiles) -> tuple[int, int]:
+    """(term, index) of the last entry that `store` has from the log of `files`. The term is 0 if it is unknown."""
+    end, term = end_of_log(files.log).last, store.item(schema.META, schema.TERM)
+    return end if index_of(store) >= end[1] else (schema.decode_u64(term, "term") if term else 0, index_of(store))
+
+
+def why_incomplete(store: OpenedStore, files: MemberFiles) -> str:
+    """Why `store`, which was built from `files`, may lack writes of that member; "" if it has all of them."""
+    if last_write(files) is None:
+        return "the member has no log"
+    _, last = end_of_log(files.log).last
+    try:
+        log = read_segments(files.log, last, newest=copied)
+        size = (files.log / log.end.segment).stat().st_size if log.end is not None else 0
+    except (BackstayError, OSError) as problem:
+        return f"the log cannot be read: {problem}"
+    if log.torn is not None:
+        return "the log ends with an incomplete record; if a crash caused that, etcd had not acknowledged this write"
+    if log.findings or log.end is None:
+        return "the log is damaged" + "".join(f": {finding.evidence}" for finding in log.findings[:1])
+    # etcd reserves space behind the last record, and gives that space back only when it begins the next file. The first file of
+    # a restored directory, which has more revisions than entries, may have no reserve.
+    applied, name = index_of(store), parse_segment_name(log.end.segment)
+    is_restored = name is not None and not name.sequence and size < SEGMENT_SIZE and applied < store.revision
+    if log.end.offset >= size and not is_restored:
+        return f"the log ends with {log.end.segment}: either etcd had no room for the next file, or somebody has cut the log off"
+    names = (raft_snapshot.parse_name(path.name) for path in files.database.parent.glob("*.snap"))
+    reached = max([last, *(name.index for name in names if name is not None)])
+    if applied < reached:
+        return f"the member had reached entry {reached} of its log, but only the entries up to {applied} can be used"
+    return "" if applied == reached else f"the log ends at entry {reached}, before the data"

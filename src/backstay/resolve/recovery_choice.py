@@ -1,0 +1,200 @@
+"""Turns the options of `backstay recover` into the source of its plan: on any host, on a new host, or for a distribution."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import ExitStack
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from backstay import errors
+from backstay.durable import LocalDisk, scratch_directory
+from backstay.durable.rename import move
+from backstay.host import Host
+from backstay.host.control_plane import is_locked
+from backstay.host.discovery import EtcdHost, HostFiles, discover
+from backstay.recover import RecoverOptions, gather_host
+from backstay.recover.bootstrap.facts import refuse_serving
+from backstay.recover.host import new_host
+from backstay.recover.host.eligibility import refuse_unwritable
+from backstay.recover.host.facts import files_of
+from backstay.recover.host.kubelet_certificate import missing_certificate
+from backstay.recover.host.new_host import FilesOfNewHost
+from backstay.recover.host.plan import HostPlan
+from backstay.recover.rollback import rolled_back_periods
+from backstay.recover.sources.candidate import Candidate, Kind
+from backstay.recover.sources.choice import Choice, choose_best, choose_in_repository, choose_named
+from backstay.recover.sources.directories import find_directories
+from backstay.recover.sources.member import LocalMember, local_member
+from backstay.recover.sources.reader import Reader
+from backstay.repository.points.companions import CompanionFile
+from backstay.resolve.recovery_sources import Found, RecoverySources
+from backstay.resolve.sources import Sources
+from backstay.runtime.clock import Clock
+from backstay.runtime.closeable import Closing
+from backstay.telemetry import Progress, Reporter
+
+_LARGEST_EMPTY_BYTES = 256 << 20
+"""If a healthy etcd has a larger database, it is no empty cluster, and nothing is searched."""
+
+
+@dataclass(frozen=True, slots=True)
+class SourceRequest:
+    """The source that the user wants: `text` is the value of --from, empty for the best source. `sources` has --at and the keys."""
+
+    text: str
+    sources: Sources
+    rolls_forward: bool = False
+
+
+class SourceChooser(Closing):
+    """Chooses the source for one recovery. Whatever was fetched is removed by `close`, unless the recovery has taken it over."""
+
+    def __init__(
+        self, request: SourceRequest, host: Host, clock: Clock, reporter: Reporter, progress: Progress
+    ) -> None:
+        self._request, self._host, self._clock, self._progress = request, host, clock, progress
+        self._cleanup = ExitStack()
+        self._search = self._cleanup.enter_context(RecoverySources(request.sources, host, clock, reporter, progress))
+        self._named: Found | None = None
+
+    def close(self) -> None:
+        """Close the sources, and remove the temporary files."""
+        self._cleanup.close()
+
+    def for_host(self, options: RecoverOptions, stopped: HostPlan | None) -> RecoverOptions:
+        """`options` with the facts of this host and the chosen source. Raises as `gather_host` and `choose_best` do."""
+        host, options = self._host, replace(options, unpacking=self._search.unpacking)
+        files = files_of(host, stopped)
+        found = discover(host.root, files=files)
+        staged = self._staged(found, options) if new_host.is_new(found) else None
+        if staged is not None:
+            files, found = staged, discover(host.root, files=staged)
+        facts = gather_host(
+            options.data_dir, host, self._clock, stopped, skip_preflight=options.skip_preflight, new_files=staged
+        )
+        member = local_member(facts.etcd, found, files)
+        assert member.files is not None
+        if not self._request.text and not self._request.sources.at and _is_large_and_open(member.files.database):
+            refuse_serving(facts, self._clock)
+        beside = facts.data_directory if facts.is_mount_point else _existing(facts.data_directory.parent)
+        reader, choice = self._choose(found, member, facts.etcd.client_urls, beside, options)
+        if choice is None:
+            return replace(options, host_facts=facts)
+        fetched = choice.local.fetched
+        reader.release(kept=fetched)
+        if staged is not None:
+            if fetched is None:
+                fetched = reader.new_directory()
+                choice = replace(choice, local=replace(choice.local, fetched=fetched))
+            move(staged.staged.root, fetched / new_host.FILES)
+            staged = FilesOfNewHost(host.root, fetched / new_host.FILES)
+        facts = replace(facts, disk=host.disk(facts.data_directory))
+        return replace(options, snapshot=choice.local.path, choice=choice, host_facts=facts, new_files=staged)
+
+    def for_distribution(self, options: RecoverOptions) -> RecoverOptions:
+        """`options` with a file or a data directory that a distribution's restore can be prepared from."""
+        host, unpacking = self._host, self._search.unpacking
+        options = replace(options, unpacking=unpacking)
+        found = discover(host.root)
+        member = local_member(found.chosen, found, HostFiles(host.root))
+        request = self._request
+        if (
+            request.text
+            and not request.rolls_forward
+            and not request.sources.at
+            and self._search.is_local(request.text)
+        ):
+            return options
+        urls = found.chosen.client_urls if found.chosen is not None else ()
+        _, choice = self._choose(found, member, urls, request.sources.access.scratch(), options)
+        if choice is None:
+            return options
+        local = choice.local
+        if member.files is not None and local.is_within(member.files) and is_locked(member.files.database):
+            raise errors.DIRECTORY_IN_USE.error(
+                f"the best source is the data of this host's etcd, which still runs: {choice.name}",
+                where=str(member.files.directory),
+                next_step="if the cluster works, there is nothing to recover; if not, stop etcd, then run the same command again",
+            )
+        return replace(
+            options,
+            snapshot=choice.rolled_file or local.path,
+            skip_hash_check=local.skip_hash_check,
+            unpacking=replace(unpacking, log_of=lambda _: local.log),
+            choice=choice,
+        )
+
+    def _choose(
+        self, found: EtcdHost, member: LocalMember, urls: Sequence[str], beside: Path, options: RecoverOptions
+    ) -> tuple[Reader, Choice | None]:
+        """The choice; None for a source that `gather_facts` takes as it is: a data directory, or a part of the member's own."""
+        request, named = self._request, self._found(urls, options)
+        directories = list(find_directories(member.files)) if member.files is not None else []
+        if named is None:
+            reader = self._reader([*directories, *self._search.known(found, urls, member.files)], beside)
+            return reader, choose_best(reader, member, rolled_back_periods(self._host))
+        first = named.candidates[0]
+        if first.kind is Kind.DIRECTORY and request.rolls_forward:
+            reader = self._reader([first, *self._search.known(found, urls, member.files)], beside)
+            return reader, choose_named(reader, member, first, rolls_forward=True)
+        reader = self._reader([*named.candidates, *directories], beside)
+        is_inside = member.files is not None and options.snapshot.resolve().is_relative_to(member.files.directory)
+        if first.kind is Kind.DIRECTORY or (is_inside and not request.rolls_forward and not request.sources.at):
+            return reader, None
+        chosen = first if named.is_exact else choose_in_repository(reader, member, named.candidates)
+        return reader, choose_named(reader, member, chosen, rolls_forward=request.rolls_forward)
+
+    def _found(self, urls: Sequence[str], options: RecoverOptions) -> Found | None:
+        """What --from and --at name; None without them."""
+        if self._named is None and self._request.text:
+            self._named = self._search.named(self._request.text, skip_hash_check=options.skip_hash_check)
+        elif self._named is None and self._request.sources.at:
+            self._named = self._search.at_time(urls)
+        return self._named
+
+    def _reader(self, candidates: Sequence[Candidate], beside: Path) -> Reader:
+        return self._cleanup.enter_context(
+            Reader(candidates, beside, self._search.unpacking, self._clock, self._progress)
+        )
+
+    def _staged(self, found: EtcdHost, options: RecoverOptions) -> FilesOfNewHost | None:
+        """The files that a new host gets from the backup; None if the source is not a repository."""
+        if self._request.text and not self._search.is_repository(self._request.text):
+            return None
+        named = self._found((), options)
+        candidates = named.candidates if named is not None else self._search.known(found, (), None)
+        backups = [candidate for candidate in candidates if candidate.kind is Kind.BACKUP or named is not None]
+        if not backups:
+            return None
+        beside = _existing(self._host.path("/var/lib"))
+        refuse_unwritable(beside)
+        scratch = self._cleanup.enter_context(scratch_directory(beside))
+        companions = next(filter(None, (backup.companions() for backup in backups)), ())
+        return self._with_certificate(companions, scratch, backups[0].name)
+
+    def _with_certificate(self, companions: Sequence[CompanionFile], scratch: Path, backup: str) -> FilesOfNewHost:
+        host, disk = self._host, LocalDisk()
+        staged = new_host.stage(companions, scratch / "saved", host, disk)
+        etcd = discover(host.root, files=staged).chosen
+        if etcd is None or etcd.data_dir is None:
+            raise errors.COMPANIONS_MISSING.error(
+                "this host has no control plane, and the backup lacks the manifests and certificates to install one",
+                where=backup,
+                next_step="copy /etc/kubernetes from the lost host or from another backup, then run the same command again; "
+                "or get the data alone with `backstay restore REPO --to FILE`",
+            )
+        added = missing_certificate(staged, etcd.name, self._clock.now())
+        if not added:
+            return staged
+        paths = {file.listed.path for file in added}
+        kept = [file for file in companions if file.listed.path not in paths]
+        return new_host.stage([*kept, *added], scratch / "completed", host, disk)
+
+
+def _is_large_and_open(database: Path) -> bool:
+    return is_locked(database) and database.stat().st_size > _LARGEST_EMPTY_BYTES
+
+
+def _existing(directory: Path) -> Path:
+    return next(path for path in (directory, *directory.parents) if path.is_dir())

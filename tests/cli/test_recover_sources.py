@@ -1,0 +1,368 @@
+"""`backstay recover` chooses its source. A real etcd makes the data once; each test puts some of it on a host, and plans."""
+
+from __future__ import annotations
+
+import gzip
+import itertools
+import os
+import random
+import shutil
+import time
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import pytest
+
+from backstay import errors
+from backstay.errors import ExitStatus
+from tests.support import golden, peers
+from tests.support.broken_control_plane import copy
+from tests.support.emptied_disk import authority_of, kubernetes_backup
+from tests.support.kubelet import PKI, ControlPlane, Ports
+from tests.support.protected_host import ProtectedHost
+from tests.support.recoveries import fill, save
+from tests.support.sampling import Sample
+
+HOUR = 3600
+ORDERS, LATE = 40, 25
+NOW = 1_700_000_000
+"""All times of files are set, so that no test depends on how long the fixture took."""
+
+
+class Past(NamedTuple):
+    """What one host has produced. `place` has the files and directories, and `revisions` the revision of each, by name.
+
+    born, young.db      the data directory of a young cluster, and an early backup of it
+    first.db, last.db   two backups of the cluster, which was restored before: its log does not reach back to its first start
+    crashed             its data directory, `LATE` writes after the last backup
+    raised.db           a drill's copy of first.db, with a raised revision
+    empty, empty.db     a cluster that has started on the emptied disk, and has renewed its Leases often; and its backup
+    used, used.db       the same, after somebody has created one object
+    filled.db           the same, after somebody has created as many objects as the old cluster had
+    keys/               a repository with the same backups as first.db, last.db and empty.db
+    """
+
+    place: Path
+    ports: Ports
+    revisions: dict[str, int]
+
+
+@pytest.fixture(scope="module")
+def past(tmp_path_factory: pytest.TempPathFactory) -> Past:
+    place, revisions = tmp_path_factory.mktemp("past"), {}
+    with ControlPlane(place / "host", peers.newest(), starts=False) as plane:
+        host = ProtectedHost(plane, place / "keys")
+        host.configure()
+
+        def started() -> None:
+            plane.kubelet.go_on()
+            plane.wait_ready()
+
+        def stopped(name: str) -> None:
+            plane.kubelet.pause()
+            plane.kubelet.kill_all()
+            for spare in (plane.data / "member/wal").glob("*.tmp"):
+                spare.unlink()
+            copy(plane.data, place / name)
+
+        def written(keys: list[str]) -> int:
+            with plane.client() as client:
+                return max(client.kv.put(key.encode(), os.urandom(8)).header.revision for key in keys)
+
+        def saved(name: str, revision: int, *, in_repository: bool = False) -> None:
+            revisions[name] = revision
+            save(plane, place / name)
+            assert not in_repository or host.run("backup", "near") == 0
+
+        def restored(source: Path, target: Path, *options: str) -> None:
+            member = (f"--name={plane.name}", f"--initial-advertise-peer-urls={plane.peer_url}")
+            cluster = f"--initial-cluster={plane.name}={plane.peer_url}"
+            assert host.run("snapshot", "restore", source, "--data-dir", target, *member, cluster, *options) == 0
+
+        started()
+        saved("young.db", fill(plane, 10))
+        fill(plane, ORDERS)
+        save(plane, place / "born.db")
+        stopped("born")
+        shutil.rmtree(plane.data)
+        restored(place / "born.db", plane.data, "--keep-revision")
+        started()
+        saved("first.db", written([f"/registry/secrets/shop/first-{n}" for n in range(5)]), in_repository=True)
+        saved("last.db", written([f"/registry/secrets/shop/last-{n}" for n in range(5)]), in_repository=True)
+        revisions["crashed"] = written([f"/registry/secrets/shop/late-{n}" for n in range(LATE)])
+        stopped("crashed")
+        shutil.rmtree(plane.data)
+        started()
+        written(["/registry/namespaces/default", "/registry/clusterroles/admin"])
+        saved("empty.db", written(["/registry/leases/kube-system/kube-scheduler"] * 120), in_repository=True)
+        stopped("empty")
+        started()
+        saved("used.db", written(["/registry/configmaps/default/is-it-back"]))
+        stopped("used")
+        started()
+        saved("filled.db", written([f"/registry/secrets/other/{n}" for n in range(ORDERS)]))
+        restored(place / "first.db", place / "raised")
+        assert host.run("snapshot", "save", place / "raised.db", "--from", place / "raised") == 0
+    assert revisions["empty.db"] > revisions["crashed"]
+    return Past(place, plane.ports, revisions)
+
+
+class Host(ProtectedHost):
+    """A host on which nothing runs."""
+
+    def __init__(self, past: Past, directory: Path, capture: pytest.CaptureFixture[str]) -> None:
+        super().__init__(
+            ControlPlane(directory / "host", peers.newest(), ports=past.ports), directory / "keys", capture
+        )
+        self.past, self.data = past, self.plane.data
+
+    def has_file(self, name: str, hours_ago: float, called: str = "") -> Path:
+        """Put a snapshot into /backup."""
+        path = self.plane.path(f"/backup/{called or name}")
+        path.parent.mkdir(exist_ok=True)
+        shutil.copyfile(self.past.place / name, path)
+        os.utime(path, (NOW - hours_ago * HOUR,) * 2)
+        return path
+
+    def has_directory(self, name: str, hours_ago: float = 0, called: str = "etcd", *, is_damaged: bool = False) -> Path:
+        """Put a data directory into /var/lib."""
+        path = self.data.with_name(called)
+        shutil.rmtree(path, ignore_errors=True)
+        copy(self.past.place / name, path)
+        if is_damaged:
+            (path / "member/snap/db").write_bytes(b"\xff" * 32768)
+        for file in path.rglob("*"):
+            os.utime(file, (NOW - hours_ago * HOUR,) * 2)
+        return path
+
+    def has_repository(self, *, with_key: bool = True) -> None:
+        """Give the host its backstay.toml, its repository and its memory of the backups."""
+        copy(self.past.place / "keys", self.place)
+        self.configure()
+        if not with_key:
+            self.key.unlink()
+
+
+@pytest.fixture
+def host(past: Past, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> Host:
+    capsys.readouterr()
+    return Host(past, tmp_path, capsys)
+
+
+def problems(plan: Any) -> dict[str, str]:
+    return {row["name"]: row["problem"] for row in plan["sources"] if row["problem"]}
+
+
+def test_a_backup_and_the_log_lose_nothing_and_the_runners_up_say_what_they_would_lose(host: Host) -> None:
+    host.has_directory("crashed", is_damaged=True)
+    first, last = host.has_file("first.db", 2), host.has_file("last.db", 1)
+    before = sorted(host.plane.root.rglob("*"))
+    plan = host.plan()
+    assert (plan["source"], plan["why_incomplete"]) == (f"{last} + the log of {host.data}", "")
+    assert plan["revision_before"] == host.past.revisions["crashed"]
+    assert [(row["options"], row["lost_seconds"], row["lost_revisions"]) for row in plan["sources"]] == [
+        (f"--from {last} --roll-forward", 0, 0),
+        (f"--from {last}", HOUR, LATE),
+        (f"--from {first}", 2 * HOUR, LATE + 5),
+    ]
+    assert [step["name"] for step in plan["steps"]][:3] == ["check", "stop", "restore"]
+    assert host.run("recover", "--plan") == 0
+    assert "Loses:    nothing (0 revisions, 0 seconds)" in host.out
+    assert f"1h, {LATE} revisions" in host.out
+    assert sorted(host.plane.root.rglob("*")) == before
+
+
+def test_a_named_backup_is_taken_as_it_is_with_a_line_about_the_log(host: Host) -> None:
+    host.has_directory("crashed", is_damaged=True)
+    first = host.has_file("first.db", 2)
+    plan = host.plan("--from", first)
+    assert plan["revision_before"] == host.past.revisions["first.db"]
+    assert (plan["sources"][0]["lost_revisions"], plan["sources"][0]["lost_seconds"]) == (LATE + 5, 2 * HOUR)
+    assert f"rolling forward would add {LATE + 5} revisions" in plan["notices"][0]
+    assert f"`sudo backstay recover --from {first} --roll-forward`" in plan["notices"][0]
+    assert host.plan("--from", first, "--roll-forward")["revision_before"] == host.past.revisions["crashed"]
+    other = host.has_file("filled.db", 1)
+    assert host.run("recover", "--plan", "--from", other, "--roll-forward") == errors.ROLL_FORWARD_UNPROVEN.exit_status
+    assert "leave out --roll-forward" in host.err
+
+
+def cut_off(log: Path) -> None:
+    content = log.read_bytes()
+    log.write_bytes(content[: content.index(b"default/00031")])
+
+
+def overwritten(log: Path) -> None:
+    with log.open("r+b") as file:
+        file.seek(file.read(1 << 20).index(b"default/00031"))
+        file.write(b"DEFAULT")
+
+
+def without_reserve(log: Path) -> None:
+    """What is left if somebody deletes the newest file: the file before it ends with its last record."""
+    content = log.read_bytes().rstrip(b"\0")
+    log.write_bytes(content + bytes(-len(content) % 8))
+
+
+@pytest.mark.parametrize("harm", [cut_off, overwritten, without_reserve])
+def test_nothing_is_promised_unless_the_log_has_its_end(host: Host, harm: Callable[[Path], None]) -> None:
+    harm(next((host.has_directory("born", is_damaged=True) / "member/wal").glob("*.wal")))
+    host.has_file("young.db", 1)
+    plan = host.plan()
+    assert plan["revision_before"] > 30
+    assert plan["why_incomplete"]
+    assert plan["sources"][0]["lost_revisions"] is None
+
+
+def test_a_whole_directory_and_a_log_from_the_first_start_need_no_backup(host: Host) -> None:
+    host.has_directory("crashed")
+    assert [host.plan()[field] for field in ("source", "why_incomplete")] == [str(host.data), ""]
+    host.has_directory("born", is_damaged=True)
+    assert [host.plan()[field] for field in ("source", "why_incomplete")] == [f"the log of {host.data}", ""]
+
+
+def test_a_database_without_a_log_is_better_than_an_older_backup(host: Host) -> None:
+    host.has_directory("used")
+    shutil.rmtree(host.data / "member/wal")
+    shutil.copyfile(host.past.place / "last.db", host.data / "member/snap/db")
+    host.has_file("first.db", -1)
+    plan = host.plan()
+    assert (plan["snapshot"], plan["why_incomplete"]) == (str(host.data / "member/snap/db"), "the member has no log")
+
+
+def test_the_best_source_is_the_same_whatever_else_lies_around(
+    past: Past, tmp_path: Path, capsys: pytest.CaptureFixture[str], sample: Sample
+) -> None:
+    """Each subset of misleading sources, and each of the member's states, gives the newest data of the real cluster."""
+    misleading: dict[str, Callable[[Host], object]] = {
+        "an older backup that was copied here just now": lambda host: host.has_file("first.db", -9),
+        "a raised revision": lambda host: host.has_file("raised.db", 1.5),
+        "the timer's backup of the empty cluster": lambda host: host.has_file("empty.db", -1),
+        "a later backup of it": lambda host: host.has_file("used.db", -2),
+        "another cluster": lambda host: host.plane.path("/backup/gold.db").write_bytes(golden.snapshot("3.6.16")),
+        "a truncated file": lambda host: os.truncate(host.has_file("last.db", 0.5, "cut.db"), 9000),
+        "a recovery that was undone": lambda host: host.has_directory("raised", -3, "etcd.recovered-20231114T000000Z"),
+    }
+    subsets = [chosen for count in range(len(misleading) + 1) for chosen in itertools.combinations(misleading, count)]
+    cases = list(itertools.product(subsets, ["", "empty", "used", "crashed"], [False, True]))
+    random.Random(46).shuffle(cases)
+    for number, (chosen, own, has_old) in enumerate(sample(cases, 100)):
+        (directory := tmp_path / str(number)).mkdir()
+        host = Host(past, directory, capsys)
+        host.has_file("last.db", 1)
+        if own:
+            host.has_directory(own, 0 if own == "crashed" else -4, is_damaged=own == "crashed")
+        if has_old:
+            host.has_directory("crashed", 0, "etcd.old", is_damaged=True)
+        for name in chosen:
+            misleading[name](host)
+        expected = past.revisions["crashed" if has_old or own == "crashed" else "last.db"]
+        assert host.plan()["revision_before"] == expected, (chosen, own, has_old)
+        shutil.rmtree(directory)
+
+
+def test_the_plan_says_why_the_empty_cluster_is_not_used(host: Host) -> None:
+    host.has_directory("empty")
+    last, empty = host.has_file("last.db", 2), host.has_file("empty.db", 1)
+    plan = host.plan()
+    assert plan["source"] == str(last)
+    assert (plan["sources"][0]["lost_seconds"], plan["sources"][0]["lost_revisions"]) == (None, None)
+    assert all("empty cluster" in problems(plan)[str(path)] for path in (host.data, empty))
+
+
+def test_a_directory_that_was_moved_aside_never_proves_that_nothing_is_lost(host: Host) -> None:
+    old = host.has_directory("crashed", 1, "etcd.before-recover-20231114T000000Z")
+    plan = host.plan()
+    assert plan["source"] == str(old)
+    assert "was moved aside or copied" in plan["why_incomplete"]
+
+
+def test_nobody_guesses_between_two_filled_clusters_until_one_has_lasted(host: Host) -> None:
+    last, filled = host.has_file("last.db", 2), host.has_file("filled.db", 1)
+    assert host.run("recover", "--plan") == errors.SOURCE_UNCLEAR.exit_status
+    assert all(f"`sudo backstay recover --from {path}`" in host.err for path in (last, filled))
+    host.has_file("last.db", 30 * 24)
+    assert host.plan()["source"] == str(filled)
+
+
+def test_the_backup_of_an_installation_with_another_authority_is_not_chosen(host: Host) -> None:
+    real = kubernetes_backup(host.plane.path("/backup/real.db"))
+    last = host.has_file("last.db", 1)
+    manifest = host.plane.manifests / "kube-apiserver.yaml"
+    flag = f"- kube-apiserver\n    - --client-ca-file={PKI}/ca.crt\n"
+    manifest.write_text(manifest.read_text().replace("- kube-apiserver\n", flag, 1))
+    plan = host.plan()
+    assert plan["source"] == str(last)
+    assert "another certificate authority" in problems(plan)[str(real)]
+    (host.plane.path(PKI) / "ca.crt").write_bytes(authority_of(real))
+    last.unlink()
+    assert host.plan()["source"] == str(real)
+
+
+def test_a_host_without_usable_data_names_what_it_has(host: Host) -> None:
+    assert host.run("recover", "--yes") == ExitStatus.SOURCE_UNREACHABLE
+    assert "no repository in backstay.toml" in host.err
+    host.has_directory("crashed", is_damaged=True)
+    empty = host.has_file("empty.db", 1)
+    assert host.run("recover", "--yes") == ExitStatus.SOURCE_UNREACHABLE
+    assert f"{host.data}: " in host.err
+    assert f"{empty}: it is an empty cluster" in host.err
+
+
+def test_a_repository_gives_its_last_backup_before_the_empty_cluster(host: Host) -> None:
+    host.has_repository()
+    host.has_directory("empty")
+    for words in ((), ("--from", "near"), ("--from", host.near, "-i", host.kit)):
+        assert host.plan(*words)["revision_before"] == host.past.revisions["last.db"]
+    assert host.plan("--from", "near@latest")["revision_before"] == host.past.revisions["empty.db"]
+    host.has_directory("crashed", is_damaged=True)
+    plan = host.plan()
+    assert (plan["revision_before"], plan["why_incomplete"]) == (host.past.revisions["crashed"], "")
+    assert sorted(path.name for path in host.data.parent.iterdir()) == ["etcd"]
+
+
+def test_at_gives_exactly_that_state(host: Host) -> None:
+    host.has_repository()
+    host.has_directory("crashed", is_damaged=True)
+    first = host.json("list", "near")[0]["id"]
+    for words in (("--from", "near"), ()):
+        plan = host.plan(*words, "--at", f"{first}@30")
+        assert plan["revision_before"] == 30
+        assert f"would add {host.past.revisions['crashed'] - 30} revisions" in plan["notices"][0]
+    assert host.run("recover", "--plan", "--from", "near", "--at", f"{first}@30", "--roll-forward") == ExitStatus.USAGE
+
+
+def test_a_key_is_asked_for_only_if_the_best_source_needs_it(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
+    host.has_repository(with_key=False)
+    host.has_directory("crashed", is_damaged=True)
+    assert host.run("recover", "--plan") == errors.KEY_UNAVAILABLE.exit_status
+    assert f"copy `{host.key}` to this host" in host.err
+    with monkeypatch.context() as terminal:
+        terminal.setattr("sys.stdin.isatty", lambda: True)
+        terminal.setattr("click.prompt", lambda *_, **__: str(host.kit))
+        assert host.plan()["revision_before"] == host.past.revisions["crashed"]
+    shutil.rmtree(host.place / "state")  # it remembers the empty cluster, which this host never had
+    host.has_directory("crashed", (NOW - time.time()) / HOUR, is_damaged=True)
+    packed = host.plane.path("/backup/etcd-snapshot.db.gz")
+    packed.write_bytes(gzip.compress(host.has_file("first.db", 2).read_bytes()))
+    packed.with_name("first.db").unlink()
+    plan = host.plan()
+    assert plan["source"] == f"{packed} + the log of {host.data}"
+    assert set(problems(plan).values()) == {"not checked, because it needs a key"}
+
+
+def test_a_source_that_cannot_be_reached_is_named(host: Host) -> None:
+    host.has_repository()
+    shutil.rmtree(host.near)
+    host.has_file("first.db", 2)
+    plan = host.plan()
+    assert "does not exist" in problems(plan)["near"]
+    assert plan["notices"][0].startswith("near may have newer data, but cannot be read")
+    host.config.write_text("[repositories")
+    assert "backstay.toml" in problems(host.plan())
+
+
+@pytest.mark.parametrize("option", ["--from", "--join", "--leave"])
+def test_an_empty_variable_does_not_start_a_recovery(host: Host, option: str) -> None:
+    assert host.run("recover", option, "", "--yes") == ExitStatus.USAGE
+    assert f"{option} is empty" in host.err

@@ -1,0 +1,152 @@
+"""`backstay recover` without options, on a real etcd whose clients have noted every acknowledged write."""
+
+from __future__ import annotations
+
+import os
+import shutil
+from pathlib import Path
+
+import pytest
+
+from backstay import errors
+from backstay.formats.wal import SEGMENT_SIZE
+from backstay.recover import parse_survivor
+from tests.support import peers
+from tests.support.kubelet import MEMBER_NAME, ControlPlane
+from tests.support.peers import Peer
+from tests.support.protected_host import ProtectedHost
+from tests.support.recoveries import break_database, fill, save
+from tests.support.sampling import few
+from tests.support.three_hosts import Hosts, recover, refused
+
+VERSIONS = [version for version in reversed(peers.VERSIONS) if version != "3.5.1"]
+
+
+def write(plane: ControlPlane, name: str, count: int) -> dict[bytes, bytes]:
+    """The writes that etcd has acknowledged."""
+    written = {f"/registry/secrets/{name}/{number}".encode(): os.urandom(20) for number in range(count)}
+    with plane.client() as client:
+        for key, value in written.items():
+            client.kv.put(key, value)
+    return written
+
+
+def served(plane: ControlPlane) -> dict[bytes, bytes]:
+    with plane.client() as client:
+        return {
+            item.key: item.value
+            for item in client.kv.range(b"/registry/secrets/", range_end=b"/registry/secrets0").items
+        }
+
+
+def outgrow_the_first_segment(plane: ControlPlane) -> None:
+    """Fill the log with requests that change nothing, and purge its first file as etcd would."""
+    log = plane.data / "member/wal"
+    (first,) = log.glob("*.wal")
+    with plane.client() as client:
+        for _ in range(SEGMENT_SIZE // 1_000_000 + 2):
+            client.kv.delete_range(b"x" * 1_000_000)
+    assert len(list(log.glob("*.wal"))) == 2
+    first.unlink()
+
+
+@pytest.mark.parametrize("version", few(VERSIONS, 1))
+def test_no_acknowledged_write_is_lost_with_a_destroyed_database(
+    version: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    with ControlPlane(tmp_path / "host", peers.peer(version)) as plane:
+        host = ProtectedHost(plane, tmp_path / "keys", capsys)
+        host.configure()
+        plane.wait_ready()
+        acknowledged = write(plane, "early", 20)
+        outgrow_the_first_segment(plane)
+        acknowledged |= write(plane, "saved", 20)
+        assert host.run("backup", "near") == 0, host.err
+        assert host.run("recover", "--yes") == errors.CLUSTER_HEALTHY.exit_status
+        assert "there is nothing to recover" in host.err
+        acknowledged |= write(plane, "late", 300)
+        plane.kubelet.pause()
+        plane.kubelet.kill_all()
+        break_database(plane)
+        plane.kubelet.go_on()  # which starts etcd again and again, in vain
+
+        assert host.run("recover", "--yes") == 0, host.err
+        assert f"+ the log of {plane.data}" in host.out
+        assert "Lost: nothing." in host.out
+        assert served(plane) == acknowledged
+        assert len(list(plane.data.parent.iterdir())) == 3  # the data, the old data, and the journals
+
+
+def test_the_empty_cluster_and_its_backup_are_replaced_by_the_directory_that_was_moved_aside(
+    newest_peer: Peer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    with ControlPlane(tmp_path / "host", newest_peer) as plane:
+        host = ProtectedHost(plane, tmp_path / "keys", capsys)
+        host.configure()
+        plane.wait_ready()
+        acknowledged = write(plane, "saved", 10)
+        assert host.run("backup", "near") == 0, host.err
+        acknowledged |= write(plane, "late", 10)
+        break_database(plane)
+        plane.data.rename(plane.data.with_name("etcd.broken"))
+        plane.kubelet.go_on()
+        plane.wait_ready()
+        with plane.client() as client:
+            for _ in range(50):
+                client.kv.put(b"/registry/leases/kube-system/kube-scheduler", os.urandom(8))
+        assert host.run("backup", "near") == 0, host.err
+
+        assert host.run("recover", "--yes") == errors.CLUSTER_HEALTHY.exit_status
+        report = host.json("recover", "--yes", "--cluster-name", MEMBER_NAME)
+        assert served(plane) == acknowledged
+        assert not report["lost_nothing"]
+        assert report["loss"]["why_unknown"]
+
+        assert host.run("recover", "--rollback", "--yes") == 0, host.err
+        plane.wait_ready()
+        assert served(plane) == {}
+
+
+@pytest.mark.soak
+def test_an_etcd_that_runs_without_serving_is_stopped_before_its_log_is_read(
+    newest_peer: Peer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    with ControlPlane(tmp_path / "host", newest_peer, starts=False) as plane:
+        plane.write_manifest("etcd", plane.etcd_command("--quota-backend-bytes=2000000"))
+        plane.kubelet.go_on()
+        plane.wait_ready()
+        acknowledged = write(plane, "before", 10)
+        with plane.client() as client, pytest.raises(errors.BackstayError, match="space"):
+            list(map(client.kv.put, [b"/registry/events/default/large"] * 9, [b"x" * 1_000_000] * 9))
+        report = ProtectedHost(plane, tmp_path / "keys", capsys).json("recover", "--yes")
+        assert report["lost_nothing"]
+        assert served(plane) == acknowledged
+
+
+@pytest.mark.soak
+def test_the_member_with_the_longest_log_rolls_the_backup_forward(newest_peer: Peer, tmp_path: Path) -> None:
+    with Hosts(tmp_path, newest_peer) as hosts:
+        hosts.wait_ready()
+        fill(hosts["cp1"], 20)
+        acknowledged = write(hosts["cp1"], "saved", 10)
+        snapshot = save(hosts["cp3"], tmp_path / "etcd.db")
+        hosts.same_everywhere()
+        break_database(hosts["cp1"])
+        hosts["cp2"].wait_ready()
+        acknowledged |= write(hosts["cp2"], "late", 10)
+        hosts.power_cut()
+        for plane in hosts:
+            break_database(plane)
+            plane.path("/backup").mkdir()
+            shutil.copy(snapshot, plane.path("/backup"))
+        hosts.power_on("cp1", "cp2")
+        behind = recover(hosts["cp1"], "--look")["survivor"]
+        ahead = recover(hosts["cp2"], "--look")["survivor"]
+        assert parse_survivor(behind).log.last < parse_survivor(ahead).log.last
+        assert "the data on cp2 is newer" in refused(hosts["cp1"], "--seen", ahead, "--gone", "cp3")
+        vote = recover(hosts["cp1"], "--stand-by", "--for", "cp2")["survivor"]
+        words = ("--from", snapshot, "--roll-forward", "--seen", vote)
+        report = recover(hosts["cp2"], *words)
+        assert report["lost_nothing"]
+        assert report["next_hosts"] == ["cp1", "cp3"]
+        assert served(hosts["cp2"]) == acknowledged
