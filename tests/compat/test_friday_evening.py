@@ -24,7 +24,7 @@ from tests.support import peers
 from tests.support.evenings import QUOTA_BYTES, backstay, damage_pages, fill_disk, free_space, small_disk
 from tests.support.kubelet import ControlPlane
 from tests.support.peers import Peer
-from tests.support.recoveries import fill
+from tests.support.recoveries import fill, outgrow_the_first_segment
 from tests.support.sampling import few
 
 KEYS = 300
@@ -38,15 +38,16 @@ def test_a_full_disk_and_a_damaged_database_are_named_and_survived(version: str,
     backups = root / "backup"
     backups.mkdir(parents=True)
     with small_disk(root / "var/lib") as is_mounted, control_plane(root, peer, has_quota=not is_mounted) as plane:
+        outgrow_the_first_segment(plane)
         fill(plane, KEYS)
         saved = backstay(plane, "snapshot", "save", f"{backups}/")
         assert saved.returncode == 0, saved.stderr
-        (backup,) = backups.glob("*.db")
+        fill(plane, 2 * KEYS)
         informer = Informer(plane)
         informer.start()
         try:
             plane.wait_for(lambda: informer.lists == 1, "the informer does not list")
-            fill_disk(plane)
+            acknowledged = fill_disk(plane)
             damage_pages(plane)
             last_seen = informer.revision
             plane.kubelet.go_on()  # which starts etcd again and again, in vain
@@ -56,15 +57,15 @@ def test_a_full_disk_and_a_damaged_database_are_named_and_survived(version: str,
             said = json.loads(backstay(plane, "doctor", "-o", "json", "--quiet").stdout)
             seconds_to_a_cause = time.monotonic() - begun
             assert said["cause"] == ("disk-full-and-database-damaged" if is_mounted else "database-damaged")
-            # Its log holds what the backup has, and more.
-            assert f"sudo mv {plane.data}/member/snap/db " in said["next_command"]
+            assert "sudo backstay recover" in said["next_command"]
 
             free_space(plane)
-            recovered = backstay(plane, "recover", "--from", str(backup), "--yes", "-o", "json")
+            recovered = backstay(plane, "recover", "--yes", "-o", "json")
             assert recovered.returncode == 0, recovered.stderr
             assert readiness(plane.ports.api_server) == 200
             report = json.loads(recovered.stdout)
-            assert (report["keys"], report["proof"]) == (KEYS, "quarantine")
+            assert (report["lost_nothing"], report["proof"]) == (True, "quarantine")
+            assert report["resources"]["pods"] + report["resources"]["services/specs"] == 2 * KEYS
             sys.stdout.write(
                 f"etcd {version}: cause after {seconds_to_a_cause:.1f} s, ready {report['seconds_to_ready']:.1f} s after recover\n"
             )
@@ -77,6 +78,7 @@ def test_a_full_disk_and_a_damaged_database_are_named_and_survived(version: str,
                 client.kv.put(b"/registry/pods/default/after", b"1")
                 plane.wait_for(lambda: b"/registry/pods/default/after" in informer.objects, "the informer is deaf")
                 kept = client.kv.range(REGISTRY, range_end=REGISTRY_END)
+            assert acknowledged <= informer.objects.keys()
             assert informer.objects == {each.key: each.mod_revision for each in kept.items}
         finally:
             informer.close()

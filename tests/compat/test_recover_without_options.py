@@ -9,13 +9,12 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
-from backstay.formats.wal import SEGMENT_SIZE
 from backstay.recover import parse_survivor
 from tests.support import peers
 from tests.support.kubelet import MEMBER_NAME, ControlPlane
 from tests.support.peers import Peer
 from tests.support.protected_host import ProtectedHost
-from tests.support.recoveries import break_database, fill, save
+from tests.support.recoveries import break_database, fill, outgrow_the_first_segment, save
 from tests.support.sampling import few
 from tests.support.three_hosts import Hosts, recover, refused
 
@@ -39,18 +38,7 @@ def served(plane: ControlPlane) -> dict[bytes, bytes]:
         }
 
 
-def outgrow_the_first_segment(plane: ControlPlane) -> None:
-    """Fill the log with requests that change nothing, and purge its first file as etcd would."""
-    log = plane.data / "member/wal"
-    (first,) = log.glob("*.wal")
-    with plane.client() as client:
-        for _ in range(SEGMENT_SIZE // 1_000_000 + 2):
-            client.kv.delete_range(b"x" * 1_000_000)
-    assert len(list(log.glob("*.wal"))) == 2
-    first.unlink()
-
-
-@pytest.mark.parametrize("version", few(VERSIONS, 1))
+@pytest.mark.parametrize("version", few(VERSIONS, 0))
 def test_no_acknowledged_write_is_lost_with_a_destroyed_database(
     version: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

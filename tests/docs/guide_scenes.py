@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
+import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import replace
@@ -34,7 +35,7 @@ from tests.support.durable_stores import put
 from tests.support.emptied_disk import emptied_control_plane
 from tests.support.evenings import damage_pages, fill_disk, free_space, small_disk
 from tests.support.kubelet import ControlPlane
-from tests.support.recoveries import fill, save
+from tests.support.recoveries import fill, outgrow_the_first_segment, save
 
 NOBODY_LISTENS = 1
 BACKUP = "backup/etcd-backup-20261120-180000.db"
@@ -135,9 +136,11 @@ def friday_evening(root: Path, patch: pytest.MonkeyPatch) -> Iterator[None]:
             plane.write_manifest("etcd", plane.etcd_command("--quota-backend-bytes=8388608"))
             plane.kubelet.go_on()
         plane.wait_ready()
+        outgrow_the_first_segment(plane)
         fill(plane, 300)
-        save(plane, root / BACKUP)
+        backup = save(plane, root / BACKUP)
         fill_disk(plane)
+        os.utime(backup, (time.time() - 1805,) * 2)
         damage_pages(plane)
         free_space(plane)
         plane.kubelet.go_on()

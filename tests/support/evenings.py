@@ -47,8 +47,11 @@ def small_disk(place: Path) -> Iterator[bool]:
             subprocess.run(["umount", "-l", place], check=True)
 
 
-def fill_disk(plane: ControlPlane) -> None:
-    """Somebody else's file takes the room, etcd writes until it cannot; the kubelet is paused and nothing runs afterwards."""
+def fill_disk(plane: ControlPlane) -> set[bytes]:
+    """Somebody else's file takes the room, etcd writes until it cannot; the kubelet is paused and nothing runs afterwards.
+
+    Gives the keys whose writes etcd has acknowledged.
+    """
     disk = plane.data.parent
     if os.path.ismount(disk):
         # etcd reserves its next log segment in the background; what it has not reserved yet would be taken from it here.
@@ -56,11 +59,12 @@ def fill_disk(plane: ControlPlane) -> None:
         plane.wait_for(lambda: _free(disk) < _total(disk) - (120 << 20), "the segment is not complete")
         with (disk / BALLAST).open("wb") as ballast:
             os.posix_fallocate(ballast.fileno(), 0, _free(disk) - LEFT_FOR_ETCD)
-    refused = None
+    refused, acknowledged = None, set[bytes]()
     with plane.client() as client:
         for number in range(1000):
             try:
-                client.kv.put(f"/registry/events/default/{number:05}".encode(), VALUE)
+                client.kv.put(key := f"/registry/events/default/{number:05}".encode(), VALUE)
+                acknowledged.add(key)
             except BackstayError as problem:
                 refused = problem
                 break
@@ -69,6 +73,7 @@ def fill_disk(plane: ControlPlane) -> None:
         plane.wait_for(lambda: "no space left on device" in plane.log("etcd"), "etcd did not notice")
     plane.kubelet.pause()
     plane.kubelet.kill_all()
+    return acknowledged
 
 
 def damage_pages(plane: ControlPlane) -> None:

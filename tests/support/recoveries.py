@@ -7,6 +7,7 @@ from pathlib import Path
 
 from backstay.cluster.etcd_binary import EtcdProgram
 from backstay.durable import LocalDisk
+from backstay.formats.wal import SEGMENT_SIZE
 from backstay.host import Host, LocalHost
 from backstay.recover import (
     RecoverOptions,
@@ -60,6 +61,17 @@ def save(plane: ControlPlane, path: Path) -> Path:
         for chunk in client.maintenance.snapshot():
             file.write(chunk.blob)
     return path
+
+
+def outgrow_the_first_segment(plane: ControlPlane) -> None:
+    """Fill the log with requests that change nothing, and purge its first file: it no longer reaches back to the first start."""
+    log = plane.data / "member/wal"
+    (first,) = log.glob("*.wal")
+    with plane.client() as client:
+        for _ in range(SEGMENT_SIZE // 1_000_000 + 2):
+            client.kv.delete_range(b"x" * 1_000_000)
+    assert len(list(log.glob("*.wal"))) == 2
+    first.unlink()
 
 
 def break_log(plane: ControlPlane) -> None:
