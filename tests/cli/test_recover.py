@@ -223,7 +223,7 @@ def test_a_full_disk_is_refused_before_anything_stops(
 @pytest.mark.parametrize(
     ("arguments", "said"),
     [
-        ((), "add --from FILE"),
+        (("--roll-forward",), "--roll-forward can only be used with --from"),
         (("--resume", "--rollback"), "--resume and --rollback cannot be combined"),
         (("--from", "x", "--resume"), "--from and --resume cannot be combined"),
         (("--resume",), "no interrupted recovery"),

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
-import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import replace
@@ -140,7 +139,10 @@ def friday_evening(root: Path, patch: pytest.MonkeyPatch) -> Iterator[None]:
         fill(plane, 300)
         backup = save(plane, root / BACKUP)
         fill_disk(plane)
-        os.utime(backup, (time.time() - 1805,) * 2)
+        saved = datetime(2026, 11, 20, 18, tzinfo=UTC).timestamp()
+        os.utime(backup, (saved, saved))
+        for segment in (plane.data / "member/wal").glob("*.wal"):
+            os.utime(segment, (saved + 1812, saved + 1812))
         damage_pages(plane)
         free_space(plane)
         plane.kubelet.go_on()

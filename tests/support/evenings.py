@@ -85,8 +85,10 @@ def damage_pages(plane: ControlPlane) -> None:
 
 
 def free_space(plane: ControlPlane) -> None:
-    """Remove what filled the disk."""
+    """Remove what filled the disk, or the quota that stood for it."""
     (plane.data.parent / BALLAST).unlink(missing_ok=True)
+    if not os.path.ismount(plane.data.parent):
+        plane.write_manifest("etcd", plane.etcd_command())
 
 
 def backstay(plane: ControlPlane, *arguments: str) -> subprocess.CompletedProcess[str]:

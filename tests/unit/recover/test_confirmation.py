@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from types import SimpleNamespace
 from typing import Any
 
@@ -36,6 +37,7 @@ def facts(**changed: Any) -> Any:
         "now": NOW,
         "voter": Voter("cp1"),
         "adopts_log": False,
+        "compares_all_logs": False,
         "etcd": INSTALLATION,
         "old": SimpleNamespace(others=(SECOND, THIRD)),
         "source": SimpleNamespace(revision=10, description="a snapshot"),
@@ -215,6 +217,14 @@ def test_a_directory_is_refused_while_a_host_has_a_longer_log_of_the_same_cluste
         assert refused(found, gone=ALL_GONE).kind is errors.DIRECTORY_OUTDONE
     else:
         refuse_unasked(found, "", ALL_GONE)
+
+
+def test_a_longer_log_beside_a_damaged_database_counts_if_backups_are_rolled_forward() -> None:
+    source = SimpleNamespace(revision=10, description="a directory", members=(SimpleNamespace(id=7),))
+    seen = (replace(survivor(7, 10), data="damaged", revision=Revision(0)),)
+    found = {"adopts_log": True, "last_entry": (2, 9), "seen": seen, "source": source}
+    refuse_unasked(facts(**found), "", ALL_GONE)
+    assert refused(facts(**found, compares_all_logs=True), gone=ALL_GONE).kind is errors.DIRECTORY_OUTDONE
 
 
 def test_a_majority_is_not_enough_after_a_standby_without_a_target_host() -> None:

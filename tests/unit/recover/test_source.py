@@ -12,6 +12,7 @@ from backstay import errors
 from backstay.durable import LocalDisk
 from backstay.errors import BackstayError
 from backstay.recover.bootstrap import steps
+from backstay.recover.sources.candidate import LocalSource, MemberFiles
 from backstay.snapshot import restore as restoring
 from backstay.snapshot.restore import Target
 from backstay.telemetry import SilentProgress
@@ -24,7 +25,8 @@ def test_a_snapshot_that_was_replaced_since_the_plan_was_made_is_not_restored(tm
     with restoring.open_source(snapshot, skip_hash_check=False) as store:
         examined = restoring.examine(store, skip_hash_check=False, progress=SilentProgress())
     plan = SimpleNamespace(
-        snapshot=snapshot, snapshot_log=None, adopts_log=False, skip_hash_check=False, revision_before=examined.revision,
+        snapshot=snapshot, local=LocalSource(snapshot), rolled_with=None, own=MemberFiles.of(tmp_path / "old"),
+        skip_hash_check=False, revision_before=examined.revision,
         data_target=target, log_target=None, targets=(Target("default", target),), fenced=(),
         initial_cluster="default=http://127.0.0.1:2380", cluster_token="token",
     )  # fmt: skip

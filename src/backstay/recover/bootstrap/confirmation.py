@@ -159,8 +159,7 @@ def _vote_for(other: Survivor) -> str:
 def _better(facts: RecoverFacts) -> BackstayError | None:
     """The error if the directory of another host is a better source, else None."""
     others = [survivor for survivor in facts.seen if not _is_outdated(facts, survivor)]
-    if facts.adopts_log and (facts.choice.local.rolled_with is not None or not facts.choice.is_named):
-        # A log counts even if the database beside it is damaged: a backup can be rolled forward with it there.
+    if facts.compares_all_logs:
         others = [replace(survivor, data=WHOLE) if survivor.data == DAMAGED else survivor for survivor in others]
     other = best(others)
     if other is None:

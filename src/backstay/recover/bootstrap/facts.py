@@ -116,6 +116,11 @@ class RecoverFacts(HostFacts):
         return self.choice.local.files is not None
 
     @property
+    def compares_all_logs(self) -> bool:
+        """Whether another member's log counts although its database is damaged: a backup can be rolled forward with it there."""
+        return self.adopts_log and (self.choice.local.rolled_with is not None or not self.choice.is_named)
+
+    @property
     def last_entry(self) -> tuple[int, int]:
         """(term, index) of the last entry of that log."""
         return self.choice.last_entry

@@ -54,7 +54,7 @@ def check(work: Work[RecoverPlan]) -> Result:
 
 def _is_fixed(plan: RecoverPlan) -> bool:
     """Whether the source is one file that nothing should change. A log grows, and a database is flushed, until etcd is stopped."""
-    return plan.snapshot.is_file() and plan.rolled_with is None and not plan.local.is_within(plan.own)
+    return plan.snapshot.is_file() and plan.rolled_with is None and plan.snapshot != plan.own.database
 
 
 def _changed(plan: RecoverPlan, why: str) -> errors.BackstayError:

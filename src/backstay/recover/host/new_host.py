@@ -20,7 +20,6 @@ from cryptography import x509
 
 from backstay import errors
 from backstay.durable import Disk, make_parents, translated, write_durable
-from backstay.errors.suggest import ROUTINE, suggest
 from backstay.etcd.connection_options import Endpoint
 from backstay.host import Host, UnitState
 from backstay.host.control_plane import KUBELET, Supervisor
@@ -106,8 +105,7 @@ def notices(files: FilesOfNewHost, etcd: Installation, now: datetime) -> Iterato
         if etcd.name not in (name, name.partition(".")[0]):
             yield (
                 f"this host is called {name}, but the lost node was {etcd.name}: the control plane will run, but the kubelet "
-                f"cannot report to it until you run `{suggest(ROUTINE, 'sudo hostnamectl set-hostname {}', etcd.name)}` and "
-                "restart the kubelet"
+                "cannot report to it until you give this host that name and restart the kubelet"
             )
     if expired := [
         files.staged.host_path(path) for path in sorted(files.staged.root.rglob("*")) if _has_expired(path, now)
