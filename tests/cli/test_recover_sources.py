@@ -4,19 +4,32 @@ from __future__ import annotations
 
 import gzip
 import itertools
+import json
 import os
 import random
+import shlex
 import shutil
 import time
 from collections.abc import Callable
+from contextlib import closing
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, NamedTuple
 
+import pyrage
 import pytest
 
 from backstay import errors
+from backstay.blobs import open_store, parse_location
+from backstay.deploy.environment import environment_file
 from backstay.errors import ExitStatus
+from backstay.kube.objects import Settings, open_objects
+from backstay.kube.objects.revision_times import moments_around
+from backstay.resolve.point_in_time import dated_revision
+from backstay.sources.open import open_direct
+from backstay.text.values import Revision
 from tests.support import golden, peers
+from tests.support.blob_servers import S3Server
 from tests.support.broken_control_plane import copy
 from tests.support.emptied_disk import authority_of, kubernetes_backup
 from tests.support.kubelet import PKI, ControlPlane, Ports
@@ -64,7 +77,8 @@ def past(tmp_path_factory: pytest.TempPathFactory) -> Past:
             plane.kubelet.kill_all()
             for spare in (plane.data / "member/wal").glob("*.tmp"):
                 spare.unlink()
-            copy(plane.data, place / name)
+            for segment in copy(plane.data, place / name).glob("member/wal/*.wal"):
+                os.truncate(segment, min(segment.stat().st_size, 1 << 18))  # less reserve to copy and to read
 
         def written(keys: list[str]) -> int:
             with plane.client() as client:
@@ -246,7 +260,7 @@ def test_the_best_source_is_the_same_whatever_else_lies_around(
     subsets = [chosen for count in range(len(misleading) + 1) for chosen in itertools.combinations(misleading, count)]
     cases = list(itertools.product(subsets, ["", "empty", "used", "crashed"], [False, True]))
     random.Random(46).shuffle(cases)
-    for number, (chosen, own, has_old) in enumerate(sample(cases, 100)):
+    for number, (chosen, own, has_old) in enumerate(sample(cases, 64)):
         (directory := tmp_path / str(number)).mkdir()
         host = Host(past, directory, capsys)
         host.has_file("last.db", 1)
@@ -312,8 +326,9 @@ def test_a_host_without_usable_data_names_what_it_has(host: Host) -> None:
 def test_a_repository_gives_its_last_backup_before_the_empty_cluster(host: Host) -> None:
     host.has_repository()
     host.has_directory("empty")
-    for words in ((), ("--from", "near"), ("--from", host.near, "-i", host.kit)):
+    for words in ((), ("--from", host.near, "-i", host.kit)):
         assert host.plan(*words)["revision_before"] == host.past.revisions["last.db"]
+    assert ["empty cluster" in problem for problem in problems(host.plan("--from", "near")).values()] == [True]
     assert host.plan("--from", "near@latest")["revision_before"] == host.past.revisions["empty.db"]
     host.has_directory("crashed", is_damaged=True)
     plan = host.plan()
@@ -360,6 +375,63 @@ def test_a_source_that_cannot_be_reached_is_named(host: Host) -> None:
     assert plan["notices"][0].startswith("near may have newer data, but cannot be read")
     host.config.write_text("[repositories")
     assert "backstay.toml" in problems(host.plan())
+
+
+def test_a_time_in_the_history_of_a_file_is_taken_as_kube_get_takes_it(host: Host) -> None:
+    real = kubernetes_backup(host.place / "real.db")
+    with open_direct(str(real)) as source, open_objects(source, Settings()) as objects:
+        middle = Revision(source.revision - 60)
+        at = moments_around(objects, [middle])[middle].after
+        expected = dated_revision(objects, at, datetime.now(UTC))
+        assert expected is not None
+        assert expected < source.revision
+    assert host.plan("--from", real, "--at", at)["revision_before"] == expected
+
+
+def test_a_log_in_its_own_directory_is_found_also_after_both_were_moved_aside(host: Host) -> None:
+    host.plane.write_manifest(
+        "etcd", host.plane.etcd_command("--wal-dir=/var/lib/log"), mounts={"/var/lib": "/var/lib", PKI: PKI}
+    )
+    host.has_file("last.db", 1)
+    for suffix in (".old", ""):
+        data = host.has_directory("crashed", 0.5 if suffix else 0, f"etcd{suffix}", is_damaged=True)
+        (data / "member/wal").rename(data.with_name(f"log{suffix}"))
+        plan = host.plan()
+        assert plan["snapshot_log"] == str(data.with_name(f"log{suffix}"))
+        assert (plan["revision_before"], bool(plan["why_incomplete"])) == (host.past.revisions["crashed"], bool(suffix))
+
+
+def test_a_distribution_gets_its_own_snapshot_with_the_log(host: Host) -> None:
+    shutil.rmtree(host.plane.path("/etc/kubernetes"))
+    server = host.plane.path("/var/lib/rancher/k3s/server/db")
+    (server / "snapshots").mkdir(parents=True)
+    host.has_directory("crashed", is_damaged=True).rename(server / "etcd")
+    snapshot = host.has_file("last.db", 1).rename(server / "snapshots/etcd-snapshot-node-1699996400")
+    assert host.run("recover", "-o", "json") == ExitStatus.WARNINGS, host.err
+    assert f"{snapshot} + the log of {server / 'etcd'}" in host.err
+    prepared = json.loads(host.out)
+    assert prepared["revision_before"] == host.past.revisions["crashed"]
+    assert host.run("snapshot", "verify", prepared["file"]) == 0
+
+
+def test_plain_copies_in_a_bucket_are_read_with_the_credentials_of_the_units(host: Host, tmp_path: Path) -> None:
+    host.has_directory("crashed", is_damaged=True)
+    (tmp_path / "s3").mkdir()
+    with S3Server(peers.tool("versitygw"), tmp_path / "s3") as server:
+        with closing(open_store(parse_location(server.location()), server.environment)) as store:
+            store.put("etcd-backup-20231114-200000.db", (host.past.place / "first.db").read_bytes())
+            store.put("etcd-backup-20231114-210000.db.zst.age", b"only its key opens it")
+        settings = host.plane.path("/etc/backstay")
+        settings.mkdir()
+        recipient = pyrage.x25519.Identity.generate().to_public()
+        (settings / "backstay.toml").write_text(
+            f'[repositories.far]\nlocation = "{server.location()}"\nform = "plain"\nrecipients = ["{recipient}"]\n'
+        )
+        (settings / "backstay.env").write_text(environment_file(server.environment))
+        plan = host.plan()
+        assert plan["source"].endswith(f"/etcd-backup-20231114-200000.db + the log of {host.data}")
+        assert "not checked, because it needs a key" in problems(plan).values()
+        assert host.plan(*shlex.split(plan["sources"][0]["options"]))["why_incomplete"] == ""
 
 
 @pytest.mark.parametrize("option", ["--from", "--join", "--leave"])

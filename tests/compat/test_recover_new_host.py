@@ -96,3 +96,5 @@ def test_the_kit_and_the_address_bring_a_lost_host_back(
         assert host.run("recover", "--rollback", "--yes") == 0, host.err
         assert files_of(plane) == bare
         assert plane.kubelet.process("etcd") is None
+        (tmp_path / "unreachable").rename(host.near)
+        assert host.run(*command, "--plan") == 0, host.err

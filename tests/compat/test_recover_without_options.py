@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import os
 import shutil
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -90,9 +92,12 @@ def test_the_empty_cluster_and_its_backup_are_replaced_by_the_directory_that_was
         assert not report["lost_nothing"]
         assert report["loss"]["why_unknown"]
 
+        plane.path("/backup").mkdir()
+        undone = save(plane, plane.path("/backup/undone.db"))
         assert host.run("recover", "--rollback", "--yes") == 0, host.err
         plane.wait_ready()
         assert served(plane) == {}
+        assert {row["name"]: row["problem"] for row in host.plan()["sources"]}[str(undone)].endswith("was rolled back")
 
 
 @pytest.mark.soak
@@ -108,6 +113,57 @@ def test_an_etcd_that_runs_without_serving_is_stopped_before_its_log_is_read(
             list(map(client.kv.put, [b"/registry/events/default/large"] * 9, [b"x" * 1_000_000] * 9))
         report = ProtectedHost(plane, tmp_path / "keys", capsys).json("recover", "--yes")
         assert report["lost_nothing"]
+        assert served(plane) == acknowledged
+
+
+@pytest.mark.soak
+def test_the_archive_has_what_a_lost_disk_had(
+    newest_peer: Peer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    with ControlPlane(tmp_path / "host", newest_peer) as plane:
+        host = ProtectedHost(plane, tmp_path / "keys", capsys)
+        host.configure()
+        plane.wait_ready()
+        outgrow_the_first_segment(plane)
+        acknowledged = write(plane, "saved", 10)
+        words = [
+            sys.executable,
+            "-m",
+            "backstay",
+            "archive",
+            "--cluster=payments",
+            "--scale=10",
+            f"--config={host.config}",
+        ]
+
+        def archived() -> int:
+            return max((span["last_revision"] for span in host.json("list", "near", "--archive")), default=0)
+
+        with subprocess.Popen(words, stdout=subprocess.DEVNULL) as archive:
+            try:
+                plane.wait_for(archived, "the archive does not begin")
+                acknowledged |= write(plane, "archived", 10)
+                plane.wait_for(lambda: archived() == 21, "the archive does not follow")
+            finally:
+                archive.terminate()
+        write(plane, "late", 5)
+        assert host.plan("--from", "live")["revision_before"] == 26
+        break_database(plane)
+        rows = host.plan()["sources"]
+        assert [(row["kind"], row["lost_revisions"]) for row in rows[:3]] == [
+            ("backup and log", 0),
+            ("archive", 5),
+            ("backup", 15),
+        ]
+        assert "would add 5 revisions" in host.plan("--from", "near")["notices"][0]
+        assert host.plan("--from", "near", "--roll-forward")["revision_before"] == 26
+
+        shutil.rmtree(plane.data)
+        host.key.unlink()
+        assert host.run("recover", "--plan") == errors.KEY_UNAVAILABLE.exit_status
+        plane.kubelet.go_on()
+        plane.wait_ready()
+        host.json("recover", "--yes", "--identity", host.kit, "--cluster-name", MEMBER_NAME)
         assert served(plane) == acknowledged
 
 

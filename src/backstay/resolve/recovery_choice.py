@@ -130,7 +130,7 @@ class SourceChooser(Closing):
     ) -> tuple[Reader, Choice | None]:
         """The choice; None for a source that `gather_facts` takes as it is: a data directory, or a part of the member's own."""
         request, named = self._request, self._found(urls, options)
-        directories = list(find_directories(member.files)) if member.files is not None else []
+        directories = list(find_directories(member.files, self._search.silent)) if member.files is not None else []
         if named is None:
             reader = self._reader([*directories, *self._search.known(found, urls, member.files)], beside)
             return reader, choose_best(reader, member, rolled_back_periods(self._host))
@@ -142,8 +142,9 @@ class SourceChooser(Closing):
         is_inside = member.files is not None and options.snapshot.resolve().is_relative_to(member.files.directory)
         if first.kind is Kind.DIRECTORY or (is_inside and not request.rolls_forward and not request.sources.at):
             return reader, None
-        chosen = first if named.is_exact else choose_in_repository(reader, member, named.candidates)
-        return reader, choose_named(reader, member, chosen, rolls_forward=request.rolls_forward)
+        if not named.is_exact:
+            return reader, choose_in_repository(reader, member, named.candidates, rolls_forward=request.rolls_forward)
+        return reader, choose_named(reader, member, first, rolls_forward=request.rolls_forward)
 
     def _found(self, urls: Sequence[str], options: RecoverOptions) -> Found | None:
         """What --from and --at name; None without them."""

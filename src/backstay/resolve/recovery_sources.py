@@ -94,13 +94,18 @@ class RecoverySources(Closing):
             self._progress, adopt_log=sources.adopt_log, source_wal_dir=sources.source_wal_dir
         )
 
+    @cached_property
+    def silent(self) -> Sequence[silent_mounts.Mount]:
+        """The mounts whose server does not answer."""
+        return silent_mounts.find(self._host.path("/proc/mounts"))
+
     def close(self) -> None:
         """Close the repositories."""
         self._opened.close()
 
     def known(self, found: EtcdHost, urls: Sequence[str], own: MemberFiles | None) -> list[Candidate]:
         """The backups that this host knows for the etcd at `urls`, whose data is in `own`."""
-        silent = silent_mounts.find(self._host.path("/proc/mounts"))
+        silent = self.silent
         places = caught(partial(self._places, urls))
         candidates = [unreachable("backstay.toml", places)] if isinstance(places, BackstayError) else []
         folders = []
@@ -202,7 +207,7 @@ class RecoverySources(Closing):
             store = self._opened.enter_context(
                 opened_store(entry.location, self._access(place), _IMPATIENT, read_only=True)
             )
-            return list(snapshot_files.find_plain_copies(store, place.cluster, self.unpacking))
+            return list(snapshot_files.find_plain_copies(store, entry.location, place.cluster, self.unpacking))
         clusters, damage = self._clusters_in(place)
         found = [candidate for backups in clusters for candidate in backups.candidates()]
         return [*found, *(unreachable(f"a part of {entry.name}", problem) for problem in damage[:1])]

@@ -18,7 +18,7 @@ from backstay.recover.sources.candidate import Candidate, Kind, LocalSource, Mem
 from backstay.recover.sources.directories import changed
 from backstay.recover.sources.history import index_of
 from backstay.recover.sources.member import LocalMember
-from backstay.recover.sources.member_log import last_entry, last_write
+from backstay.recover.sources.member_log import last_entry, last_write, why_not_the_end
 from backstay.recover.sources.ranking import EMPTY, NEARLY_EMPTY, Period, Ranking, options_for
 from backstay.recover.sources.reader import Reader, Reading, caught
 from backstay.repository.points.companions import CompanionFile
@@ -80,20 +80,17 @@ def choose_best(reader: Reader, member: LocalMember, rolled_back: Sequence[Perio
         ranking = Ranking(reader, replace(member, is_authority_enough=True), rolled_back)
         best = ranking.best()
     loss = _Loss(best, ranking)
-    others = [candidate for candidate in reader.candidates if candidate is not best.candidate]
-    rows = {candidate: loss.row(candidate) for candidate in others}
-    unreachable = [candidate for candidate in others if candidate.kind is Kind.LOCATION]
-    usable = [candidate for candidate in others if not rows[candidate].problem]
-    left_out = [candidate for candidate in others if candidate not in (*usable, *unreachable)]
-    left_out.sort(key=lambda candidate: not ranking.is_own(candidate))
-    shown = [rows[candidate] for candidate in (*usable[:RUNNERS_UP], *left_out[:RUNNERS_UP], *unreachable)]
-    notices = [
-        f"{candidate.name} may have newer data, but cannot be read: {candidate.problem}" for candidate in unreachable
+    rows = {candidate: loss.row(candidate) for candidate in reader.candidates if candidate is not best.candidate}
+    listed = [candidate for candidate in rows if candidate.kind is not Kind.LOCATION]
+    usable = [rows[candidate] for candidate in listed if not rows[candidate].problem]
+    left_out = [
+        rows[candidate] for candidate in sorted(listed, key=ranking.is_own, reverse=True) if rows[candidate].problem
     ]
-    choice = _choice(
-        best, member, (loss.row(best.candidate), *shown), notices if loss.head is None else (), is_named=False
-    )
-    is_new = any(ranking.is_own(candidate) and rows[candidate].problem in (EMPTY, NEARLY_EMPTY) for candidate in others)
+    unreachable = [row for candidate, row in rows.items() if candidate.kind is Kind.LOCATION]
+    shown = (loss.row(best.candidate), *usable[:RUNNERS_UP], *left_out[:RUNNERS_UP], *unreachable)
+    notices = [f"{row.name} may have newer data, but cannot be read: {row.problem}" for row in unreachable]
+    choice = _choice(best, member, shown, notices if loss.head is None else (), is_named=False)
+    is_new = any(ranking.is_own(candidate) and row.problem in (EMPTY, NEARLY_EMPTY) for candidate, row in rows.items())
     return replace(choice, replaces_new_cluster=is_new)
 
 
@@ -108,14 +105,31 @@ def choice_of(local: LocalSource, store: OpenedStore, facts: SourceFacts, why_in
     )
 
 
-def choose_in_repository(reader: Reader, member: LocalMember, candidates: Sequence[Candidate]) -> Candidate:
-    """The candidate for a repository without --at: its newest state, unless that is an empty cluster and an older one is not."""
+def choose_in_repository(
+    reader: Reader, member: LocalMember, candidates: Sequence[Candidate], *, rolls_forward: bool
+) -> Choice:
+    """The choice for a repository without --at: its newest state that is sound and not an empty cluster, else its newest state.
+
+    The rows name what was passed over. Raises as `choose_named` does.
+    """
+    newest_first = [candidate for candidate in reader.candidates if candidate in candidates]
     for wanted in (replace(member, files=None), LocalMember()):
+        ranking = Ranking(reader, wanted, among=candidates)
         try:
-            return Ranking(reader, wanted, among=candidates).best().candidate
+            best = ranking.best().candidate
         except errors.SourceNotFound:
             continue
-    return next(candidate for candidate in reader.candidates if candidate in candidates)
+        passed = [
+            *newest_first[: newest_first.index(best)],
+            *(other for other in candidates if other.kind is Kind.LOCATION),
+        ]
+        rows = [
+            replace(_row(other, None), problem=ranking.why_left_out(other) or "it does not have the latest state")
+            for other in passed
+        ]
+        choice = choose_named(reader, member, best, rolls_forward=rolls_forward)
+        return replace(choice, rows=(*choice.rows, *rows))
+    return choose_named(reader, member, newest_first[0], rolls_forward=rolls_forward)
 
 
 def choose_named(reader: Reader, member: LocalMember, named: Candidate, *, rolls_forward: bool) -> Choice:
@@ -133,12 +147,8 @@ def choose_named(reader: Reader, member: LocalMember, named: Candidate, *, rolls
         reading = _rolled(reader, reader.read(named.backup or named))
     row = replace(_row(named, reading), options=options_for(reading))
     notices = []
-    if (
-        not rolls_forward
-        and not reading.store.path.is_dir()
-        and member.files is not None
-        and last_write(member.files) is not None
-    ):
+    has_log = member.files is not None and last_write(member.files) is not None
+    if has_log and not rolls_forward and not reading.store.path.is_dir():
         row, notice = _preview(reader, member, reading, row)
         notices.append(notice)
     return _choice(reading, member, (row,), notices, is_named=True)
@@ -174,7 +184,7 @@ def _preview(reader: Reader, member: LocalMember, reading: Reading, row: SourceR
     if isinstance(rolled, BackstayError):
         return row, f"the log of {files.directory} cannot add later writes: {rolled.why or rolled.what}"
     added = max(0, rolled.revision - reading.revision)
-    if rolled.is_complete:
+    if rolled.is_complete and not why_not_the_end(rolled.last_index, rolled.revision, files):
         row = replace(row, lost_revisions=added, lost_seconds=_seconds(reading.time, last_write(files)) if added else 0)
     if not added:
         return row, f"rolling forward would add nothing: the log of {files.directory} has no later write"

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime
 from pathlib import Path
 
 from backstay.durable import is_temporary
 from backstay.errors.suggest import fragment
 from backstay.host.control_plane import is_locked
+from backstay.host.silent_mounts import Mount, is_below
 from backstay.recover.bootstrap.old_cluster import stored_in
 from backstay.recover.sources.candidate import Candidate, Kind, LocalSource, MemberFiles
 from backstay.recover.sources.member_log import last_write
@@ -20,12 +21,12 @@ _KEPT = ".before-recover-"
 """Parts of the names that `data_dir_swap` gives to directories."""
 
 
-def find_directories(own: MemberFiles) -> Iterator[Candidate]:
-    """The member's directory if it has any data, then the data directories beside it and inside it."""
+def find_directories(own: MemberFiles, silent: Sequence[Mount] = ()) -> Iterator[Candidate]:
+    """The member's directory if it has any data, then the data directories beside it and inside it, unless on `silent` mounts."""
     if own.database.exists() or last_write(own) is not None:
         yield of_directory(own)
     for parent in (own.directory.parent, own.directory):
-        for directory in _directories(parent):
+        for directory in _directories(parent, silent):
             if directory in (own.directory, own.member) or _is_unfinished(directory):
                 continue
             files = MemberFiles.of(directory, _log_of(directory, own))
@@ -76,8 +77,9 @@ def _log_of(directory: Path, own: MemberFiles) -> Path | None:
     return own.log.with_name(own.log.name + suffix)
 
 
-def _directories(parent: Path) -> list[Path]:
+def _directories(parent: Path, silent: Sequence[Mount]) -> list[Path]:
     try:
-        return sorted(entry for entry in parent.iterdir() if entry.is_dir() and not entry.is_symlink())
+        entries = (entry for entry in parent.iterdir() if not is_below(entry, silent))
+        return sorted(entry for entry in entries if entry.is_dir() and not entry.is_symlink())
     except OSError:
         return []

@@ -75,17 +75,17 @@ def at_revision(whole: Candidate, revision: int, at: str, unpacking: Unpacking) 
     return Candidate(f"{whole.name} at revision {revision}", Kind.FILE, options, None, fetch, revision, backup=whole)
 
 
-def find_plain_copies(store: BlobStore, cluster: str, unpacking: Unpacking) -> Iterator[Candidate]:
-    """The plain copies in a remote `store`, except those of another cluster than `cluster`. Raises the errors of the store."""
-    origin = Origin(name=cluster)
+def find_plain_copies(store: BlobStore, location: str, cluster: str, unpacking: Unpacking) -> Iterator[Candidate]:
+    """The plain copies in the `store` at `location`, except those of another cluster. Raises the errors of the store."""
+    origin, (folder, mark, parameters) = Origin(name=cluster), location.partition("?")
     for held in examine(Destination(store)).backups:
         if origin.whose(held.origin) is Whose.ANOTHER:
             continue
-        address = f"{store.location.rstrip('/')}/{held.file.name}"
+        address = f"{folder.rstrip('/')}/{held.file.name}"
         yield Candidate(
             name=address,
             kind=Kind.FILE,
-            options=fragment("--from {}", address),
+            options=fragment("--from {}", address + mark + parameters),
             time=held.file.saved,
             fetch=partial(_download, store, held.file.name, unpacking),
             revision=held.file.revision,

@@ -35,6 +35,11 @@ def last_entry(store: OpenedStore, files: MemberFiles) -> tuple[int, int]:
 
 def why_incomplete(store: OpenedStore, files: MemberFiles) -> str:
     """Why `store`, which was built from `files`, may lack writes of that member; "" if it has all of them."""
+    return why_not_the_end(index_of(store), store.revision, files)
+
+
+def why_not_the_end(applied: int, revision: int, files: MemberFiles) -> str:
+    """Why the entry `applied`, which leads to `revision`, may not be the last entry of the member; "" if it is."""
     if last_write(files) is None:
         return "the member has no log"
     _, last = end_of_log(files.log).last
@@ -49,8 +54,8 @@ def why_incomplete(store: OpenedStore, files: MemberFiles) -> str:
         return "the log is damaged" + "".join(f": {finding.evidence}" for finding in log.findings[:1])
     # etcd reserves space behind the last record, and gives that space back only when it begins the next file. The first file of
     # a restored directory, which has more revisions than entries, may have no reserve.
-    applied, name = index_of(store), parse_segment_name(log.end.segment)
-    is_restored = name is not None and not name.sequence and size < SEGMENT_SIZE and applied < store.revision
+    name = parse_segment_name(log.end.segment)
+    is_restored = name is not None and not name.sequence and size < SEGMENT_SIZE and applied < revision
     if log.end.offset >= size and not is_restored:
         return f"the log ends with {log.end.segment}: either etcd had no room for the next file, or somebody has cut the log off"
     names = (raft_snapshot.parse_name(path.name) for path in files.database.parent.glob("*.snap"))
