@@ -32,6 +32,7 @@ from tests.support import golden, peers
 from tests.support.blob_servers import S3Server
 from tests.support.broken_control_plane import copy
 from tests.support.emptied_disk import authority_of, kubernetes_backup
+from tests.support.etcd_process import free_ports
 from tests.support.kubelet import PKI, ControlPlane, Ports
 from tests.support.protected_host import ProtectedHost
 from tests.support.recoveries import fill, save
@@ -250,7 +251,8 @@ def test_the_best_source_is_the_same_whatever_else_lies_around(
     """Each subset of misleading sources, and each of the member's states, gives the newest data of the real cluster."""
     misleading: dict[str, Callable[[Host], object]] = {
         "an older backup that was copied here just now": lambda host: host.has_file("first.db", -9),
-        "a raised revision": lambda host: host.has_file("raised.db", 1.5),
+        "a raised revision": lambda host: host.has_file("raised.db", -5),
+        "a restore that was never used": lambda host: host.has_directory("raised", -6, "etcd-new"),
         "the timer's backup of the empty cluster": lambda host: host.has_file("empty.db", -1),
         "a later backup of it": lambda host: host.has_file("used.db", -2),
         "another cluster": lambda host: host.plane.path("/backup/gold.db").write_bytes(golden.snapshot("3.6.16")),
@@ -260,7 +262,7 @@ def test_the_best_source_is_the_same_whatever_else_lies_around(
     subsets = [chosen for count in range(len(misleading) + 1) for chosen in itertools.combinations(misleading, count)]
     cases = list(itertools.product(subsets, ["", "empty", "used", "crashed"], [False, True]))
     random.Random(46).shuffle(cases)
-    for number, (chosen, own, has_old) in enumerate(sample(cases, 64)):
+    for number, (chosen, own, has_old) in enumerate(sample(cases, 128)):
         (directory := tmp_path / str(number)).mkdir()
         host = Host(past, directory, capsys)
         host.has_file("last.db", 1)
@@ -311,6 +313,27 @@ def test_the_backup_of_an_installation_with_another_authority_is_not_chosen(host
     (host.plane.path(PKI) / "ca.crt").write_bytes(authority_of(real))
     last.unlink()
     assert host.plan()["source"] == str(real)
+
+
+@pytest.mark.parametrize(
+    ("line", "why"),
+    [
+        ("last=1,5 revision=60 hash=0 compacted=7 data=whole", ""),
+        ("last=1,5 revision=1 hash=0 compacted=7 data=whole", "only the logs of 1 of 3 members could be compared"),
+        ("last=1,5 revision=0 hash=0 compacted=-1 data=damaged", "only the logs of 1 of 3 members could be compared"),
+        ("last=9,900 revision=0 hash=0 compacted=-1 data=damaged", "the log of cp2 goes further"),
+    ],
+)
+def test_with_several_members_nothing_is_promised_without_the_sound_logs_of_a_majority(
+    host: Host, line: str, why: str
+) -> None:
+    second, third = free_ports(2)
+    members = f"{host.plane.name}={host.plane.peer_url},cp2=http://127.0.0.1:{second},cp3=http://127.0.0.1:{third}"
+    host.plane.write_manifest("etcd", host.plane.etcd_command(initial_cluster=members))
+    host.has_directory("crashed", is_damaged=True)
+    host.has_file("last.db", 1)
+    plan = host.plan("--seen", f"cp2 member=2 cluster=1 {line} state=stopped")
+    assert (plan["why_incomplete"], plan["sources"][0]["lost_revisions"]) == (why, None if why else 0)
 
 
 def test_a_host_without_usable_data_names_what_it_has(host: Host) -> None:

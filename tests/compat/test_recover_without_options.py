@@ -191,6 +191,6 @@ def test_the_member_with_the_longest_log_rolls_the_backup_forward(newest_peer: P
         vote = recover(hosts["cp1"], "--stand-by", "--for", "cp2")["survivor"]
         words = ("--from", snapshot, "--roll-forward", "--seen", vote)
         report = recover(hosts["cp2"], *words)
-        assert report["lost_nothing"]
+        assert "only the logs of 1 of 3 members" in report["loss"]["why_unknown"]
         assert report["next_hosts"] == ["cp1", "cp3"]
         assert served(hosts["cp2"]) == acknowledged

@@ -98,16 +98,10 @@ class SourceChooser(Closing):
         options = replace(options, unpacking=unpacking)
         found = discover(host.root)
         member = local_member(found.chosen, found, HostFiles(host.root))
-        request = self._request
-        if (
-            request.text
-            and not request.rolls_forward
-            and not request.sources.at
-            and self._search.is_local(request.text)
-        ):
+        if self._is_plain_path():
             return options
         urls = found.chosen.client_urls if found.chosen is not None else ()
-        _, choice = self._choose(found, member, urls, request.sources.access.scratch(), options)
+        _, choice = self._choose(found, member, urls, self._request.sources.access.scratch(), options)
         if choice is None:
             return options
         local = choice.local
@@ -140,11 +134,20 @@ class SourceChooser(Closing):
             return reader, choose_named(reader, member, first, rolls_forward=True)
         reader = self._reader([*named.candidates, *directories], beside)
         is_inside = member.files is not None and options.snapshot.resolve().is_relative_to(member.files.directory)
-        if first.kind is Kind.DIRECTORY or (is_inside and not request.rolls_forward and not request.sources.at):
+        if first.kind is Kind.DIRECTORY or (is_inside and self._is_plain_path()):
             return reader, None
         if not named.is_exact:
             return reader, choose_in_repository(reader, member, named.candidates, rolls_forward=request.rolls_forward)
         return reader, choose_named(reader, member, first, rolls_forward=request.rolls_forward)
+
+    def _is_plain_path(self) -> bool:
+        """Whether --from names a file or directory of this host, to be taken as it is."""
+        request = self._request
+        return (
+            bool(request.text)
+            and not (request.rolls_forward or request.sources.at)
+            and self._search.is_local(request.text)
+        )
 
     def _found(self, urls: Sequence[str], options: RecoverOptions) -> Found | None:
         """What --from and --at name; None without them."""
@@ -170,7 +173,7 @@ class SourceChooser(Closing):
             return None
         beside = _existing(self._host.path("/var/lib"))
         refuse_unwritable(beside)
-        scratch = self._cleanup.enter_context(scratch_directory(beside))
+        scratch = self._cleanup.enter_context(scratch_directory(beside, in_clear=True))
         companions = next(filter(None, (backup.companions() for backup in backups)), ())
         return self._with_certificate(companions, scratch, backups[0].name)
 

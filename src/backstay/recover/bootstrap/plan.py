@@ -17,8 +17,13 @@ from backstay.cluster.etcd_binary import EtcdProgram
 from backstay.errors.suggest import OWN, suggest
 from backstay.host.control_plane import API_SERVER, CONTROLLERS, ETCD, Supervisor
 from backstay.recover.bootstrap.facts import RecoverFacts, RecoverOptions
-from backstay.recover.bootstrap.old_cluster import client_url_of, ignores_strangers, name_of
-from backstay.recover.bootstrap.survivors import RUNNING
+from backstay.recover.bootstrap.old_cluster import (
+    FIRST_REVISION,
+    FRESH_SHARE,
+    client_url_of,
+    ignores_strangers,
+    name_of,
+)
 from backstay.recover.host import new_host
 from backstay.recover.host.data_dir_swap import DirectoryExchange
 from backstay.recover.host.facts import HostFacts, of_host
@@ -201,18 +206,18 @@ def _why_others_unknown(facts: RecoverFacts) -> str:
     """Why other members may have acknowledged writes that the source lacks; "" if they cannot.
 
     Each acknowledged write is in the logs of a majority. So it is enough that no log of a majority goes further than the source.
+    The log of a damaged or emptied member does not count, because it may have lost entries.
     """
-    logs = {
-        survivor.name: survivor.log.last
-        for survivor in facts.seen
-        if survivor.log.last != (0, 0) and survivor.state != RUNNING
-    }
-    if ahead := [name for name, last in logs.items() if last > facts.last_entry]:
+    if ahead := [survivor.name for survivor in facts.seen if survivor.log.last > facts.last_entry]:
         return f"the log of {ahead[0]} goes further"
+    least = FRESH_SHARE * facts.source.revision
+    sound = {
+        survivor.name for survivor in facts.seen if survivor.is_whole and survivor.revision > max(least, FIRST_REVISION)
+    }
     others = {name_of(member) for member in facts.old.others if not member.is_learner}
-    compared = 1 + len(others.intersection(logs))
+    compared = 1 + len(others & (sound - set(facts.disagreeing)))
     if facts.running or 2 * compared <= len(others) + 1:
-        return f"only the logs of {compared} of {len(others) + 1} members were compared"
+        return f"only the logs of {compared} of {len(others) + 1} members could be compared"
     return ""
 
 

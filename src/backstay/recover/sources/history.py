@@ -54,6 +54,17 @@ def index_of(store: OpenedStore) -> int:
     return schema.decode_u64(value, "consistent_index") if value is not None else 0
 
 
+def is_unused_restore(store: OpenedStore) -> bool:
+    """Whether a restore has raised the revision of `store`, and nobody has written to it since."""
+    is_raised = store.compact_revision == store.revision > index_of(store)
+    return is_raised and not any(record.item.key for record in store.records(store.revision))
+
+
+def last_written(store: OpenedStore) -> int:
+    """The revision of the last write, which a restore does not raise. Reads all records."""
+    return max((record.revision.main for record in store.records() if record.item.key), default=0)
+
+
 def continues(later: OpenedStore, earlier: OpenedStore, entries_between: int) -> bool:
     """Whether the cluster went from `earlier` to `later` by ordinary writes, in `entries_between` entries of its log.
 

@@ -27,7 +27,8 @@ from backstay.recover.sources.reader import LOCKED, Reader, Reading, caught
 FEW_OBJECTS = 100
 """A leader with fewer objects may be a new cluster into which somebody has written, so all sources are compared with it."""
 MOST_RIVALS = 3
-"""The search ends after this many sources of other histories have lost against the leader."""
+LARGE_BYTES = 32 << 20
+"""The search ends after `MOST_RIVALS` large sources of other histories have lost against the leader, because reading takes time."""
 MOST_COMPARED = 50
 SETTLED = timedelta(days=7)
 """If people have filled a new cluster and kept it for this long, they have given up the cluster before it."""
@@ -64,15 +65,16 @@ class Ranking:
         Raises `SOURCE_NOT_FOUND`, `SOURCE_UNCLEAR`, and the error of a source that needs a key if that source may be the best.
         """
         candidates = self._candidates
-        own_first = sorted(candidates, key=lambda candidate: not self.is_own(candidate))
-        leader = next((found for found in map(self._usable, own_first) if found and self._is_sound(found)), None)
+        own_first = sorted(candidates, key=self.is_own, reverse=True)
+        leader = next(filter(self._is_sound, filter(None, map(self._usable, own_first))), None)
         if leader is None:
             raise self._missing_key(None) or self._nothing_found()
         compared = rivals = 0
         for candidate in candidates:
             if compared >= MOST_COMPARED or rivals >= MOST_RIVALS:
                 break
-            other = self._usable(candidate) if _is_worth_reading(candidate, leader) else None
+            is_wanted = _is_worth_reading(candidate, leader) or self._is_untimed(leader)
+            other = self._usable(candidate) if is_wanted and candidate is not leader.candidate else None
             if other is None:
                 continue
             compared += 1
@@ -80,7 +82,7 @@ class Ranking:
                 continue
             if self._outranks(other, leader) and self._is_sound(other):
                 leader = other
-            else:
+            elif other.store.file_size > LARGE_BYTES:
                 rivals += 1
         if (problem := self._missing_key(leader)) is not None:
             raise problem
@@ -131,6 +133,8 @@ class Ranking:
             return True
         is_later = _is_later(other.time, leader.time)
         if caught(partial(history.share_history, leader.store, other.store)) is not False:
+            if not self.is_own(leader.candidate) and (self._is_untimed(leader) or self._is_untimed(other)):
+                return caught(lambda: history.last_written(other.store) > history.last_written(leader.store)) is True
             return is_later and other.candidate.is_dated
         if _is_much_smaller(other, leader):
             self.left_out[other.candidate] = "it belongs to another cluster of this host, which has far fewer objects"
@@ -148,6 +152,11 @@ class Ranking:
             raise _unclear(leader, other)
         self.left_out[other.candidate] = "it belongs to an earlier cluster of this host"
         return False
+
+    def _is_untimed(self, reading: Reading) -> bool:
+        """Whether `reading` is a restore that was never used. Its files are new, and its revision high, but its data may be old."""
+        is_timed = self.is_own(reading.candidate) or reading.candidate.is_dated
+        return not is_timed and caught(partial(history.is_unused_restore, reading.store)) is True
 
     def _predates(self, leader: Reading, other: Reading) -> bool:
         """Whether the cluster of `leader` existed before `other` was saved. Then it has not started in the place of `other`."""
@@ -174,12 +183,10 @@ class Ranking:
     def _may_be_better(self, locked: Candidate, leader: Reading) -> bool:
         is_later = _is_later(locked.time, leader.time)
         if locked.revision is None:
-            return _is_later(
-                locked.time and locked.time - (timedelta() if leader.why_incomplete else _LAG), leader.time
-            )
-        may_be_new = leader.objects < FEW_OBJECTS and not (
-            locked.time and self.member.is_older_than_cluster(locked.time)
-        )
+            lag = timedelta() if leader.why_incomplete else _LAG
+            return locked.time is not None and _is_later(locked.time - lag, leader.time)
+        is_too_old = locked.time is not None and self.member.is_older_than_cluster(locked.time)
+        may_be_new = leader.objects < FEW_OBJECTS and not is_too_old
         return locked.revision > leader.revision and (is_later or may_be_new)
 
     def _nothing_found(self) -> BackstayError:
@@ -189,8 +196,8 @@ class Ranking:
             "this host has no usable data to recover from",
             why="\n".join([*reasons[:_MOST_NAMED], *more])
             or "there is no data directory, no repository in backstay.toml, and no snapshot in the usual directories",
-            next_step="specify a snapshot file or a repository: `sudo backstay recover --from SOURCE`; if another host has "
-            "a member with data, run `sudo backstay recover` there",
+            next_step="specify a snapshot file or a repository: `sudo backstay recover --from SOURCE`; if other hosts have "
+            "members with data, `sudo backstay doctor` shows whether this host can join them",
         )
 
 
@@ -208,8 +215,6 @@ def options_for(reading: Reading) -> Command:
 
 
 def _is_worth_reading(candidate: Candidate, leader: Reading) -> bool:
-    if candidate is leader.candidate:
-        return False
     if leader.objects < FEW_OBJECTS:
         return True
     is_later = _is_later(candidate.time, leader.time)

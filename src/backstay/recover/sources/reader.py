@@ -171,7 +171,7 @@ class Reader(Closing):
 
     @cached_property
     def _scratch(self) -> Path:
-        return self._cleanup.enter_context(scratch_directory(self._beside))
+        return self._cleanup.enter_context(scratch_directory(self._beside, in_clear=True))
 
     def _opened(self, local: LocalSource) -> OpenedStore:
         self._stores.append(local.open(self._unpacking))
