@@ -3,6 +3,7 @@
     docs/reference/commands.md   every command with its usage, options and examples, from its help
     docs/reference/ctl.md        the same for the commands below `ctl`, which share their options
     docs/reference/codes.md      every error and finding, from the two catalogues
+    docs/guide/failures/         the findings of each cause, from doctor's rules
     src/backstay/errors/classes.pyi   the class of every error, for type checkers
 
 `--check` writes nothing and fails when a page is stale; a test runs it, so an undocumented command or code fails the build.
@@ -23,6 +24,7 @@ from backstay.cli.app import NAME, build_root
 from backstay.cli.command_groups import DEFAULT_SECTION
 from backstay.cli.commands.explain.command import Explanation, explanations
 from backstay.cli.options import shared as options
+from tools.failure_pages import failure_pages
 
 DIRECTORY = Path("docs/reference")
 ERROR_CLASSES = Path("src/backstay/errors/classes.pyi")
@@ -40,6 +42,7 @@ Common = Mapping[str, Mapping[str, Record]]
 def main(arguments: list[str]) -> int:
     """Write the pages, or with `--check` compare them; returns the exit status."""
     files = {DIRECTORY / name: text for name, text in pages().items()} | {ERROR_CLASSES: error_classes()}
+    files |= failure_pages()
     stale = [path for path, text in files.items() if not _is_current(path, text)]
     if "--check" in arguments:
         for path in stale:

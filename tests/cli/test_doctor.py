@@ -10,11 +10,16 @@ from typing import Any
 
 import pytest
 
+from backstay import errors
 from backstay.cli.app import run
+from backstay.cli.output.diagnosis import as_text
+from backstay.errors.suggest import OWN, READ_ONLY
 from backstay.formats import schema
 from backstay.formats.bbolt import build
 from backstay.formats.mvcc import KeyValue, Record, RevisionKey, encode_record
-from tests.support import golden
+from tests.support import doctor_units, golden
+from tests.support.command_kinds import kinds_of
+from tests.support.doctor_triggers import TRIGGERS
 
 MANIFEST = """
 apiVersion: v1
@@ -97,8 +102,10 @@ def test_damage_of_the_database_explains_the_rest(host: Path, capsys: pytest.Cap
             file.write(b"\xde\xad" * 100)
     status, said = report(host, capsys, "--skip", "clock,space")
     assert (status, said["cause"]) == (4, "database-damaged")
-    # Its log begins with the first entry, and so holds all that the database had.
-    assert said["next_command"].startswith(f"sudo mv {host / 'var/lib/etcd/member/snap/db'} ")
+    assert said["next_command"] == "sudo backstay recover"
+    assert {each["remedy"] for each in said["findings"] if each["code"] in said["explains"]} == {
+        "run `sudo backstay recover`"
+    }
 
 
 def test_a_manifest_that_does_not_parse_is_named_and_not_fatal(host: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -139,16 +146,21 @@ def test_fix_sets_modes_after_it_was_agreed_to(host: Path, capsys: pytest.Captur
     _, said = report(host, capsys, "--only", "permissions", "--fix", "--dry-run")
     assert said["plan"] == [f"set the mode of {data} to 0700"]
     assert data.stat().st_mode & 0o777 == 0o755
-    assert doctor(host, "--only", "permissions", "--fix", "--yes") == 3
+    assert doctor(host, "--only", "permissions", "--fix", "--yes") == 0
     capsys.readouterr()
     assert data.stat().st_mode & 0o777 == 0o700
     assert doctor(host, "--only", "permissions") == 0
+    assert doctor(host, "--only", "permissions", "--undo", "--yes") == 3
+    assert data.stat().st_mode & 0o777 == 0o755
+    assert doctor(host, "--undo", "--yes") == errors.REPAIR_REFUSED.exit_status
 
 
-def test_the_last_lines_are_the_cause_and_the_next_command(host: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_answer_begins_with_the_cause_and_ends_with_the_next_command(
+    host: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     doctor(host, "--skip", "clock,space", "--quiet")
     lines = capsys.readouterr().out.rstrip().splitlines()
-    assert lines[-2].startswith("CAUSE: etcd does not run")
+    assert lines[0].startswith("CAUSE: etcd does not run")
     assert lines[-1].startswith("NEXT:  ")
 
 
@@ -156,6 +168,9 @@ def test_the_last_lines_are_the_cause_and_the_next_command(host: Path, capsys: p
     "arguments",
     [
         ["--only", "nonsense"],
+        ["--fix", "--undo"],
+        ["--cause", "port-taken"],
+        ["--fix", "--cause", "nonsense"],
         ["--data-dir", ".", "--snapshot", "x.db"],
     ],
 )
@@ -172,7 +187,7 @@ def test_a_snapshot_alone_is_judged(tmp_path: Path, capsys: pytest.CaptureFixtur
     status, said = report(tmp_path, capsys, "--snapshot", str(path))
     assert (status, said["cause"]) == (4, "database-damaged")
     assert said["sentence"].startswith("The snapshot is damaged")
-    assert said["next_command"].startswith(f"backstay snapshot verify {path} ")
+    assert said["next_command"].startswith(f"backstay snapshot verify {path}")
     assert not any(word in json.dumps(said["findings"]) for word in ("member", "data directory"))
     assert doctor(tmp_path, "--snapshot", str(tmp_path / "absent.db")) == 12
 
@@ -234,3 +249,31 @@ def test_the_places_that_the_configuration_has_for_this_etcd_are_known(
     assert "`backstay status`" in said["looked_at"][-1]
     configuration.write_text("[")
     assert "no-backup" in codes(report(host, capsys)[1])  # a mistake in it keeps nobody from being helped
+
+
+def test_without_a_person_only_the_named_cause_is_repaired(host: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    manifest = host / "etc/kubernetes/manifests/etcd.yaml"
+    copy = manifest.with_suffix(".bak")
+    copy.write_bytes(manifest.read_bytes())
+    for options in (("--yes",), ("--yes", "--cause", "port-taken"), ("--dry-run",)):
+        assert report(host, capsys, "--only", "manifests", "--fix", *options)[1]["outcome"] is None
+        assert copy.exists()
+    status, said = report(host, capsys, "--only", "manifests", "--fix", "--yes", "--cause", "manifest-copy")
+    assert (status, said["cause"], said["outcome"]["state"], copy.exists()) == (0, "none", "repaired", False)
+
+
+def test_every_answer_fits_on_one_screen() -> None:
+    for code, make in TRIGGERS.items():
+        lines = as_text(make(), doctor_units.said(make()), None, verbose=False).splitlines()
+        assert len(lines) <= 15, code
+        assert all(len(line) <= 100 for line in lines if not line.startswith("NEXT")), code
+        assert not any(line.endswith(" ...") for line in lines), f"the advice for {code} is cut"
+
+
+def test_every_answer_is_a_harmless_command_or_says_what_a_person_must_do() -> None:
+    for code, make in TRIGGERS.items():
+        answer = doctor_units.said(make())
+        kinds = kinds_of(answer.next_command)
+        assert None not in kinds, code
+        assert not answer.decision or kinds <= {READ_ONLY, OWN}, code
+        assert answer.decision or answer.cause == "none" or kinds - {READ_ONLY}, code

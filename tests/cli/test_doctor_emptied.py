@@ -1,9 +1,8 @@
-"""A host whose disk was emptied, and whose backups lie in a repository: what `doctor` says to type brings them back."""
+"""A host whose disk was emptied, and whose backups lie in a repository: `doctor` leads to `recover`."""
 
 from __future__ import annotations
 
 import json
-import shlex
 from pathlib import Path
 
 import pytest
@@ -26,7 +25,7 @@ repositories = ["near"]
 """
 
 
-def test_the_next_command_restores_the_last_backup_from_before_the_new_cluster(
+def test_a_backup_in_a_repository_proves_that_the_disk_was_emptied(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.chdir(tmp_path)
@@ -56,9 +55,4 @@ def test_the_next_command_restores_the_last_backup_from_before_the_new_cluster(
         run(["doctor", "--only", "clusters", "-o", "json", "--quiet"], {"BACKSTAY_HOST_ROOT": str(host)})
     said = json.loads(capsys.readouterr().out)
     assert said["cause"] == "cluster-emptied"
-    fetch, _, then = said["next_command"].partition("   # then: ")
-    file = "/var/lib/backstay/snapshots/near.db"
-    assert then == f"sudo backstay recover --from {file} --cluster-name cp1"
-    words = shlex.split(fetch.partition("sudo backstay ")[2])
-    assert run([*words[:-1], str(tmp_path / "near.db"), "--quiet"], {}) == 0
-    assert (words[-1], (tmp_path / "near.db").stat().st_size > 0) == (file, True)
+    assert said["next_command"] == "sudo backstay recover"

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import shlex
 import shutil
-import subprocess
 from collections.abc import Iterator
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
@@ -17,13 +16,19 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 
 from backstay import errors
-from backstay.doctor import checks, live_members
-from backstay.doctor.check import run_checks
-from backstay.doctor.diagnosis import Diagnosis, diagnose
-from backstay.doctor.gather import Search, gather
+from backstay.doctor import checks
+from backstay.doctor.diagnosis import Diagnosis, diagnose, run_checks
+from backstay.doctor.facts import LiveFacts
+from backstay.doctor.probes import members
+from backstay.doctor.probes.gather import Search, gather
+from backstay.doctor.repairs.steps import Machine, Restart
+from backstay.durable import LocalDisk
 from backstay.etcd.connection_options import ConnectionOptions
+from backstay.etcd.health import EndpointHealth
 from backstay.host.discovery import discover
+from backstay.recover.bootstrap.old_cluster import stored
 from backstay.runtime.clock import SystemClock
+from backstay.telemetry import SilentProgress
 from backstay.testing import Certificates, Etcd
 from tests.support import golden
 from tests.support.broken_directories import put_back_older_database
@@ -87,17 +92,17 @@ def host_of(layout: str, store: Store, tmp_path: Path, *, serves: bool = True, p
     return host
 
 
-def diagnosed(
-    host: HostOfFiles, monkeypatch: pytest.MonkeyPatch, answers: live_members.LiveFacts | None = None
-) -> Diagnosis:
+def diagnosed(host: HostOfFiles, monkeypatch: pytest.MonkeyPatch, answers: LiveFacts | None = None) -> Diagnosis:
     """What doctor says. `answers` stand for members that no single process can play."""
-    monkeypatch.setattr("backstay.doctor.api_server.readiness", lambda port, address: 200 if answers is None else 500)
+    monkeypatch.setattr(
+        "backstay.doctor.probes.machine.readiness", lambda port, address: 200 if answers is None else 500
+    )
     if answers is not None:
-        monkeypatch.setattr(live_members, "ask", lambda options, clock: answers)
+        monkeypatch.setattr(members, "ask", lambda options, clock: answers)
     discovery = discover(host.root)
     chosen = discovery.chosen
     options = ConnectionOptions.of(chosen.client_urls[:1], chosen.credentials) if chosen is not None else None
-    facts = gather(Search(discovery, options=options), host, SystemClock())
+    facts = gather(lambda: Search(discovery, options), host, SystemClock(), SilentProgress())
     found = run_checks(checks.ALL, facts)
     diagnosis = diagnose(found, facts)
     for program in programs_of(diagnosis.next_command):
@@ -184,7 +189,7 @@ def test_a_full_disk_is_the_cause_and_space_the_remedy(
     [
         ("kubeadm", "kubeadm certs renew all"),
         ("external", "kubeadm certs renew all"),
-        ("systemd", "openssl x509"),
+        ("systemd", "doctor --fix --cause certificate-expired"),
         ("k3s-sqlite", "systemctl restart k3s"),
         ("k3s-etcd", "systemctl restart k3s"),
         ("rke2", "systemctl restart rke2-server"),
@@ -219,10 +224,10 @@ def test_without_a_quorum_the_others_come_first(
     options = ConnectionOptions.of([f"https://127.0.0.1:{store.port}", "https://10.0.0.2:2379"])
     chosen = discover(host.root).chosen
     assert chosen is not None
-    (own,) = live_members.ask(ConnectionOptions.of(chosen.client_urls[:1], chosen.credentials), SystemClock()).healths
+    (own,) = members.ask(ConnectionOptions.of(chosen.client_urls[:1], chosen.credentials), SystemClock()).healths
     late = errors.DEADLINE_EXCEEDED.error("no answer in time")
-    silent = live_members.EndpointHealth(options.endpoints[1], problem=errors.ENDPOINT_UNREACHABLE.error("no answer"))
-    answers = live_members.LiveFacts((replace(own, problem=late), silent))
+    silent = EndpointHealth(options.endpoints[1], problem=errors.ENDPOINT_UNREACHABLE.error("no answer"))
+    answers = LiveFacts((replace(own, problem=late), silent))
     said = diagnosed(host, monkeypatch, answers)
     assert said.cause == "quorum-lost"
     assert said.next_command.startswith("ssh 10.0.0.2 sudo backstay doctor")
@@ -240,9 +245,13 @@ def test_a_manifest_with_a_wrong_directory_is_corrected_and_nothing_restored(
     host = host_of(layout, store, tmp_path, serves=False)
     manifest = next(each for each in host.path("/etc/kubernetes/manifests").iterdir() if each.name.startswith("etcd"))
     manifest.write_text(manifest.read_text().replace(old, new))
+    assert diagnosed(host, monkeypatch).repair is None, (
+        "the data may be of another etcd, because its member has another name"
+    )
+    manifest.write_text(manifest.read_text().replace("--name=one", f"--name={stored(host.data).members[0].name}"))
     said = diagnosed(host, monkeypatch)
     assert said.cause == "wrong-directory"
-    subprocess.run(["sh", "-c", said.next_command.removeprefix("sudo ")], check=True)
+    repair(said, host)
     chosen = discover(host.root).chosen
     assert chosen is not None
     assert (chosen.data_dir, chosen.unmounted) == (host.data, ())
@@ -256,6 +265,7 @@ def test_the_file_of_a_unit_that_names_the_wrong_directory_is_the_one_that_is_co
     drop_in = host.path("/etc/systemd/system/etcd.service.d/override.conf")
     told = " --data-dir=/data/old" if place == "drop-in" else ""
     drop_in.write_text(drop_in.read_text().replace(" --data-dir=/data/etcd", told))
+    drop_in.write_text(drop_in.read_text().replace("--name=one", f"--name={stored(host.data).members[0].name}"))
     if place == "environment":
         host.write("/etc/etcd.env", "ETCD_DATA_DIR='/data/old'\n")
         host.write("/etc/systemd/system/etcd.service.d/x.conf", "[Service]\nEnvironmentFile=-/etc/etcd.env\n")
@@ -285,13 +295,19 @@ def test_a_server_that_would_start_empty_is_pointed_to_its_existing_data(
     )
 
 
+def repair(said: Diagnosis, host: HostOfFiles) -> None:
+    """Make the changes of the repair, without starting anything."""
+    assert said.repair is not None, said
+    for step in said.repair.steps:
+        if not isinstance(step, Restart):
+            step.apply(Machine(host, LocalDisk(), SystemClock(), None))
+
+
 def corrected_by(said: Diagnosis, host: HostOfFiles) -> None:
-    """Type what doctor says, without starting anything."""
+    """Repair the directory, and check that etcd would be restarted."""
     assert said.cause == "wrong-directory"
-    command, _, start = said.next_command.partition(" && sudo systemctl daemon-reload")
-    assert start.startswith(" && sudo systemctl restart ")
-    own = command.replace("sudo ", "").replace(" /etc/", f" {host.root}/etc/")
-    subprocess.run(["sh", "-c", own], check=True, stdout=subprocess.DEVNULL)
+    assert isinstance(said.repair.steps[-1], Restart)
+    repair(said, host)
 
 
 @pytest.mark.parametrize(
@@ -319,18 +335,18 @@ def test_a_copy_of_a_manifest_is_named_before_it_runs(
     copy.write_bytes(manifest.read_bytes())
     said = diagnosed(host, monkeypatch)
     assert said.cause == "manifest-copy"
-    subprocess.run(["sh", "-c", said.next_command.removeprefix("sudo ")], check=True)
+    repair(said, host)
     assert (manifest.exists(), copy.exists(), discover(host.root).copies()) == (True, False, ())
 
 
 @pytest.mark.parametrize(
     ("layout", "command"),
     [
-        ("kubeadm", "sudo backstay recover --from DATA"),
-        ("systemd", "sudo backstay recover --from DATA"),
-        ("k3s-etcd", "sudo systemctl stop k3s.service && sudo backstay recover --from DATA"),
-        ("rke2", "sudo systemctl stop rke2-server.service && sudo backstay recover --from DATA"),
-        ("openshift", "cluster-restore.sh"),
+        ("kubeadm", "sudo backstay recover"),
+        ("systemd", "sudo backstay recover"),
+        ("k3s-etcd", "sudo backstay recover --from DATA"),
+        ("rke2", "sudo backstay recover --from DATA"),
+        ("openshift", "sudo backstay recover --from /"),
     ],
 )
 def test_after_a_power_cut_the_members_own_files_are_preferred_to_the_backup(
@@ -367,12 +383,12 @@ def test_unreadable_files_lead_to_sudo_and_are_not_reported_as_damage(
 ) -> None:
     """A directory that cannot be listed is not an empty directory."""
     host = host_of("kubeadm", store, tmp_path, serves=False)
-    monkeypatch.setattr("backstay.doctor.gather._is_closed", lambda path: True)
+    monkeypatch.setattr("backstay.doctor.probes.machine.is_closed", lambda path: True)
     said = diagnosed(host, monkeypatch)
     assert (said.cause, said.next_command) == ("no-access", "sudo backstay doctor")
 
 
-def test_a_damaged_member_of_three_is_replaced_and_nothing_restored(
+def test_a_damaged_member_of_three_restores_nothing_while_the_others_are_unknown(
     store: Store, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     host = host_of("kubeadm", store, tmp_path, serves=False)
@@ -382,6 +398,5 @@ def test_a_damaged_member_of_three_is_replaced_and_nothing_restored(
     put_back_older_database(host.data, 60, tmp_path / "scratch")
     said = diagnosed(host, monkeypatch)
     assert said.cause == "database-behind"
-    others = f"https://127.0.0.2:{NOBODY_LISTENS},https://127.0.0.3:{NOBODY_LISTENS}"
-    assert said.next_command.startswith(f"backstay ctl endpoint status -w table --endpoints {others}")
-    assert "recover --join https://127.0.0.2" in said.next_command
+    assert "Unknown: whether the other members in --initial-cluster still exist" in said.sentence
+    assert (said.next_command, bool(said.decision)) == ("sudo backstay recover --look", True)

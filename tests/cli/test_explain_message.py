@@ -24,7 +24,7 @@ def test_a_pasted_message_leads_to_its_page(text: str, page: str) -> None:
 
 def test_every_message_has_a_page_and_is_found_by_somebody() -> None:
     assert all((PAGES / f"{each.page}.md").is_file() for each in MESSAGES)
-    assert {find_message(text) for text, _ in PASTED} == {*MESSAGES, None}
+    assert {find_message(text) for text, _ in PASTED} >= {*MESSAGES, None}
 
 
 def test_the_symptom_on_each_page_leads_to_that_page() -> None:

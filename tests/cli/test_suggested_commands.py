@@ -13,9 +13,8 @@ import pytest
 
 from backstay.cli.app import build_root, run
 from backstay.doctor import checks
-from backstay.doctor.check import run_checks
-from backstay.doctor.diagnosis import diagnose
-from backstay.doctor.facts import Facts, OtherMember
+from backstay.doctor.diagnosis import diagnose, run_checks
+from backstay.doctor.facts import Facts
 from backstay.host.discovery import InstallationKind
 from backstay.recover.bootstrap.survivors import parse as parse_survivor
 from tests.support import golden
@@ -28,12 +27,12 @@ from tests.support.peers import Peer
 from tests.support.repository_cli import RepositoryCli
 from tests.support.sample_repository import small_history
 from tests.support.typed_commands import AWKWARD, arguments_of, commands_in
-from tests.unit.doctor.healthy import INSTALLATION, facts
+from tests.unit.doctor.healthy import INSTALLATION, facts, peer
 
 NAMES = ("control-plane", "cp2", "cp3", "near")
 LINE = "{} member={} cluster=1 last=3,{} revision=9 hash=1 compacted=-1 data=whole state=stopped"
 SURVIVORS = tuple(parse_survivor(LINE.format(*each)) for each in (("control-plane", 1, 5), ("cp2", 2, 7)))
-OTHERS = (OtherMember("cp2", ""), OtherMember("cp3", ""))
+OTHERS = (peer("cp2", ""), peer("cp3", ""))
 
 
 @pytest.fixture
@@ -65,6 +64,8 @@ def renamed(value: Any) -> Any:
         return AWKWARD if value in NAMES else value
     if isinstance(value, Mapping):
         return {key: renamed(each) for key, each in value.items()}
+    if hasattr(value, "_make"):
+        return value._make(map(renamed, value))
     return type(value)(map(renamed, value)) if type(value) in (tuple, frozenset) else value
 
 
@@ -72,8 +73,8 @@ def hosts() -> Iterable[Facts]:
     """Every trouble that doctor knows, and lost clusters of every kind."""
     yield from (make() for make in TRIGGERS.values())
     yield facts(**DEAD, stored=DAMAGED, repositories=("near",), backups=())
-    yield facts(**DEAD, others=OTHERS)
-    yield facts(**DEAD, others=OTHERS, survivors=SURVIVORS)
+    yield facts(**DEAD, peers=OTHERS)
+    yield facts(**DEAD, peers=OTHERS, survivors=SURVIVORS)
     for kind in (InstallationKind.SYSTEMD, InstallationKind.OPENSHIFT, InstallationKind.KUBEADM_FILES):
         yield facts(**DEAD, stored=DAMAGED, installation=replace(INSTALLATION, kind=kind))
 

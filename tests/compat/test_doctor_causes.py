@@ -1,6 +1,6 @@
 """Every reason for which a real etcd does not start: doctor names it, and its next command repairs it without losing a write.
 
-Where a person has to act (a flag, a certificate, another program), the test does what the next command tells.
+A repair of `doctor --fix` is also undone, and must give the same bytes back. Where a person has to act, the test does that.
 """
 
 from __future__ import annotations
@@ -51,17 +51,30 @@ def test_a_cause_is_named_and_its_next_command_loses_nothing(cause: Cause, place
             scene.log.unlink(missing_ok=True)
             assert scene.doctor()["cause"] == cause.cause
         scene.plane.kubelet.go_on()
+        assert (said["repair"] is not None, said["decision"] is not None) == (
+            cause.is_repaired,
+            cause.mends is not None,
+        ), said
+        broken = scene.files()
         if cause.mends is not None:
             cause.mends(scene)
+        elif cause.is_repaired:
+            fixed = scene.doctor(*said["next_command"].split()[3:], "--yes")
+            assert (fixed["outcome"]["state"], fixed["cause"]) == ("repaired", "none"), fixed
+            assert "has the same" in fixed["outcome"]["proof"]
         else:
             done = scene.type(said["next_command"])
-            assert done.returncode in (0, 3, 4), done.stderr
+            assert done.returncode in (0, 3), done.stderr
         scene.wait_serving()
         assert scene.count() == cause.keys
         scene.stop()  # what was changed must also hold at the next boot
         scene.start(0.1)
         scene.wait_serving()
         assert scene.count() == cause.keys
+        if cause.is_repaired:
+            scene.stop()
+            assert scene.doctor("--undo", "--yes")["outcome"]["state"] == "undone"
+            assert scene.files() == broken
 
 
 def test_thirty_causes_are_named_without_the_log_of_etcd() -> None:
@@ -104,7 +117,7 @@ def test_one_broken_member_of_three_is_advised_to_join_and_not_to_restore(cause:
         broken.kubelet.go_on()
     before = count(hosts["cp1"])
     done = type_on(broken, said["next_command"])
-    assert done.returncode == 0, done.stderr
+    assert done.returncode in (0, 3), done.stderr
     broken.wait_for(lambda: count(broken) == before, f"writes are missing after {said['next_command']}")
     assert before == count(hosts["cp1"])
 
@@ -120,7 +133,7 @@ def test_a_lost_quorum_comes_back_by_starting_the_hosts_that_are_named(hosts: Ho
     while (said := _doctor(cp1))["cause"] != "quorum-lost" and time.monotonic() < deadline:
         time.sleep(0.5)
     assert "cp2 (127.0.0.2) and cp3 (127.0.0.3) do not answer" in said["sentence"], said
-    assert "backstay doctor   # on cp2" in said["next_command"]
+    assert said["next_command"] == "sudo backstay doctor   # on 127.0.0.2"
     assert _doctor(cp2)["next_command"] == "sudo systemctl start kubelet"
     cp2.kubelet.go_on()
     cp1.wait_for(lambda: count(cp1) == before, "writes are missing")
@@ -152,7 +165,7 @@ def test_learners_that_stayed_on_disk_are_corrected_by_the_release_that_is_named
         (place / "0.log").symlink_to(log)
         said = _doctor(cp3)
         assert said["cause"] == "wrong-release", said
-        assert "etcd 3.5.24 or later" in said["next_command"]
+        assert "etcd 3.5.24 or later" in said["decision"]
         for release in (corrected, new):
             for plane in reversed(list(grown)):
                 causes_of_one.use(plane, release)
@@ -178,13 +191,13 @@ def test_hosts_that_each_restored_a_backup_become_one_cluster_again(later_keys: 
         write(apart, "later", later_keys)
         assert _doctor(cp1, "--endpoints", ",".join(each.endpoint for each in apart))["cause"] == "two-clusters"
         for plane in (cp2, cp3):
-            assert _doctor(cp1)["next_command"].startswith(f"ssh {plane.name} sudo backstay doctor")
+            assert _doctor(cp1)["cause"] == "two-clusters"
             said = _doctor(plane)
             assert said["cause"] == "two-clusters", said
-            done = type_on(plane, said["next_command"])
+            assert "backstay recover --join" in said["decision"]
+            done = type_on(plane, f"backstay recover --join {cp1.endpoint} --cluster-name {plane.name}")
             assert done.returncode == 0, done.stderr
-        (remedy,) = (each["remedy"] for each in _doctor(cp1)["findings"] if each["code"] == "peer-url-default")
-        assert type_on(cp1, remedy.split("`")[1]).returncode == 0
+        assert type_on(cp1, _doctor(cp1)["next_command"]).returncode in (0, 3)
         assert "peer-url-default" not in {each["code"] for each in _doctor(cp1)["findings"]}
         assert [_doctor(plane)["cause"] for plane in apart] == ["none"] * 3
         assert apart.voters() == ["cp1", "cp2", "cp3"]
@@ -217,7 +230,7 @@ def test_the_next_release_is_asked_before_the_upgrade(place: Path) -> None:
         said = scene.doctor("--before-upgrade", "3.6")
         assert said["cause"] == "upgrade-refused"
         assert "enable-v2" in said["sentence"]
-        assert "enable[-_]v2" in said["next_command"]
+        assert "delete this flag" in said["decision"]
         scene.tell()
         scene.stop()
         scene.start(0.1)

@@ -57,7 +57,7 @@ def test_a_full_disk_and_a_damaged_database_are_named_and_survived(version: str,
             said = json.loads(backstay(plane, "doctor", "-o", "json", "--quiet").stdout)
             seconds_to_a_cause = time.monotonic() - begun
             assert said["cause"] == ("disk-full-and-database-damaged" if is_mounted else "database-damaged")
-            assert "sudo backstay recover" in said["next_command"]
+            assert said["next_command"].startswith("sudo du " if is_mounted else "sudo backstay recover")
 
             free_space(plane)
             recovered = backstay(plane, "recover", "--yes", "-o", "json")

@@ -24,6 +24,7 @@ SERVED = "address"
 """In this file below its root a scene names the address of what it serves; a page says `USUAL_ADDRESS`."""
 USUAL_ADDRESS = "127.0.0.1:2379"
 _NUMBERS = re.compile(r"\b[0-9a-f]*\d[0-9a-f]*\b|\d+")
+_WRAPPED = re.compile(r"^[A-Z ]{3,5}: .*(?:\n {7}\S.*)+", re.MULTILINE)
 _AROUND = "',;"
 _ELSEWHERE = re.compile(r"://(?!127\.|localhost)")
 _UNITS = re.compile(r"# (B|kB|MB|GB)\b")
@@ -89,8 +90,8 @@ def commands_in_sentences(page: Path) -> Iterator[str]:
 
 def difference(expected: tuple[str, ...], printed: str, root: Path) -> str:
     """The first line that the page promises and the command did not print in its place; "" when all fits."""
-    actual = [_plain(line) for line in printed.replace(str(root), "").splitlines() if line.strip()]
-    wanted = [_plain(line) for line in expected if line.strip()]
+    actual = [_plain(line) for line in _unwrapped(printed.replace(str(root), "")) if line.strip()]
+    wanted = [_plain(line) for line in _unwrapped("\n".join(expected)) if line.strip()]
     position, may_skip = 0, False
     for line in wanted:
         if line == ELISION:
@@ -108,9 +109,9 @@ def difference(expected: tuple[str, ...], printed: str, root: Path) -> str:
 
 def copied_words(expected: tuple[str, ...], printed: str) -> dict[str, str]:
     """The words with numbers that a page shows, and what was really printed in their places."""
-    actual = iter(printed.splitlines())
+    actual = iter(_unwrapped(printed))
     found: dict[str, str] = {}
-    for line in expected:
+    for line in _unwrapped("\n".join(expected)):
         if not line.strip() or line.strip() == ELISION:
             continue
         words, real = line.split(), next((each.split() for each in actual if _plain(each) == _plain(line)), [])
@@ -132,6 +133,11 @@ def _calls(text: str) -> Iterator[Call]:
             expected.append(each)
     if line:
         yield Call(line, tuple(expected), host)
+
+
+def _unwrapped(text: str) -> list[str]:
+    """The lines of `text`. Where doctor breaks a line depends on the length of paths and numbers, so it does not count."""
+    return _WRAPPED.sub(lambda found: " ".join(found[0].split()), text).splitlines()
 
 
 def _is_path(word: str) -> bool:

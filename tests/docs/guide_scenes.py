@@ -16,7 +16,7 @@ import trustme
 
 from backstay.cli.app import run
 from backstay.cluster.certificates import PkiOptions, make_plan, write_certificates
-from backstay.doctor.commands import PROGRAMS
+from backstay.doctor.probes.machine import PROGRAMS
 from backstay.durable import LocalDisk
 from backstay.host import DiskSpace, LocalHost
 from backstay.store.durable import open_store
@@ -78,6 +78,12 @@ def full_disk_damaged(root: Path, patch: pytest.MonkeyPatch) -> Iterator[None]:
     """Nothing left on the disk, and pages of the database are overwritten."""
     _host(root, patch, available=0)
     _damage(root)
+    yield
+
+
+def wrong_flag(root: Path, patch: pytest.MonkeyPatch) -> Iterator[None]:
+    """The manifest has a value that etcd refuses."""
+    _host(root, patch, "--quota-backend-bytes=8G")
     yield
 
 
@@ -275,6 +281,7 @@ SCENES: Mapping[str, Scene] = {
     "damaged": damaged,
     "full-disk": full_disk,
     "full-disk-damaged": full_disk_damaged,
+    "wrong-flag": wrong_flag,
     "over-quota": over_quota,
     "expired-certificate": expired_certificate,
     "expired-certificates": expired_certificates,

@@ -11,11 +11,12 @@ import pytest
 
 from backstay.cli.app import build_root, run
 from backstay.cli.commands.explain.etcd_messages import MESSAGES
-from backstay.doctor.diagnosis import RULES
+from backstay.doctor.priority import RULES
 from backstay.lab.definition import NAMES
 from tests.docs.guide_runner import Session, command_lines, commands_in_sentences, copied_words, difference, sessions
 from tests.docs.guide_scenes import SCENES, scene
 from tests.support.command_parser import backstay_lines, parse
+from tools.failure_pages import BEGIN
 
 DOCS = Path(__file__).parents[2] / "docs"
 GUIDE = DOCS / "guide"
@@ -40,7 +41,7 @@ def test_a_page_says_symptom_proof_fix_and_prevention(page: Path) -> None:
     text = page.read_text(encoding="utf-8")
     assert text.startswith(f"# {page.stem}\n")
     assert [line for line in text.splitlines() if line.startswith("## ")] == list(PARTS)
-    assert list(sessions(page)), "show one session that is really run"
+    assert list(sessions(page)) or BEGIN in text, "show one session that is really run, or the findings of the rules"
 
 
 @pytest.mark.parametrize("page", [*PAGES, COURSE, README], ids=lambda page: page.stem)

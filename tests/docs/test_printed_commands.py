@@ -39,8 +39,7 @@ LABS = SOURCE / "lab"
 
 @cache
 def sources() -> dict[Path, str]:
-    paths = (path for path in SOURCE.rglob("*.py") if not path.is_relative_to(SOURCE / "doctor"))
-    return {path: path.read_text(encoding="utf-8") for path in paths}
+    return {path: path.read_text(encoding="utf-8") for path in SOURCE.rglob("*.py")}
 
 
 @cache

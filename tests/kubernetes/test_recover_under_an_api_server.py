@@ -62,7 +62,7 @@ def play(peer: Peer, kubernetes: Tool, place: Path, *, large_objects: int) -> Pa
             stale = api.read(CONFIGMAPS)["metadata"]["resourceVersion"]
 
             break_everything(plane)
-            seconds_to_a_cause = name_the_cause(plane, backup)
+            seconds_to_a_cause = name_the_cause(plane)
             begun = time.monotonic()
             recovered = backstay(plane, "recover", "--from", str(backup), "--yes", "-o", "json")
             seconds = time.monotonic() - begun
@@ -100,12 +100,11 @@ def break_everything(plane: ControlPlane) -> None:
     plane.wait_for(lambda: readiness(plane.ports.api_server) != 200, "the API server still answers")
 
 
-def name_the_cause(plane: ControlPlane, backup: Path) -> float:
+def name_the_cause(plane: ControlPlane) -> float:
     """Let doctor say what is wrong and what to type; gives the seconds it took."""
     begun = time.monotonic()
     said: dict[str, Any] = json.loads(backstay(plane, "doctor", "-o", "json", "--quiet").stdout)
     seconds = time.monotonic() - begun
     assert said["cause"] == "database-damaged", said
-    # The log of so young a cluster still holds everything; an older one is recovered from its backup.
-    assert str(backup) in said["next_command"] or f"sudo mv {plane.data}/member/snap/db " in said["next_command"]
+    assert said["next_command"] == "sudo backstay recover"
     return seconds

@@ -26,8 +26,9 @@ NOBODY = 65534
 
 
 class Cause(NamedTuple):
-    """`breaks` does it, and `cause` is what doctor must say. `mends` is what a person does whom the next command tells of a
-    mistake; where it is None, the command itself is typed. `without_log` says whether the cause is also named when etcd's log is
+    """`breaks` does it, and `cause` is what doctor must say. `mends` is what a person does where doctor leaves the decision
+    to one; where it is None, the next command is typed. `is_repaired`: that command is `doctor --fix`.
+    `without_log` says whether the cause is also named when etcd's log is
     gone.
     """
 
@@ -40,6 +41,7 @@ class Cause(NamedTuple):
     without_log: bool = True
     keys: int = KEYS
     flags: tuple[str, ...] = ()
+    is_repaired: bool = False
 
     @property
     def needs_root(self) -> bool:
@@ -64,12 +66,10 @@ def set_twice(scene: Scene) -> None:
     pod = yaml.safe_load(place.read_text())
     pod["spec"]["containers"][0]["env"] = [{"name": "ETCD_NAME", "value": "another"}]
     place.write_text(yaml.safe_dump(pod))
-    scene.plane.kubelet._environment["ETCD_NAME"] = "another"
-
-
-def set_once(scene: Scene) -> None:
-    scene.plane.kubelet._environment.pop("ETCD_NAME")
-    rightly(scene)
+    variable = (
+        f'grep -q ETCD_NAME {place} && export ETCD_NAME=another; exec "$0" "$@"'  # the stand-in kubelet sets none
+    )
+    scene.plane.kubelet._programs["etcd"][:0] = ["/bin/sh", "-c", variable]  # type: ignore[index]
 
 
 def settings_with_tab(scene: Scene) -> None:
@@ -118,20 +118,10 @@ def lose_certificate(scene: Scene) -> None:
     place.rename(place.with_suffix(".away"))
 
 
-def find_certificate(scene: Scene) -> None:
-    place = scene.plane.path(f"{PKI}/etcd/server.crt")
-    place.with_suffix(".away").rename(place)
-
-
 def change_key(scene: Scene) -> None:
     place = scene.plane.path(f"{PKI}/etcd/server.key")
     shutil.copy(place, place.with_suffix(".away"))
     trustme.CA().issue_cert("other").private_key_pem.write_to_path(str(place))
-
-
-def find_key(scene: Scene) -> None:
-    place = scene.plane.path(f"{PKI}/etcd/server.key")
-    place.with_suffix(".away").rename(place)
 
 
 def expire(scene: Scene) -> None:
@@ -277,28 +267,28 @@ def reach_quota(scene: Scene) -> None:
 
 
 CAUSES = (
-    Cause(1, "unknown flag", "3.5.35", told("--debug"), "settings-wrong", rightly),
+    Cause(1, "unknown flag", "3.5.35", told("--debug"), "settings-wrong", is_repaired=True),
     Cause(
         1,
         "experimental flag",
         "3.7.3",
         told("--experimental-compact-hash-check-enabled=true"),
         "settings-wrong",
-        rightly,
+        is_repaired=True,
     ),
-    Cause(2, "bad value", "3.7.3", told("--quota-backend-bytes=8G"), "settings-wrong", rightly),
+    Cause(2, "bad value", "3.7.3", told("--quota-backend-bytes=8G"), "settings-wrong", is_repaired=True),
     Cause(
         3,
         "host name to listen on",
         "3.7.3",
         told(replace=("listen-client-urls=https://127.0.0.1", "listen-client-urls=https://cp1")),
         "settings-wrong",
-        rightly,
+        is_repaired=True,
     ),
-    Cause(4, "set twice", "3.7.3", set_twice, "settings-wrong", set_once),
+    Cause(4, "set twice", "3.7.3", set_twice, "settings-wrong", is_repaired=True),
     Cause(5, "settings file", "3.7.3", settings_with_tab, "settings-wrong", rightly),
-    Cause(6, "no certificate for https", "3.7.3", told(without="--cert-file"), "settings-wrong", rightly),
-    Cause(7, "unknown cipher", "3.7.3", told("--cipher-suites=TLS_NONE"), "settings-wrong", rightly),
+    Cause(6, "no certificate for https", "3.7.3", told(without="--cert-file"), "settings-wrong", is_repaired=True),
+    Cause(7, "unknown cipher", "3.7.3", told("--cipher-suites=TLS_NONE"), "settings-wrong", is_repaired=True),
     Cause(8, "client port taken", "3.7.3", listen("client"), "port-taken", end_strangers),
     Cause(9, "peer port taken", "3.7.3", listen("peer"), "port-taken", end_strangers),
     Cause(
@@ -307,20 +297,13 @@ CAUSES = (
         "3.7.3",
         told(replace=("listen-peer-urls=https://127.0.0.1", "listen-peer-urls=https://192.0.2.77")),
         "settings-wrong",
-        rightly,
+        is_repaired=True,
     ),
-    Cause(11, "certificate missing", "3.7.3", lose_certificate, "certificate-wrong", find_certificate),
-    Cause(11, "key of another certificate", "3.7.3", change_key, "certificate-wrong", find_key),
-    Cause(
-        12,
-        "certificate expired",
-        "3.7.3",
-        expire,
-        "certificate-expired",
-        lambda scene: scene.plane.issue_certificates(),
-    ),
-    Cause(13, "key closed to its user", "3.7.3", own_keys_by_root, "owner-wrong"),
-    Cause(14, "data of root", "3.7.3", own_data_by_root, "owner-wrong"),
+    Cause(11, "certificate missing", "3.7.3", lose_certificate, "certificate-wrong", is_repaired=True),
+    Cause(11, "key of another certificate", "3.7.3", change_key, "certificate-wrong", is_repaired=True),
+    Cause(12, "certificate expired", "3.7.3", expire, "certificate-expired", is_repaired=True),
+    Cause(13, "key closed to its user", "3.7.3", own_keys_by_root, "owner-wrong", is_repaired=True),
+    Cause(14, "data of root", "3.7.3", own_data_by_root, "owner-wrong", is_repaired=True),
     Cause(
         16,
         "few files",
@@ -330,7 +313,7 @@ CAUSES = (
         allow_files,
         without_log=False,
     ),
-    Cause(18, "database locked", "3.7.3", lock, "database-locked"),
+    Cause(18, "database locked", "3.7.3", lock, "database-locked", end_strangers),
     Cause(
         19,
         "ended from outside",
@@ -375,8 +358,8 @@ CAUSES = (
     ),
     Cause(26, "log damaged", "3.7.3", lambda scene: break_log(scene.plane), "database-damaged"),
     Cause(27, "log gone", "3.7.3", lose_log, "database-damaged"),
-    Cause(27, "log elsewhere", "3.7.3", change_log_directory, "wrong-directory", told("--wal-dir=/var/lib/etcd/log")),
-    Cause(28, "proxy beside member", "3.7.3", leave_proxy, "database-damaged"),
+    Cause(27, "log elsewhere", "3.7.3", change_log_directory, "wrong-directory", is_repaired=True),
+    Cause(28, "proxy beside member", "3.7.3", leave_proxy, "database-damaged", is_repaired=True),
     Cause(
         32,
         "emptied and nobody lives",
@@ -394,5 +377,5 @@ CAUSES = (
         keys=SAVED,
     ),
     Cause(41, "discovery token used", "3.7.3", use_up_token, "settings-wrong", keys=SAVED),
-    Cause(39, "quota reached", "3.7.3", reach_quota, "quota-exceeded"),
+    Cause(39, "quota reached", "3.7.3", reach_quota, "quota-exceeded", is_repaired=True),
 )

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from backstay.doctor.facts import Facts
 from backstay.host.discovery import Discovery, InstallationKind, KubernetesServer
-from tests.unit.doctor.healthy import facts
+from tests.unit.doctor.healthy import facts, log_of
 
 SERVER = KubernetesServer(
     InstallationKind.K3S,
@@ -23,6 +23,12 @@ def server(*lines: str, **changes: object) -> Facts:
     """A k3s server without an etcd that serves, whose journal has these lines."""
     found = Discovery((), None, (), (), server=SERVER)
     given = facts(
-        discovery=found, installation=None, live=None, processes=(), listeners=(), server_log=lines, api_server=None
+        discovery=found,
+        installation=None,
+        live=None,
+        processes=(),
+        listeners=(),
+        server_log=log_of("the journal of k3s", lines),
+        api_server=None,
     )
     return replace(given, **changes)  # type: ignore[arg-type]

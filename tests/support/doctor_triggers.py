@@ -11,33 +11,34 @@ from typing import Any, cast
 
 from backstay import errors
 from backstay.doctor import checks
-from backstay.doctor.check import run_checks
+from backstay.doctor.diagnosis import run_checks
 from backstay.doctor.facts import (
-    ApiServerFacts,
     BackupFacts,
+    ClosedPath,
     EarlierHistory,
     Facts,
+    History,
     LargeKey,
-    OtherMember,
     OtherStore,
-    PathFact,
+    PrivatePath,
     StoredFacts,
 )
-from backstay.doctor.start_facts import ClosedPath, History, LastWords, StartFacts
+from backstay.doctor.unknown import Unknown
 from backstay.errors import findings
 from backstay.errors.findings import Severity
 from backstay.etcd.connection_options import Endpoint
 from backstay.etcd.health import EndpointHealth
-from backstay.etcd.messages.results import Alarm, AlarmType
+from backstay.etcd.messages.results import Alarm, AlarmType, Header
 from backstay.formats.membership import Member as RaftMember
 from backstay.formats.wal import Metadata
 from backstay.host import ClockState, Connection, Listener, LockHolder, Process
-from backstay.host.discovery import Discovery, InstallationKind, KubernetesServer, StaticPod
+from backstay.host.discovery import Discovery, Installation, InstallationKind, KubernetesServer, StaticPod
 from backstay.host.discovery.search import INSTALLATION_UNREADABLE
 from backstay.host.silent_mounts import Mount
+from backstay.recover.bootstrap.survivors import LogEnd
 from backstay.snapshot.contents import Contents
 from backstay.snapshot.inspect import Inspection
-from backstay.text.values import ClusterId, MemberId
+from backstay.text.values import ClusterId, MemberId, Revision
 from tests.unit.doctor import healthy
 from tests.unit.doctor.healthy import (
     DISK,
@@ -45,20 +46,35 @@ from tests.unit.doctor.healthy import (
     NOW,
     SERVER_CERTIFICATE,
     URL,
+    api_server,
     facts,
     hashed,
     health,
     live,
+    log_of,
     member,
+    peer,
 )
 
 OTHER_URL = "https://10.0.0.2:2379"
+
+
+def own_files(*peers: str, cluster: int = 1, revision: int = 900, last: int = 1000, **changes: Any) -> StoredFacts:
+    """The intact files of the member 2, which does not run. Its cluster has the members 2, 3 and so on at these addresses."""
+    contents = Contents(members=[RaftMember(MemberId(number), (url,), "named") for number, url in enumerate(peers, 2)])
+    inspection = SimpleNamespace(
+        contents=contents, current_revision=revision, reachable_pages=9, page_size=4096, data_size=1
+    )
+    log = LogEnd(Metadata(MemberId(2), ClusterId(cluster)), (2 if last else 0, last))
+    return StoredFacts(Path("db"), cast(Inspection, inspection), log=log, **changes)
+
+
 REMOVED: dict[str, Any] = {
     "processes": (),
     "listeners": (),
     "live": None,
-    "member_id": 2,
-    "others": (OtherMember("cp2", OTHER_URL, True, True, frozenset({77, 78})),),
+    "stored": own_files(),
+    "peers": (peer("cp2", OTHER_URL, True, True, frozenset({77, 78})),),
 }
 """The member 2 does not run, and another one serves without it."""
 DAMAGE = findings.Finding(
@@ -77,14 +93,14 @@ def flags(**changes: str) -> Facts:
 
 def down(*, live: Any = None, **changes: Any) -> Facts:
     """A host whose etcd does not run, and has these flags or facts instead."""
-    given = {name: changes.pop(name) for name in list(changes) if name in StartFacts.__dataclass_fields__}
+    given = {name: changes.pop(name) for name in list(changes) if name not in Installation.__dataclass_fields__}
     installation = replace(INSTALLATION, **changes)
-    return facts(processes=(), listeners=(), live=live, installation=installation, start=StartFacts(**given))
+    return facts(processes=(), listeners=(), live=live, installation=installation, **given)
 
 
 def says(*lines: str, **changes: Any) -> Facts:
     """A host whose etcd wrote these lines before it ended."""
-    return down(last_words=LastWords("/var/log/pods/etcd/0.log", lines), **changes)
+    return down(log=log_of("/var/log/pods/etcd/0.log", lines), **changes)
 
 
 def certificate(**changes: object) -> Facts:
@@ -114,15 +130,6 @@ def of_server(datastore: str) -> Facts:
     return facts(discovery=Discovery((), None, (), (), server=server), installation=None, live=None, processes=running)
 
 
-def of_members(*peers: str) -> StoredFacts:
-    """The database of a member that does not run; its cluster has members with the ids 2, 3 and so on at these addresses."""
-    contents = Contents(members=[RaftMember(MemberId(number), (url,)) for number, url in enumerate(peers, 2)])
-    inspection = SimpleNamespace(
-        contents=contents, current_revision=900, reachable_pages=9, page_size=4096, data_size=1
-    )
-    return StoredFacts(Path("db"), cast(Inspection, inspection))
-
-
 OWN = frozenset({"10.0.0.1"})
 HOUR, DAY = timedelta(hours=1), timedelta(days=1)
 TRIGGERS: dict[str, Callable[[], Facts]] = {
@@ -141,8 +148,8 @@ TRIGGERS: dict[str, Callable[[], Facts]] = {
             static_pods=tuple(StaticPod(Path(f"/m/{name}"), "etcd", frozenset({"etcd"})) for name in ("etcd.yaml", "old")),
         )
     ),
-    "manifest-missing": lambda: facts(installation=replace(INSTALLATION, kind=InstallationKind.KUBEADM_FILES)),
-    "recovery-open": lambda: facts(unfinished_recovery="--resume"),
+    "manifest-missing": lambda: down(kind=InstallationKind.KUBEADM_FILES),
+    "recovery-open": lambda: facts(open_recovery="--resume"),
     "data-elsewhere": lambda: facts(other_stores=(OtherStore(Path("/var/lib/etcd-real"), 900_000),)),
     "data-unmounted": lambda: facts(
         installation=replace(INSTALLATION, unmounted=("data-dir",), flags={"data-dir": "/var/lib/elsewhere"})
@@ -161,18 +168,27 @@ TRIGGERS: dict[str, Callable[[], Facts]] = {
     "quota-large": lambda: facts(live=live([health(quota_bytes=16 << 30)])),
     "quota-forecast": lambda: backups((HOUR, 1900 << 20, ""), (3 * DAY, 1600 << 20, "")),
     "fragmented": lambda: facts(live=live([health(database_size_bytes=400 << 20, database_in_use_bytes=100 << 20)])),
-    "compaction-stalled": lambda: facts(live=live([health()], compact_lag=600_000)),
+    "compaction-stalled": lambda: facts(live=live([health(header=Header(ClusterId(1), MemberId(2), Revision(600_000), 3))])),
     "alarm-nospace": lambda: facts(live=live([replace(health(), alarms=(Alarm(MemberId(2), AlarmType.NOSPACE),))])),
     "alarm-corrupt": lambda: facts(live=live([replace(health(), alarms=(Alarm(MemberId(2), AlarmType.CORRUPT),))])),
     "alarm-unknown": lambda: facts(live=live([replace(health(), alarms=(Alarm(MemberId(2), 9),))])),  # type: ignore[arg-type]
-    "etcd-not-running": lambda: facts(processes=(), listeners=()),
-    "etcd-not-listening": lambda: facts(listeners=()),
+    "etcd-not-running": down,
+    "etcd-not-listening": lambda: facts(listeners=(), live=None),
     "port-taken": lambda: facts(
-        processes=(Process(200, "nginx", ("nginx",), 0),), listeners=(Listener("0.0.0.0", 2379, 200),)
+        live=None, processes=(Process(200, "nginx", ("nginx",), 0),), listeners=(Listener("0.0.0.0", 2379, 200),)
     ),
     "member-unreachable": lambda: facts(live=live([health(), no_answer()])),
     "no-quorum": lambda: facts(
-        live=live([replace(health(), problem=errors.DEADLINE_EXCEEDED.error("no answer in time"))])
+        live=live([replace(health(), problem=errors.DEADLINE_EXCEEDED.error("no answer in time")), no_answer()])
+    ),
+    "member-slow": lambda: facts(live=live([replace(health(), problem=errors.DEADLINE_EXCEEDED.error("no answer in time"))])),
+    "learner-not-started": lambda: facts(
+        live=live([health()], (member(2), member(3, name="", is_learner=True, peer="https://b:2380")))
+    ),
+    "repair-open": lambda: facts(open_repair="correct etcd's settings"),
+    "certificate-not-loaded": lambda: facts(
+        outdated_pods=("kube-scheduler",),
+        discovery=Discovery((), None, (), (), static_pods=(StaticPod(Path("/m"), "s", frozenset({"kube-scheduler"})),)),
     ),
     "credentials-refused": lambda: facts(live=live([no_answer(errors.ENDPOINT_TLS)])),
     "database-damaged": lambda: stored(findings=(DAMAGE,)),
@@ -185,7 +201,7 @@ TRIGGERS: dict[str, Callable[[], Facts]] = {
     "certificate-issuer": lambda: certificate(is_issued_by_authority=False),
     "certificate-key": lambda: certificate(key_fits=False),
     "certificate-unreadable": lambda: certificate(problem="No such file or directory"),
-    "mode-too-open": lambda: facts(paths=(PathFact(Path("/var/lib/etcd"), "directory", 0o755, 0, 0o700),)),
+    "mode-too-open": lambda: facts(private_paths=(PrivatePath(Path("/var/lib/etcd"), "directory", 0o755),)),
     "no-leader": lambda: facts(live=live([health(leader=MemberId(0))])),
     "member-lags": lambda: facts(live=live([health(), health(OTHER_URL, raft_applied_index=1)])),
     "learner": lambda: facts(live=live([health(is_learner=True)])),
@@ -195,19 +211,19 @@ TRIGGERS: dict[str, Callable[[], Facts]] = {
     ),
     "peer-url-default": lambda: facts(live=live([health()], members=(member(2, peer="http://localhost:2380"),))),
     "member-list-damaged": lambda: says('{"level":"panic","msg":"failed to update; member unknown"}'),
-    "server-refuses": lambda: replace(of_server("etcd"), server_log=('level=fatal msg="duplicate node name found"',)),
-    "server-failed": lambda: replace(of_server("etcd"), server_log=('level=fatal msg="a new reason"',)),
+    "server-refuses": lambda: replace(of_server("etcd"), server_log=log_of("k3s", ['level=fatal msg="duplicate node name"'])),
+    "server-failed": lambda: replace(of_server("etcd"), server_log=log_of("k3s", ['level=fatal msg="a new reason"'])),
     "members-differ-from-manifest": lambda: facts(
         live=live([health()], members=(member(2, peer="https://10.7.7.7:2380"),))
     ),
     "even-members": lambda: facts(live=live([health()], members=(member(2), member(3, name="two")))),
-    "two-clusters": lambda: facts(others=(OtherMember("cp2", OTHER_URL, True, True, frozenset({77, 78})),)),
+    "two-clusters": lambda: facts(peers=(peer("cp2", OTHER_URL, True, True, frozenset({77, 78})),)),
     "cluster-emptied": lambda: facts(earlier=EarlierHistory(10**9, Path("/backup/monday.db"), "it is of this host")),
     "member-removed": lambda: facts(**REMOVED),
     "manifest-unsealed": lambda: facts(
         installation=replace(INSTALLATION, flags={"initial-cluster": "a=https://10.0.0.1:2380,b=https://10.0.0.2:2380"})
     ),
-    "hashes-differ": lambda: facts(live=live([health()], hashes={URL: hashed(1), OTHER_URL: hashed(2)})),
+    "hashes-differ": lambda: facts(hashes={URL: hashed(1), OTHER_URL: hashed(2)}),
     "open-client-port": lambda: flags(name="control-plane"),
     "no-client-certificate": lambda: replace(
         flags(name="control-plane"), listeners=(Listener("127.0.0.1", 2379, 100),)
@@ -222,7 +238,7 @@ TRIGGERS: dict[str, Callable[[], Facts]] = {
         backups=(BackupFacts(Path("/backup"), (replace(healthy.BACKUP, path=Path("/backup/monday.db")),), DISK),)
     ),
     "api-server-etcd-address": lambda: facts(
-        api_server=replace(healthy.FACTS.api_server, etcd_servers=("https://127.0.0.1:2380",))  # type: ignore[type-var]
+        api_server=api_server("https://127.0.0.1:2380", ready=500)
     ),
     "backup-ahead": lambda: facts(
         backups=(BackupFacts(Path("/backup"), (replace(healthy.BACKUP, revision=10**9),), DISK),)
@@ -240,9 +256,9 @@ TRIGGERS: dict[str, Callable[[], Facts]] = {
     "address-not-here": lambda: down(
         addresses=frozenset({"10.0.0.1"}), flags={"listen-peer-urls": "https://10.9.9.9:2380"}
     ),
-    "closed-to-etcd": lambda: down(user="etcd", closed=(ClosedPath(Path("/d/member"), "root", Path("/d")),)),
+    "closed-to-etcd": lambda: down(user="etcd", closed=(ClosedPath(Path("/d/member"), 0, 0, 0o700),)),
     "processor-unsupported": lambda: down(machine="riscv64"),
-    "other-disk": lambda: down(is_other_disk=True),
+    "other-disk": lambda: down(is_system_disk=True),
     "program-unusable": lambda: down(program_problem="No such file or directory"),
     "container-unusable": lambda: down(start_problem='exec: "--name": executable file not found in $PATH'),
     "few-files": lambda: down(open_files="100"),
@@ -255,17 +271,18 @@ TRIGGERS: dict[str, Callable[[], Facts]] = {
     "program-incompatible": lambda: says("/usr/bin/etcd: /lib64/libc.so.6: version `GLIBC_2.34' not found"),
     "dependency-failed": lambda: says("etcd.service: Job etcd.service/start failed with result 'dependency'."),
     "unit-command-failed": lambda: says("Starting etcd...", "etcd.service: Control process exited, code=exited, status=1"),
-    "log-empty": lambda: facts(live=None, start=StartFacts(is_log_empty=True)),
+    "log-empty": lambda: facts(live=None, stored=own_files(revision=1, last=0)),
     "mount-silent": lambda: facts(silent_mounts=(Mount("nas:/b", Path("/backup"), "nfs4"),)),
-    "mount-blocks": lambda: facts(silent_mounts=(Mount("nas:/b", Path("/backup"), "nfs4"),), is_blocked=True),
+    "mount-blocks": lambda: facts(silent_mounts=(Mount("nas:/b", Path("/backup"), "nfs4"),), blocked=Unknown("files", "late")),
     "api-server-etcd-authority": lambda: facts(
         installation=replace(INSTALLATION, paths={"cert-file": Path("/s.crt")}),
-        api_server=ApiServerFacts(Path("/m"), (URL,), {"etcd-cafile": Path("/ca.crt")}, trusts_etcd=False),
+        api_server=replace(api_server(ready=500, etcd_cafile=Path("/ca.crt")), trusts_etcd=False),
     ),
     "cgroups-unsuitable": lambda: says('level=fatal msg="failed to find memory cgroup (v2)"'),
     "notice-ignored": lambda: says("Got notification message from PID 20, but reception only permitted for main PID 19"),
     "unit-masked": lambda: facts(
-        installation=None, live=None, processes=(), masked_unit="etcd.service", other_stores=(OtherStore(Path("/data/etcd"), 900),)
+        installation=None, live=None, processes=(), masked_unit=Path("etcd.service"),
+        other_stores=(OtherStore(Path("/data/etcd"), 900),)
     ),
     "out-of-memory": lambda: says("etcd.service: Failed with result 'oom-kill'."),
     "process-stopped": lambda: facts(processes=(replace(healthy.ETCD, is_stopped=True),)),
@@ -273,9 +290,9 @@ TRIGGERS: dict[str, Callable[[], Facts]] = {
     "pod-not-started": lambda: replace(
         down(has_no_container=True), processes=(Process(300, "kubelet", ("/usr/bin/kubelet",), 0),)
     ),
-    "kubelet-fails": lambda: down(kubelet_lines=("running with swap on is not supported, please disable swap!",)),
+    "kubelet-fails": lambda: down(kubelet_log=log_of("kubelet", ["running with swap on is not supported, please disable swap!"])),
     "image-missing": lambda: replace(
-        down(kubelet_lines=('failed to "StartContainer" for "etcd" with ImagePullBackOff',)),
+        down(kubelet_log=log_of("kubelet", ['failed to "StartContainer" for "etcd" with ImagePullBackOff'])),
         processes=(Process(300, "kubelet", ("/usr/bin/kubelet",), 0),),
     ),
     "manager-waits": lambda: facts(
@@ -287,7 +304,7 @@ TRIGGERS: dict[str, Callable[[], Facts]] = {
         processes=(),
     ),
     "database-locked": lambda: facts(
-        live=None, processes=(Process(200, "bbolt", ("bbolt",), 0),), start=StartFacts(lock=LockHolder(200))
+        live=None, processes=(Process(200, "bbolt", ("bbolt",), 0),), lock=LockHolder(200)
     ),
     "flag-unknown": lambda: down(release="3.7.3", typed=frozenset({"enable-v2"})),
     "flag-invalid": lambda: down(flags={"quota-backend-bytes": "8G"}),
@@ -299,19 +316,18 @@ TRIGGERS: dict[str, Callable[[], Facts]] = {
         stored=StoredFacts(Path("db"), None, problem=errors.SOURCE_NOT_FOUND.error("there is none")),
     ),
     "v2-content": lambda: down(release="3.6.16", history=History(v2_keys=("/1",))),
-    "v2-content-ahead": lambda: facts(start=StartFacts(release="3.5.35", history=History(v2_keys=("/1",)))),
+    "v2-content-ahead": lambda: facts(release="3.5.35", history=History(v2_keys=("/1",))),
     "data-newer": lambda: down(release="3.6.16", history=History(storage_version="3.7.0")),
     "log-too-old": lambda: down(release="3.7.3", history=History(old_entry=12)),
     "learners-kept": lambda: down(release="3.6.16", history=History(learners=("b", "c"))),
-    "log-elsewhere": lambda: down(other_log=Path("/log")),
+    "log-elsewhere": lambda: down(stored=own_files(other_log=Path("/log"))),
     "cluster-mismatch": lambda: replace(
-        down(own=Metadata(MemberId(2), ClusterId(1))),
-        others=(OtherMember("cp2", OTHER_URL, True, True, frozenset({2, 3}), cluster_id=9),),
+        down(stored=own_files()),
+        peers=(peer("cp2", OTHER_URL, True, True, frozenset({2, 3}), cluster_id=9),),
     ),
     "member-behind": lambda: replace(
-        down(own=Metadata(MemberId(2), ClusterId(1))),
-        others=(OtherMember("cp2", OTHER_URL, True, True, frozenset({2, 3}), cluster_id=1, revision=99),),
-        stored=StoredFacts(Path("db"), None, problem=errors.SOURCE_NOT_FOUND.error("there is none")),
+        down(stored=own_files(revision=50)),
+        peers=(peer("cp2", OTHER_URL, True, True, frozenset({2, 3}), cluster_id=1, revision=99),),
     ),
     "minor-skipped": lambda: down(release="3.5.35", upgrade_to="3.7"),
     "member-went-back": lambda: says("panic: tocommit(95) is out of range [lastIndex(12)]. Was the raft log corrupted?"),
@@ -326,7 +342,7 @@ TRIGGERS: dict[str, Callable[[], Facts]] = {
     "learner-waits": lambda: facts(
         live=live([replace(health(is_learner=True), problem=errors.REQUEST_REFUSED.error("not supported for learner"))])
     ),
-    "ended-from-outside": lambda: down(last_words=LastWords("/var/log/pods/etcd/0.log", (), killed=2)),
+    "ended-from-outside": lambda: down(log=log_of("/var/log/pods/etcd/0.log", (), killed=2)),
     "last-failure-solved": lambda: says("bind: cannot assign requested address", addresses=OWN, manifest=Path("etcd.yaml")),
     "disk-failing": lambda: down(disk_error="/var/lib/etcd/member/wal: Structure needs cleaning"),
     "nothing-starts-etcd": lambda: facts(
@@ -337,13 +353,15 @@ TRIGGERS: dict[str, Callable[[], Facts]] = {
         '{"msg":"rejected connection on peer endpoint","error":"tls: first record does not look like a TLS handshake"}'
     ),
     "server-address-old": lambda: facts(
-        installation=replace(INSTALLATION, kind=InstallationKind.K3S, flags={"listen-peer-urls": "https://10.0.0.7:2380"})
+        discovery=of_server("etcd").discovery,
+        installation=replace(INSTALLATION, kind=InstallationKind.K3S, flags={"listen-peer-urls": "https://10.0.0.7:2380"}),
     ),
     "begun-apart": lambda: replace(
-        says('{"msg":"request cluster ID mismatch"}', own=Metadata(MemberId(2), ClusterId(1))), stored=StoredFacts(Path("db"), None)
+        says('{"msg":"request cluster ID mismatch"}', stored=own_files(revision=1)),
+        peers=(peer("cp2", OTHER_URL, True, False, {3}, 9, 1),)
     ),
     "mode-refused": lambda: replace(
-        says('directory "/d","drwxr-xr-x" exist without desired file permission "-rwx------"'), paths=()
+        says('directory "/d","drwxr-xr-x" exist without desired file permission "-rwx------"'), private_paths=()
     ),
     "unit-unreadable": lambda: facts(
         discovery=Discovery(
@@ -352,10 +370,10 @@ TRIGGERS: dict[str, Callable[[], Facts]] = {
         installation=None,
         live=None,
     ),
-    "disk-unmounted": lambda: down(unmounted=Path("/var/lib/etcd")),
+    "disk-unmounted": lambda: replace(down(), unmounted=Path("/var/lib/etcd")),
     "members-moved": lambda: replace(
-        down(own=Metadata(MemberId(2), ClusterId(1)), flags={"initial-cluster": "b=https://10.0.0.8:2380"}),
-        stored=of_members("https://10.0.0.1:2380", "https://10.0.0.2:2380"),
+        down(flags={"initial-cluster": "b=https://10.0.0.8:2380"}),
+        stored=own_files("https://10.0.0.1:2380", "https://10.0.0.2:2380"),
     ),
     "name-unresolved": lambda: says('{"msg":"failed to resolve URL Host","error":"lookup cp2: no such host"}'),
     "certificate-refused": lambda: says('{"caller":"rafthttp/stream.go:194","error":"remote error: tls: bad certificate"}'),

@@ -6,10 +6,13 @@ from pathlib import Path
 
 from backstay import errors
 from backstay.doctor import checks
-from backstay.doctor.check import run_checks
-from backstay.doctor.diagnosis import Diagnosis, diagnose
+from backstay.doctor.diagnosis import Diagnosis, diagnose, run_checks
 from backstay.doctor.facts import Facts, StoredFacts
+from backstay.doctor.repairs.steps import Machine, Restart
+from backstay.durable import LocalDisk
+from backstay.host import LocalHost
 from backstay.host.discovery import discover
+from backstay.runtime.clock import SystemClock
 from tests.unit.doctor.healthy import facts
 
 UNIT = "etc/systemd/system/etcd.service"
@@ -31,3 +34,33 @@ def host(root: Path, **files: str) -> Facts:
 
 def said(of: Facts) -> Diagnosis:
     return diagnose(run_checks(checks.ALL, of), of)
+
+
+def repaired(of: Facts) -> Diagnosis:
+    """Make the changes of the repair for these facts, without a restart. On the way, check that an undo gives the same bytes."""
+    diagnosis = said(of)
+    assert diagnosis.repair is not None, diagnosis
+    machine = Machine(LocalHost(of.root), LocalDisk(), SystemClock(), None)
+    steps, before = [step for step in diagnosis.repair.steps if not isinstance(step, Restart)], files_of(of.root)
+    for step in steps:
+        step.apply(machine)
+    assert files_of(of.root) != before
+    for step in reversed(steps):
+        step.undo(machine)
+    assert files_of(of.root) == before
+    for step in steps:
+        step.apply(machine)
+    return diagnosis
+
+
+def files_of(directory: Path) -> dict[Path, tuple[int, int, int, bytes]]:
+    """The mode, the owner and the bytes of everything below `directory`."""
+    found = ((path, path.lstat()) for path in directory.rglob("*"))
+    return {
+        path: (at.st_mode, at.st_uid, at.st_gid, path.read_bytes() if path.is_file() else b"") for path, at in found
+    }
+
+
+def drop_ins(root: Path) -> str:
+    """The text of all drop-ins of etcd's unit."""
+    return "".join(path.read_text() for path in sorted((root / f"{UNIT}.d").iterdir()))

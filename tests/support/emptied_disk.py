@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from backstay.doctor.emptied_disk import PUBLISHED
+from backstay.doctor.probes.backups import PUBLISHED
 from backstay.sources.open import open_direct
 from tests.support.kubelet import PKI, ControlPlane
 from tests.support.kubernetes_cases import ROOT

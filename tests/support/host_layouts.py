@@ -23,6 +23,7 @@ ROOMY = 60 << 30
 _SYSTEM = frozenset(
     (
         "backstay",
+        "env",
         "cat",
         "du",
         "echo",

@@ -22,7 +22,8 @@ from types import TracebackType
 from typing import Any, Self
 
 from backstay.errors import BackstayError
-from tests.support.kubelet import ControlPlane
+from tests.support.doctor_units import files_of
+from tests.support.kubelet import PKI, ControlPlane
 from tests.support.peers import Peer
 from tests.support.recoveries import fill, save
 from tests.support.three_hosts import command
@@ -45,6 +46,7 @@ class Scene:
         self.plane = ControlPlane(self.root, peer, starts=False)
         for name in ("kube-apiserver", "kube-controller-manager", "kube-scheduler"):
             (self.plane.manifests / f"{name}.yaml").unlink()
+        self.plane._authority.private_key_pem.write_to_path(str(self.plane.path(f"{PKI}/etcd/ca.key")))
         self.backup = self.root / "var/lib/backstay/snapshots/etcd.db"
         self.backup.parent.mkdir(parents=True)
         self.is_mended = threading.Event()
@@ -128,6 +130,11 @@ class Scene:
         assert out, err
         said: dict[str, Any] = json.loads(out)
         return said
+
+    def files(self) -> dict[Path, object]:
+        """All that a repair may touch: the bytes, owners and modes of the settings; and the names, owners and modes in the data."""
+        directories = {path: found[:3] for path, found in files_of(self.data).items() if not found[3] and path.is_dir()}
+        return {**files_of(self.root / "etc"), **directories, self.data: self.data.stat()[:1] + self.data.stat()[4:6]}
 
     def type(self, printed: str) -> subprocess.CompletedProcess[str]:
         """Type a command of doctor's on this host, and confirm what it asks."""

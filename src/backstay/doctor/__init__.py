@@ -1,7 +1,13 @@
-"""Finds out what is wrong with the etcd of this host, and names one cause and the next command.
+"""Finds out what is wrong with the etcd of this host, names one cause and one next step, and repairs what it can undo.
 
-Works while etcd and the API server are down. `gather` collects all facts once, `checks/` examine them (one subject per file), and
-`diagnosis` names the cause. Only the safe repairs of `--fix` change anything on the host; `repair` plans them.
+    probes/      read the host, the files and the members, each with a deadline; the result is one value, `facts`
+    subjects/    one subject a file: its findings, the checks that report them, and its rules with their advice
+    signatures   the messages in logs that prove a finding; `backstay explain` reads the same table
+    priority     the order of all rules: a cause comes before its consequences
+    diagnosis    the first rule that applies
+    repairs/     repairs as data, and the executor of `--fix` and `--undo`
+
+Works while etcd and the API server are down. docs/guide/doctor.md has the five rules that all advice follows.
 """
 
 __all__: list[str] = []

@@ -1,117 +1,149 @@
-"""Derives one cause and the next command from many findings.
-
-Pure. `rules` is an ordered list, and the first rule whose findings exist names the cause. For example, a full disk can damage the
-database, and then etcd does not run; the rule for the full disk comes first. All other findings are listed too. The commands are
-in `commands` and `remedies`.
-"""
+"""Derives one cause and one next step from many findings: the first rule of `priority` whose findings exist."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 
-from backstay.doctor import commands
-from backstay.doctor.checks.manifests import RECOVERY_OPEN
-from backstay.doctor.checks.settings import FLAG_UNKNOWN
+from backstay.doctor import recovery
 from backstay.doctor.facts import Facts
-from backstay.doctor.remedies import port_of
-from backstay.doctor.rule import FIRST_CODE
-from backstay.doctor.rules import NO_FRESH_BACKUP, OF_LOST_MEMBERS, RULES
-from backstay.doctor.setting_commands import FIRST_FLAG, correct_setting, pattern_of
+from backstay.doctor.priority import RULES, SYMPTOMS, order_for
+from backstay.doctor.repairs.steps import Repair
+from backstay.doctor.rule import Advice, Check, Decision, Rule
+from backstay.doctor.subjects import disk, installation, process, quota
+from backstay.doctor.unknown import Unknown
 from backstay.errors.findings import Finding, Severity
-from backstay.errors.suggest import fragment as suggest
+from backstay.errors.suggest import OWN, Command, options, suggest
 
-_OUTSIDE_OF_DATA = frozenset({"settings-wrong", "owner-wrong", "out-of-memory", "port-taken"})
-"""Causes that no recovery removes."""
+NONE = "none"
+CAUSES = frozenset(rule.cause for rule in RULES)
+
+_STARTING = frozenset({"etcd-not-running", "api-server-not-ready"})
 
 
 @dataclass(frozen=True, slots=True)
 class Diagnosis:
-    """`cause` is a short name (stable, for monitors), `sentence` is for people, `next_command` is what to type now.
+    """`cause` is a short, stable name. `summary` and `proof` are for people, and `next_command` is what to type now.
 
-    `explains` has the codes of the findings that the cause explains.
+    `decision` is what a person must decide or do; then `next_command` only reads. `explains` has the codes of the findings that
+    follow from the cause. `is_starting`: etcd or the API server may be ready soon, without any help.
     """
 
     cause: str
-    sentence: str
-    next_command: str
+    summary: str
+    findings: tuple[Finding, ...]
+    proof: Finding | None = None
+    next_command: str = ""
+    decision: str = ""
+    repair: Repair | None = None
     explains: tuple[str, ...] = ()
+    unknowns: tuple[Unknown, ...] = ()
+    is_starting: bool = False
+
+    @property
+    def sentence(self) -> str:
+        """The summary with its proof."""
+        return f"{self.summary} ({self.proof.sentence})" if self.proof is not None else self.summary
+
+
+def run_checks(checks: Iterable[Check], facts: Facts) -> tuple[Finding, ...]:
+    """All findings of `checks`, the most severe first. Findings of equal severity stay in the order of the checks."""
+    checks = (disk.mounts,) if facts.blocked is not None else checks
+    found = dict.fromkeys(finding for check in checks for finding in check.examine(facts))
+    return tuple(sorted(found, key=lambda finding: -finding.severity))
 
 
 def diagnose(findings: Iterable[Finding], facts: Facts) -> Diagnosis:
-    """Find the cause; it is `none` if no finding is an error."""
-    findings = tuple(findings)
+    """Find the cause; it is `none` if nothing is broken."""
+    diagnosis = _diagnose(tuple(findings), facts)
+    return replace(diagnosis, unknowns=tuple(dict.fromkeys((*diagnosis.unknowns, *facts.unknowns))))
+
+
+def _diagnose(findings: tuple[Finding, ...], facts: Facts) -> Diagnosis:
     codes = {finding.code for finding in findings}
     if facts.survivors:  # the user gave lines of `recover --look`, so most members are lost
-        command = commands.bring_back_quorum(facts)
-        return Diagnosis("quorum-lost", commands.describe_best(facts), command, tuple(sorted(codes & OF_LOST_MEMBERS)))
-    if _blocks_recovery(codes, facts):
-        other = diagnose((finding for finding in findings if finding.code != RECOVERY_OPEN.code), facts)
-        if other.cause in _OUTSIDE_OF_DATA:
-            return replace(other, sentence=f"{other.sentence}. Afterwards, run `sudo backstay recover --resume`")
-    for rule in RULES:
-        if codes & rule.any_of and rule.all_of <= codes:
-            first = next(finding for finding in findings if finding.code in rule.any_of)
-            cause = rule.sentence if isinstance(rule.sentence, str) else rule.sentence(facts)
-            sentence = f"{cause} ({first.subject}: {first.evidence})"
-            command = _about(first, rule.command(facts), facts)
-            explained = codes & (rule.any_of | rule.all_of | rule.explains)
-            return Diagnosis(rule.cause, sentence, command, tuple(sorted(explained)))
-    errors = [finding for finding in findings if finding.severity is Severity.ERROR]
-    if errors:
-        worst = errors[0]
-        return Diagnosis(
-            worst.code, f"{worst.subject}: {worst.evidence}", suggest("backstay explain {}", worst.code), (worst.code,)
-        )
-    warnings = [finding.code for finding in findings if finding.severity is Severity.WARNING]
-    if warnings:
-        command = (
-            commands.save_snapshot(facts)
-            if NO_FRESH_BACKUP & set(warnings)
-            else suggest("backstay explain {}", warnings[0])
-        )
-        return Diagnosis("none", "Nothing is broken; see the warnings.", command)
-    return Diagnosis("none", "Nothing is wrong.", "")
+        lost = Diagnosis("quorum-lost", recovery.describe_survivors(facts), findings)
+        return _advised(lost, recovery.bootstrap_from_survivors(facts), codes & SYMPTOMS)
+    if facts.upgrade_to and facts.blocked is None:
+        return _of_upgrade(findings, facts)
+    for rule in order_for(facts):
+        proofs = (finding for kind in rule.proven_by for finding in findings if finding.code == kind.code)
+        if (proof := next(proofs, None)) is not None and all(kind.code in codes for kind in rule.needs):
+            return _by_rule(rule, proof, findings, facts)
+    worst = max(findings, key=lambda finding: finding.severity, default=None)
+    if worst is None or worst.severity is Severity.NOTE:
+        return Diagnosis(NONE, "Nothing is wrong.", findings)
+    explain = suggest(OWN, "backstay explain {}", worst.code)
+    if worst.severity is Severity.WARNING:
+        return Diagnosis(NONE, "Nothing is broken; see the warnings.", findings, next_command=explain)
+    return _advised(Diagnosis(worst.code, worst.sentence, findings), Decision(worst.remedy, explain), {worst.code})
 
 
-def diagnose_upgrade(findings: Iterable[Finding], facts: Facts) -> Diagnosis:
-    """Find the reason why the release of --before-upgrade would not start on this host."""
-    name = f"etcd {facts.start.upgrade_to}"
-    errors = [finding for finding in findings if finding.severity is Severity.ERROR]
-    if not errors:
-        return Diagnosis("none", f"Nothing was found that {name} refuses.", "")
-    first = errors[0]
-    is_flag = first.code == FLAG_UNKNOWN.code
-    command = (
-        _about(first, correct_setting(facts), facts)
-        if is_flag
-        else suggest("backstay explain {}", first.code, note=first.remedy)
-    )
-    explained = tuple(sorted({finding.code for finding in errors}))
+def repair_for(diagnosis: Diagnosis, facts: Facts, *, cause: str, is_unattended: bool) -> Repair | None:
+    """What `--fix` does. If `cause` is named, only its repair. Without it, and without a person, only the safe repairs."""
+    own = diagnosis.repair
+    if cause:
+        return own if cause == diagnosis.cause else None
+    if own is not None and not own.is_safe and not is_unattended:
+        return own
+    codes = {finding.code for finding in diagnosis.findings}
+    is_over_quota = codes & {quota.QUOTA_EXCEEDED.code, quota.ALARM_NOSPACE.code} and disk.DISK_FULL.code not in codes
+    safe = [
+        quota.free_space(facts) if is_over_quota else None,
+        disk.close_modes(facts) if disk.MODE_TOO_OPEN.code in codes else None,
+    ]
+    found = [repair for repair in safe if repair is not None]
+    steps = tuple(step for repair in found for step in repair.steps)
+    return Repair(", and ".join(repair.title for repair in found), steps, is_safe=True) if found else None
+
+
+def _by_rule(rule: Rule, proof: Finding, findings: tuple[Finding, ...], facts: Facts) -> Diagnosis:
+    kind = next(kind for kind in rule.proven_by if kind.code == proof.code)
+    summary = rule.summary(facts) if rule.summary is not None else kind.meaning.partition(". ")[0].rstrip(".")
+    if facts.open_recovery == "--resume" and rule is not installation.recovery_open:
+        summary += ". Afterwards, run `sudo backstay recover --resume`"
+    is_starting = rule.cause in _STARTING and process.may_be_starting(facts, proof)
+    diagnosis = Diagnosis(rule.cause, summary, findings, proof, is_starting=is_starting)
+    explained = {kind.code for kind in (*rule.proven_by, *rule.needs, *rule.explains)} | SYMPTOMS
+    try:
+        advice = rule.advise(facts, proof)
+    except (OSError, ValueError) as problem:  # a file that the repair would change is gone, or closed to this user
+        advice = Decision(proof.remedy, unknown=Unknown("whether doctor can repair this", str(problem)))
+    return _advised(diagnosis, advice, explained & {finding.code for finding in findings})
+
+
+def _of_upgrade(findings: tuple[Finding, ...], facts: Facts) -> Diagnosis:
+    refused = [finding for finding in findings if finding.severity is Severity.ERROR]
+    if not refused:
+        return Diagnosis(NONE, f"Nothing was found that etcd {facts.upgrade_to} refuses.", findings)
     return Diagnosis(
-        "upgrade-refused", f"{name} will not start here ({first.subject}: {first.evidence})", command, explained
+        "upgrade-refused",
+        f"etcd {facts.upgrade_to} will not start here",
+        findings,
+        refused[0],
+        suggest(OWN, "backstay explain {}", refused[0].code),
+        refused[0].remedy,
+        explains=tuple(sorted({finding.code for finding in refused})),
     )
 
 
-def _blocks_recovery(codes: set[str], facts: Facts) -> bool:
-    """Whether a recovery has put the data in place, but etcd does not start with it."""
-    has_data = facts.stored is not None and not facts.stored.is_damaged and not facts.has_no_data
-    return RECOVERY_OPEN.code in codes and facts.unfinished_recovery == "--resume" and has_data
-
-
-def _about(finding: Finding, command: str, facts: Facts) -> str:
-    """Fill the placeholders of `command` from the finding that proves the cause."""
-    for mark, text in (
-        (FIRST_CODE, finding.code),
-        (FIRST_FLAG, pattern_of(f"{finding.evidence} {_flag_with_value_in(finding.evidence, facts)}")),
-        (commands.FIRST_PORT, port_of(f"{finding.subject} {finding.evidence}")),
-    ):
-        command = command.replace(mark, text)
-    return command
-
-
-def _flag_with_value_in(message: str, facts: Facts) -> str:
-    """The flag with the longest value that `message` quotes, because many of etcd's messages name no flag; "" if there is none."""
-    flags = facts.installation.flags if facts.installation is not None else {}
-    quoted = [name for name, value in flags.items() if value and value in message]
-    return f"--{max(quoted, key=lambda name: len(flags[name]))}" if quoted else ""
+def _advised(diagnosis: Diagnosis, advice: Advice, explained: set[str]) -> Diagnosis:
+    """Add the advice. It replaces the general remedies of the findings that it explains, which might contradict it."""
+    if isinstance(advice, Unknown):
+        advice = Decision(f"find out {advice.what}, then run doctor again; change nothing before", advice.look, advice)
+    if isinstance(advice, Repair):
+        fix = suggest(
+            OWN, "sudo backstay doctor --fix{}", options("--cause", [] if advice.is_safe else [diagnosis.cause])
+        )
+        diagnosis = replace(diagnosis, next_command=fix, repair=advice)
+    elif isinstance(advice, Command):
+        diagnosis = replace(diagnosis, next_command=advice)
+    else:
+        diagnosis = replace(diagnosis, next_command=advice.look, decision=advice.task)
+        if (unknown := advice.unknown) is not None:
+            diagnosis = replace(
+                diagnosis, summary=f"{diagnosis.summary}. Unknown: {unknown.what}; {unknown.why}", unknowns=(unknown,)
+            )
+    remedy = diagnosis.decision or f"run `{diagnosis.next_command.partition('   #')[0]}`"
+    findings = (replace(found, remedy=remedy) if found.code in explained else found for found in diagnosis.findings)
+    return replace(diagnosis, findings=tuple(findings), explains=tuple(sorted(explained)))

@@ -1,7 +1,6 @@
-"""All facts that the checks use, as one value.
+"""All facts that checks and rules use, as one value. `probes/` gathers it.
 
-Only `gather` reads the host, the files and the network. Every step has a short deadline, so that `doctor` takes seconds even if
-nothing answers. An unknown fact is None, often with the reason in a field beside it.
+None means that a fact does not apply to this host, or was not needed. A fact that a probe may fail to get has the type `Maybe`.
 """
 
 from __future__ import annotations
@@ -9,48 +8,133 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
-from enum import Enum
+from enum import Enum, auto
 from pathlib import Path
-from types import MappingProxyType
+from typing import NamedTuple
 
 from backstay import errors
 from backstay.cluster.certificates.inspect import CertificateFile
-from backstay.doctor.start_facts import NOTHING_SEEN, StartFacts
+from backstay.doctor.logs import Log
+from backstay.doctor.unknown import Maybe, Unknown, known
 from backstay.errors import BackstayError
-from backstay.errors.findings import Finding, Severity
+from backstay.errors.findings import Finding, Severity, worst
+from backstay.etcd.connection_options import ConnectionOptions
 from backstay.etcd.health import EndpointHealth
-from backstay.etcd.messages.results import HashKV, Member
-from backstay.host import ClockState, Connection, DiskSpace, Listener, Process, UnitState
-from backstay.host.discovery import Discovery, Installation, InstallationKind
+from backstay.etcd.messages.results import HashKV, Member, MemberStatus
+from backstay.formats.membership import Member as StoredMember
+from backstay.formats.wal import Metadata
+from backstay.host import ClockState, Connection, DiskSpace, Listener, LockHolder, Process, UnitState
+from backstay.host.discovery import EtcdHost, Installation, InstallationKind, KubernetesServer
+from backstay.host.images import ImageState
 from backstay.host.service_commands import ServiceManager
 from backstay.host.silent_mounts import Mount
-from backstay.recover.bootstrap.survivors import Survivor
-from backstay.restore.backup_files import BackupFacts as BackupFacts
-from backstay.restore.backup_files import BackupFile as BackupFile
+from backstay.recover.bootstrap.old_cluster import FIRST_REVISION
+from backstay.recover.bootstrap.survivors import NO_LOG, LogEnd, Survivor
+from backstay.restore.backup_files import BackupFacts, BackupFile
 from backstay.snapshot.inspect import Inspection
 from backstay.text.values import hex_id
 
-_SERVERS = ("k3s", "k3s-server", "rke2")
-_HOLDERS = ("etcd", "k3s", "k3s-server")
-"""The names of processes in which etcd runs. `rke2` is not one of them, because RKE2 starts etcd as a separate process."""
+_PODS = (InstallationKind.STATIC_POD, InstallationKind.OPENSHIFT, InstallationKind.KUBEADM_FILES)
+_WITHOUT_KUBERNETES = (InstallationKind.SYSTEMD, InstallationKind.CONTAINER, InstallationKind.SETTINGS_FILE)
 
 
 @dataclass(frozen=True, slots=True)
-class PathFact:
-    """One file or directory whose owner and mode matter."""
+class Answer:
+    """What a member reports about itself and its cluster. `serves`: it answers linearizable reads, which need a quorum."""
+
+    name: str
+    url: str
+    serves: bool
+    cluster_id: int
+    revision: int
+    raft_index: int
+    members: tuple[Member, ...]
+
+    @property
+    def ids(self) -> frozenset[int]:
+        """The ids of all members of its cluster."""
+        return frozenset(member.member_id for member in self.members)
+
+    @property
+    def names(self) -> tuple[str, ...]:
+        """The names of all members, as --gone takes them."""
+        return tuple(member.name or hex_id(member.member_id) for member in self.members)
+
+    @property
+    def is_restored(self) -> bool:
+        """Whether the cluster began with a restore: every other revision needs an entry in the raft log."""
+        return self.raft_index < self.revision
+
+    def is_in_other_cluster_than(self, other: Answer) -> bool:
+        """A recovered cluster may have the old id, but other members. Hosts that each restored a backup differ only in names."""
+        if not (self.members and other.members):
+            return False
+        has_other_members = self.ids.isdisjoint(other.ids) or set(self.names).isdisjoint(other.names)
+        return has_other_members or self.cluster_id != other.cluster_id
+
+
+@dataclass(frozen=True, slots=True)
+class Peer:
+    """A member on another host. `listens`: one of its ports accepts connections. `url` is "" if it serves only its own host."""
+
+    name: str
+    host: str
+    url: str
+    listens: bool
+    answer: Maybe[Answer]
+    is_unstarted: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class LiveFacts:
+    """The health of each member, and the answers of the endpoints that were specified or found on this host."""
+
+    healths: tuple[EndpointHealth, ...]
+    answers: tuple[Answer, ...] = ()
+
+    @property
+    def statuses(self) -> list[tuple[EndpointHealth, MemberStatus]]:
+        """The members that have sent their status."""
+        return [(health, health.status) for health in self.healths if health.status is not None]
+
+    @property
+    def members(self) -> tuple[Member, ...]:
+        """The cluster's list of members; empty if nobody has sent one."""
+        return self.answers[0].members if self.answers else ()
+
+    @property
+    def serves(self) -> bool:
+        """Whether any member serves linearizable reads."""
+        return any(health.problem is None for health, _ in self.statuses)
+
+    @property
+    def cut_off(self) -> list[EndpointHealth]:
+        """The voters without a leader, in a cluster that serves."""
+        voters = ((health, status) for health, status in self.statuses if not status.is_learner)
+        return [health for health, status in voters if not status.leader] if self.serves else []
+
+
+class Part(Enum):
+    """The part of a member's files that a restore can use. A log that begins with its first entry has all data."""
+
+    ALL = auto()
+    DATABASE = auto()
+    LOG = auto()
+
+
+class RestoreSource(NamedTuple):
+    """A backup or a member's files, and the revision that a restore of them reaches."""
 
     path: Path
-    what: str
-    mode: int
-    uid: int
-    wanted_mode: int
+    revision: int
+    part: Part = Part.ALL
 
 
 @dataclass(frozen=True, slots=True)
 class StoredFacts:
-    """The store of a member that does not run, or a snapshot: the inspection, and the findings about the database and the log.
+    """A snapshot, or the files of a member that does not serve. If the database could not be opened, `problem` has the reason.
 
-    If it could not be opened, `problem` has the reason and `inspection` is None.
+    `source` is the part of the files that a restore can use. `other_log` is a newer log of this member in another directory.
     """
 
     path: Path
@@ -58,153 +142,97 @@ class StoredFacts:
     findings: tuple[Finding, ...] = ()
     log_findings: tuple[Finding, ...] = ()
     problem: BackstayError | None = None
-
-    @property
-    def is_absent(self) -> bool:
-        """Whether the database file is missing."""
-        return self.problem is not None and self.problem.kind is errors.SOURCE_NOT_FOUND
+    log: LogEnd = NO_LOG
+    source: RestoreSource | None = None
+    other_log: Path | None = None
 
     @property
     def is_damaged(self) -> bool:
-        """Whether damage prevents etcd from starting with this store. False while etcd uses the store."""
+        """Whether damage prevents etcd from starting with these files. False while etcd writes to them."""
         if self.problem is not None:
             return self.problem.kind is not errors.DIRECTORY_IN_USE
-        return any(finding.severity is Severity.ERROR for finding in (*self.findings, *self.log_findings))
-
-
-@dataclass(frozen=True, slots=True)
-class LiveFacts:
-    """The answers of the members. `hashes` has each member's hash of the data at the same revision, by endpoint.
-
-    `members` is None if no member sent a list of members.
-    """
-
-    healths: tuple[EndpointHealth, ...]
-    members: tuple[Member, ...] | None = None
-    hashes: Mapping[str, HashKV] = field(default_factory=lambda: MappingProxyType({}))
-    hash_problem: str = ""
-    compact_lag: int | None = None
-    """Revisions since the last compaction; None if unknown."""
-    by_endpoint: tuple[OtherMember, ...] = ()
-    """The cluster of each endpoint that answers, if the user has specified several."""
+        return worst((*self.findings, *self.log_findings)) is Severity.ERROR
 
     @property
-    def answers(self) -> bool:
-        """Whether any member answered."""
-        return any(health.status is not None for health in self.healths)
+    def revision(self) -> int | None:
+        """The revision of the database; 0 if there is no database, and None if it cannot be read."""
+        if self.inspection is not None:
+            return self.inspection.current_revision if worst(self.findings) is not Severity.ERROR else None
+        return 0 if self.problem is not None and self.problem.kind is errors.SOURCE_NOT_FOUND else None
 
     @property
-    def serves(self) -> bool:
-        """Whether any member serves linearizable reads."""
-        return any(health.status is not None and health.problem is None for health in self.healths)
-
-    @property
-    def is_split(self) -> bool:
-        """Whether a member has no leader, although another member has one and serves."""
-        voters = [health for health in self.healths if health.status is not None and not health.status.is_learner]
-        has_leader = [bool(voter.status.leader) for voter in voters if voter.status is not None]
-        return self.serves and any(has_leader) and not all(has_leader)
+    def members(self) -> tuple[StoredMember, ...]:
+        """The members in the database."""
+        return tuple(self.inspection.contents.members) if self.inspection is not None else ()
 
 
-@dataclass(frozen=True, slots=True)
-class EarlierHistory:
-    """The data of this installation from before its disk was emptied.
+class History(NamedTuple):
+    """Content of the data that other releases of etcd may refuse. `old_entry` is the index of an entry in the format of 3.5."""
 
-    `source` is the backup file with `revision`; None if the backup is in the repository that backstay.toml names. `why` explains
-    how doctor has recognised the data of this installation.
-    """
+    storage_version: str = ""
+    cluster_version: str = ""
+    v2_keys: tuple[str, ...] = ()
+    old_entry: int = 0
+    learners: tuple[str, ...] = ()
+
+
+class OtherStore(NamedTuple):
+    """A data directory that no etcd uses. `is_restored`: a restore has raised its revision, which says nothing about its data."""
+
+    directory: Path
+    revision: int
+    is_restored: bool = False
+    members: tuple[StoredMember, ...] = ()
+
+
+class EarlierHistory(NamedTuple):
+    """A backup from before etcd's disk was emptied. `source` is None if it is in a repository; `why` proves whose it is."""
 
     revision: int
     source: Path | None
     why: str
 
 
-class Rest(Enum):
-    """The parts of a member's data that remain."""
-
-    ALL = "database and log"
-    DATABASE = "the database alone"
-    LOG = "the log alone"
-    LOG_WITH_SNAPSHOTS = "the log, and raft snapshots, which keep etcd from rebuilding its database"
-
-
-@dataclass(frozen=True, slots=True)
-class RestoreSource:
-    """A source for a restore, and the revision that it restores.
-
-    If only the log can be used, the damaged database must be moved away.
-    """
-
-    source: Path
-    revision: int
-    rest: Rest = Rest.ALL
-
-
-@dataclass(frozen=True, slots=True)
-class OtherStore:
-    """A data directory that no etcd of this host uses."""
-
-    directory: Path
-    revision: int
-
-
-@dataclass(frozen=True, slots=True)
-class LargeKey:
-    """A live key with a large value: the key as text, the bytes of the value, and the file in which it was found."""
+class LargeKey(NamedTuple):
+    """A key with the size of its value, and the file in which it was found."""
 
     key: str
     size: int
     found_in: Path
 
 
-@dataclass(frozen=True, slots=True)
-class OtherMember:
-    """A member on another host, found in manifests, the store or an earlier recovery.
+class PrivatePath(NamedTuple):
+    """A file or directory that only its owner should read."""
 
-    `lists` has the ids of all members of its cluster, as this member reports them, and `names` has their names. If the member does
-    not answer, both are empty, and `cluster_id` and `revision` are 0. `is_unstarted`: it was added, but has never joined.
-    """
+    path: Path
+    what: str
+    mode: int
 
-    name: str
-    url: str
-    is_running: bool = False
-    serves: bool = False
-    lists: frozenset[int] = frozenset()
-    cluster_id: int = 0
-    revision: int = 0
-    names: tuple[str, ...] = ()
-    is_unstarted: bool = False
 
-    def is_in_other_cluster_than(self, other: OtherMember) -> bool:
-        """Whether the two belong to different clusters.
+class ClosedPath(NamedTuple):
+    """A file or directory that etcd's user cannot use. A parent only has to be passed, so its owner stays."""
 
-        A recovered cluster may have the same id as the old cluster, but it has other members. Hosts that each restored a backup
-        without --initial-cluster even have the same ids: then only the names of their members differ.
-        """
-        if not (self.lists and other.lists):
-            return False
-        has_other_id = 0 not in (self.cluster_id, other.cluster_id) and self.cluster_id != other.cluster_id
-        has_other_names = bool(self.names and other.names) and set(self.names).isdisjoint(other.names)
-        return has_other_id or has_other_names or self.lists.isdisjoint(other.lists)
+    path: Path
+    uid: int
+    gid: int
+    mode: int
+    is_parent: bool = False
+    is_missing: bool = False
 
 
 @dataclass(frozen=True, slots=True)
 class ApiServerFacts:
-    """The API server of this host, from its static pod or its `unit`.
+    """The API server of this host. `settings` are its flags for etcd, or the reason why they cannot be read.
 
-    `manifest` is the file of the pod or the unit, and `sources` are all files with settings of the unit. `paths` has the files in
-    its flags, by flag. `ready` is the HTTP status of /readyz, None without an answer. `problem` is the reason if the manifest
-    cannot be parsed. `trusts_etcd`: the CA of --etcd-cafile has signed the certificate of this host's etcd; None if unknown.
+    `ready` is the HTTP status of /readyz, None without an answer. `trusts_etcd`: its CA has signed the certificate of this host's
+    etcd; None if one of the two files is missing.
     """
 
     manifest: Path
-    etcd_servers: tuple[str, ...] = ()
-    paths: Mapping[str, Path] = field(default_factory=lambda: MappingProxyType({}))
-    ready: int | None = None
+    settings: Maybe[Installation]
     is_running: bool = False
-    problem: str = ""
+    ready: int | None = None
     unit: str = ""
-    sources: tuple[Path, ...] = ()
     trusts_etcd: bool | None = None
 
 
@@ -214,138 +242,208 @@ class Facts:
 
     now: datetime
     root: Path = Path("/")
-    discovery: Discovery | None = None
+    looked_at: tuple[str, ...] = ()
+    options: ConnectionOptions | None = None
+    upgrade_to: str = ""
+    silent_mounts: tuple[Mount, ...] = ()
+    blocked: Unknown | None = None
+    """Set if the host itself could not be read in time. Then there are no other facts."""
+
+    # The installation
+    discovery: EtcdHost | None = None
     installation: Installation | None = None
     data_dir: Path | None = None
-    data_disk: DiskSpace | None = None
-    wal_disk: DiskSpace | None = None
-    quota_bytes: int | None = None
-    processes: tuple[Process, ...] = ()
-    listeners: tuple[Listener, ...] = ()
-    connections: tuple[Connection, ...] = ()
-    clock: ClockState | None = None
-    paths: tuple[PathFact, ...] = ()
-    certificates: tuple[CertificateFile, ...] = ()
-    stored: StoredFacts | None = None
-    live: LiveFacts | None = None
-    backups: tuple[BackupFacts, ...] = ()
-    repositories: tuple[str, ...] = ()
-    """The repositories in backstay.toml with backups of this etcd, as arguments for `backstay restore`."""
-    api_server: ApiServerFacts | None = None
-    large_keys: tuple[LargeKey, ...] = ()
-    sync_seconds: tuple[float, ...] = ()
-    """Latencies of the fsync probe; empty without --probe."""
-    own_way_back: RestoreSource | None = None
-    """The restore that is possible from the member's own files. The files are examined only if etcd cannot start with them."""
-    unreadable: tuple[Path, ...] = ()
-    """Manifests and data that this user may not read."""
-    other_stores: tuple[OtherStore, ...] = ()
+    release: str = ""
+    changed: datetime | None = None
+    """When somebody last changed etcd's settings, its certificates, its program or the owner of its data."""
+    program_problem: str = ""
+    masked_unit: Path | None = None
     moved_manifest: Path | None = None
-    unfinished_recovery: str = ""
-    units: Mapping[str, UnitState] = field(default_factory=lambda: MappingProxyType({}))
-    """The services that run etcd on this host, with their states; empty without a service manager."""
-    services: ServiceManager = ServiceManager.SYSTEMD
-    """The service manager of this host. Suggested commands start and stop services with it."""
-    others: tuple[OtherMember, ...] = ()
-    member_id: int = 0
-    """The id of this host's member from its log; 0 if the member serves clients, or if no other member is known."""
-    survivors: tuple[Survivor, ...] = ()
-    """The remaining data of members, this host's first. Empty unless the user gave lines from other hosts with --seen."""
-    missing_programs: frozenset[str] = frozenset()
-    """Programs that suggested commands use and that this host lacks."""
-    cluster_id: int = 0
-    """The cluster id from this host's member, else from its log; 0 if unknown."""
-    earlier: EarlierHistory | None = None
-    """Set if etcd serves a new cluster on an emptied disk, and a backup has far more history."""
-    start: StartFacts = NOTHING_SEEN
-    server_log: tuple[str, ...] = ()
-    """The newest lines of the journal of k3s or RKE2, oldest first; empty if its etcd serves."""
-    masked_unit: str = ""
-    """The name of etcd's systemd unit if somebody has masked it, else ""."""
+    open_recovery: str = ""
+    """The option of `recover` that finishes an unfinished recovery."""
+    open_repair: str = ""
+    """The title of an unfinished repair."""
+    api_server: ApiServerFacts | None = None
+    certificates: tuple[CertificateFile, ...] = ()
+    outdated_pods: tuple[str, ...] = ()
+    """The static pods that have started before their certificates were renewed."""
+
+    # The machine
+    machine: str = ""
+    processes: tuple[Process, ...] = ()
     strangers: frozenset[int] = frozenset()
     """The PIDs of other etcds on this host, which do not use `data_dir`."""
-    silent_mounts: tuple[Mount, ...] = ()
-    is_blocked: bool = False
-    """Whether doctor has waited in vain for one of `silent_mounts`. Then there are no other facts."""
+    listeners: tuple[Listener, ...] = ()
+    connections: tuple[Connection, ...] = ()
+    addresses: frozenset[str] = frozenset()
+    clock: ClockState | None = None
+    services: ServiceManager = ServiceManager.SYSTEMD
+    units: Maybe[Mapping[str, UnitState]] = field(default_factory=dict)
+    missing_programs: frozenset[str] = frozenset()
+    images: Maybe[ImageState] | None = None
+    has_other_cgroup_driver: bool = False
+
+    # The disks
+    data_disk: DiskSpace | None = None
+    wal_disk: DiskSpace | None = None
+    unmounted: Path | None = None
+    """A mount point of /etc/fstab or of a unit, at or above the data directory, where nothing is mounted."""
+    is_log_mounted: bool = False
+    is_system_disk: bool = False
+    disk_error: str = ""
+    forbids_writing: str = ""
+    """A line in etcd's unit or container that makes directories read-only."""
+    sync_seconds: Maybe[tuple[float, ...]] = ()
+    private_paths: tuple[PrivatePath, ...] = ()
+    closed: tuple[ClosedPath, ...] = ()
+    unreadable: tuple[Path, ...] = ()
+    """Manifests and data that doctor's own user may not read."""
+    lock: LockHolder | None = None
+
+    # The data
+    stored: Maybe[StoredFacts] | None = None
+    history: Maybe[History] = field(default_factory=History)
+    other_stores: Maybe[tuple[OtherStore, ...]] = ()
+    large_keys: Maybe[tuple[LargeKey, ...]] = ()
+    backups: Maybe[tuple[BackupFacts, ...]] = ()
+    named_backups: tuple[Path, ...] = ()
+    """The directories of --backups, which `recover` does not search."""
+    repositories: tuple[str, ...] = ()
+    earlier: Maybe[EarlierHistory | None] = None
+
+    # The members
+    live: LiveFacts | None = None
+    hashes: Maybe[Mapping[str, HashKV]] = field(default_factory=dict)
+    peers: tuple[Peer, ...] = ()
+    survivors: tuple[Survivor, ...] = ()
+    """This host's member, and those in the lines of --seen. Empty without such lines."""
+
+    # The logs
+    log: Maybe[Log] | None = None
+    kubelet_log: Maybe[Log] | None = None
+    server_log: Maybe[Log] | None = None
+    has_no_container: bool = False
+    """Whether other pods have logs on this host, but etcd has none."""
 
     @property
-    def has_no_data(self) -> bool:
-        """Whether etcd would start as a new member: it has no log and no readable database."""
-        if self.start.own.node_id or self.stored is None:
-            return False
-        return self.stored.inspection is None or self.stored.inspection.current_revision <= 1
+    def unknowns(self) -> list[Unknown]:
+        """The probes that have given no result."""
+        values = (getattr(self, name) for name in self.__dataclass_fields__ if name != "blocked")
+        return [value for value in values if isinstance(value, Unknown)]
 
     @property
-    def is_blank(self) -> bool:
-        """Whether this member has joined or created a cluster, but its store has never been written."""
-        return bool(self.start.own.node_id) and not self.serves and (self.revision or 0) <= 1
+    def kind(self) -> InstallationKind | None:
+        """How etcd was installed."""
+        return self.installation.kind if self.installation is not None else None
 
     @property
-    def is_new(self) -> bool:
-        """Whether etcd has probably never run here, because there is no trace of earlier data.
-
-        On a Kubernetes host, it is more likely that the data was lost.
-        """
-        words, kind = self.start.last_words, self.installation.kind if self.installation is not None else None
-        has_source = any(member.serves for member in self.others) or self.own_backups or self.repositories
-        is_plain = kind in (InstallationKind.SYSTEMD, InstallationKind.CONTAINER, InstallationKind.SETTINGS_FILE)
-        return is_plain and self.has_no_data and not has_source and not (words is not None and words.has_served)
+    def flags(self) -> Mapping[str, str]:
+        """etcd's settings."""
+        return self.installation.flags if self.installation is not None else {}
 
     @property
-    def serves(self) -> bool:
-        """Whether any member serves linearizable reads."""
-        return self.live is not None and self.live.serves
+    def server(self) -> KubernetesServer | None:
+        """The k3s or RKE2 of this host."""
+        return self.discovery.server if self.discovery is not None else None
+
+    @property
+    def is_pod(self) -> bool:
+        """Whether a kubelet runs etcd as a static pod."""
+        return self.kind in _PODS
+
+    @property
+    def etcd_processes(self) -> tuple[Process, ...]:
+        """The processes of the examined etcd. k3s runs etcd inside its own process."""
+        found = self.processes_of("etcd", "k3s", "k3s-server")
+        return tuple(process for process in found if process.pid not in self.strangers)
+
+    @property
+    def server_runs(self) -> bool:
+        """Whether k3s or RKE2 runs."""
+        return bool(self.processes_of("k3s", "k3s-server", "rke2"))
+
+    @property
+    def kubelet_runs(self) -> bool:
+        """Whether a kubelet runs, also as a subcommand of another program."""
+        return bool(self.processes_of("kubelet")) or any("kubelet" in found.arguments[1:2] for found in self.processes)
+
+    def processes_of(self, *programs: str) -> tuple[Process, ...]:
+        """The processes of these programs, without those in users' pods."""
+        own = (process for process in self.processes if not process.is_workload)
+        return tuple(process for process in own if {process.name, Path(process.arguments[0]).name} & {*programs})
 
     @property
     def disks(self) -> tuple[DiskSpace, ...]:
         """The disks under the data and under the log."""
-        return tuple(disk for disk in (self.data_disk, self.wal_disk) if disk is not None)
+        return tuple(dict.fromkeys(disk for disk in (self.data_disk, self.wal_disk) if disk is not None))
 
     @property
-    def own_backups(self) -> tuple[BackupFile, ...]:
-        """The backups of all directories, oldest first, without those whose record names another cluster."""
-        ids = ("", hex_id(self.cluster_id))
-        files = (file for found in self.backups for file in found.files if not self.cluster_id or file.cluster in ids)
-        return tuple(sorted(files, key=lambda file: file.modified))
+    def lines(self) -> tuple[str, ...]:
+        """The known lines of etcd's log since it last served."""
+        return self.log.lines if isinstance(self.log, Log) else ()
 
     @property
-    def etcd_processes(self) -> tuple[Process, ...]:
-        """The processes of the examined etcd. For k3s, which runs etcd inside its own process, the processes of k3s."""
-        return tuple(process for process in self._called(_HOLDERS) if process.pid not in self.strangers)
+    def serves(self) -> bool:
+        """Whether a member that was asked serves linearizable reads."""
+        return self.live is not None and self.live.serves
 
     @property
-    def server_processes(self) -> tuple[Process, ...]:
-        """The processes of k3s and RKE2."""
-        return self._called(_SERVERS)
+    def own_answer(self) -> Answer | None:
+        """The answer of this host's member, or of the first endpoint that the user has specified."""
+        return self.live.answers[0] if self.live is not None and self.live.answers else None
 
-    def _called(self, names: tuple[str, ...]) -> tuple[Process, ...]:
-        own = (process for process in self.processes if not process.is_workload)
-        return tuple(process for process in own if process.name in names or Path(process.arguments[0]).name in names)
+    @property
+    def peer_answers(self) -> list[Answer]:
+        """The answers of the members on other hosts. Nothing is known about the data of a member without an answer."""
+        return [peer.answer for peer in self.peers if isinstance(peer.answer, Answer)]
+
+    @property
+    def serving_peers(self) -> list[Answer]:
+        """The members on other hosts that have a quorum."""
+        return [answer for answer in self.peer_answers if answer.serves]
 
     @property
     def is_of_snapshot(self) -> bool:
-        """Whether these are the facts about a snapshot alone, without a member or its data directory."""
+        """Whether these are the facts about a snapshot alone."""
         return self.stored is not None and self.data_dir is None
 
     @property
-    def own_member(self) -> OtherMember:
-        """This host's member, in the same form as the members in `others`."""
-        members = self.live.members if self.live is not None else None
-        ids = frozenset(member.member_id for member in members or ())
-        found = [
-            health.status.header for health in (self.live.healths if self.live else ()) if health.status is not None
-        ]
-        cluster_id = found[0].cluster_id if found else 0
-        names = tuple(member.name or hex_id(member.member_id) for member in members or ())
-        return OtherMember("this host", "", bool(found), bool(found), ids, cluster_id, self.revision or 0, names)
+    def identity(self) -> Metadata:
+        """The ids of this member and its cluster, from its log; both are 0 if the log was not read."""
+        return (self.stored.log if isinstance(self.stored, StoredFacts) else NO_LOG).owner
 
     @property
     def revision(self) -> int | None:
-        """The newest revision of this member, from its answer or else from its database; None if unknown."""
-        if self.live is not None and self.live.answers:
-            return max(health.status.header.revision for health in self.live.healths if health.status is not None)
-        if self.stored is None or any(finding.severity is Severity.ERROR for finding in self.stored.findings):
-            return None
-        if self.stored.inspection is not None:
-            return self.stored.inspection.current_revision
-        return 0 if self.stored.is_absent else None
+        """The newest revision, from the answers or else from the database; None if neither has one."""
+        if self.live is not None and self.live.statuses:
+            return max(status.header.revision for _, status in self.live.statuses)
+        return self.stored.revision if isinstance(self.stored, StoredFacts) else None
+
+    @property
+    def has_no_data(self) -> bool:
+        """Whether etcd is known to have neither a log nor a key, so that it would start as a new member."""
+        if not isinstance(self.stored, StoredFacts) or self.identity.node_id:
+            return False
+        return self.stored.revision is not None and self.stored.revision <= FIRST_REVISION
+
+    @property
+    def is_new(self) -> bool:
+        """Whether etcd has never run here: there is no trace of earlier data. On a Kubernetes host, the data was rather lost."""
+        if isinstance(self.backups, Unknown) or isinstance(self.other_stores, Unknown):
+            return False
+        has_served = isinstance(self.log, Log) and self.log.has_served
+        has_trace = has_served or self.serving_peers or self.own_backups or self.repositories or self.other_stores
+        return self.kind in _WITHOUT_KUBERNETES and self.has_no_data and not has_trace
+
+    @property
+    def own_backups(self) -> list[BackupFile]:
+        """The known backups, oldest first, without those whose record names another cluster."""
+        cluster_id = self.own_answer.cluster_id if self.own_answer is not None else self.identity.cluster_id
+        files = (file for directory in known(self.backups) for file in directory.files)
+        own = (file for file in files if not cluster_id or file.cluster in ("", hex_id(cluster_id)))
+        return sorted(own, key=lambda file: file.modified)
+
+    @property
+    def newest_backup(self) -> BackupFile | None:
+        """The newest of `own_backups` that has passed the quick check."""
+        return next((file for file in reversed(self.own_backups) if not file.problem), None)

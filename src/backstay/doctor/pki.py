@@ -10,10 +10,10 @@ from pathlib import Path
 from backstay import errors
 from backstay.cluster.certificates import AUTHORITY, KINDS, CertificateKind
 from backstay.cluster.certificates.inspect import CertificateFile, CertificatePaths, read
-from backstay.doctor.checks.certificates import judge
-from backstay.doctor.checks.permissions import MODE_TOO_OPEN
+from backstay.doctor.subjects.disk import MODE_TOO_OPEN
+from backstay.doctor.subjects.tls import judge
 from backstay.errors.findings import Finding
-from backstay.errors.suggest import fragment as suggest
+from backstay.errors.suggest import OWN, suggest
 
 KEY_MODE = 0o600
 
@@ -76,7 +76,7 @@ def _shown(kind: CertificateKind, found: CertificateFile, directory: Path, now: 
 def _findings(kind: CertificateKind, found: CertificateFile, directory: Path, now: datetime) -> Iterator[Finding]:
     for finding in judge(found, now):
         if finding.code.startswith("certificate-expire") and not kind.is_authority:
-            again = suggest("backstay pki init {}", directory)
+            again = suggest(OWN, "backstay pki init {}", directory)
             remedy = f"move it and its key aside and run `{again}` with the same --hosts"
             yield replace(finding, remedy=f"{remedy}, then restart what uses it (kubeadm: `kubeadm certs renew all`)")
         else:
@@ -88,4 +88,4 @@ def _findings(kind: CertificateKind, found: CertificateFile, directory: Path, no
         return
     if mode & ~KEY_MODE:
         evidence = f"mode is {mode:04o}, should be {KEY_MODE:04o}"
-        yield MODE_TOO_OPEN.at(f"key {key}", evidence, remedy=suggest("chmod 600 {}", key))
+        yield MODE_TOO_OPEN.at(f"key {key}", evidence, remedy="give the file the mode 0600")

@@ -1,70 +1,79 @@
-"""One rule of `rules`, and sentences and commands that depend on the host. Pure."""
+"""The types of a subject. A check turns facts into findings; a rule names the cause that a finding proves, and gives the advice.
+
+Advice has one of four forms, none of which can do harm if the diagnosis is wrong:
+
+    Command     starts a service, is a distribution's documented step, or is a command of backstay with a plan and a way back
+    Repair      changes that `doctor --fix` shows, carries out, proves and can undo
+    Decision    what a person must decide or do, with a command that only reads
+    Unknown     the fact that decides could not be found out
+"""
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
+from typing import NamedTuple, TypeAlias
 
-from backstay.doctor import commands, supervisor
 from backstay.doctor.facts import Facts
-from backstay.doctor.log_lines import line_before_failure, message_of, newest_error, time_prefix
-from backstay.host.discovery import InstallationKind
+from backstay.doctor.repairs.steps import Repair
+from backstay.doctor.unknown import Unknown
+from backstay.errors.findings import Finding, FindingKind
+from backstay.errors.suggest import Command
 
-Command = Callable[[Facts], str]
-"""Returns the command, or the sentence, for this host."""
+Examine: TypeAlias = Callable[[Facts], Iterable[Finding]]
 
-DOWN = frozenset({"etcd-not-running"})
 
-FIRST_CODE = "{code}"
-"""A placeholder in a command, for the code of the finding that proves the cause."""
+class Check(NamedTuple):
+    """`name` is the value for --only and --skip. A check reports everything that it finds, and never raises."""
+
+    name: str
+    subject: str
+    examine: Examine
+
+
+class Decision(NamedTuple):
+    """What a person must do, and a command that shows what they need for it. `unknown` is a fact on which it depends."""
+
+    task: str
+    look: str = ""
+    unknown: Unknown | None = None
+
+
+Advice: TypeAlias = Command | Repair | Decision | Unknown
+Adviser: TypeAlias = Callable[[Facts, Finding], Advice]
 
 
 @dataclass(frozen=True, slots=True)
 class Rule:
-    """A cause, the findings that prove it, its sentence, and the next command.
+    """A cause, proven by one finding of `proven_by` together with all of `needs`. It also `explains` further findings.
 
-    One finding of `any_of`, together with all findings of `all_of`, proves the cause. `explains` has findings that follow from it.
+    Without a `summary`, the first sentence of the finding's meaning is the summary.
     """
 
     cause: str
-    any_of: frozenset[str]
-    sentence: str | Command
-    command: Command
-    all_of: frozenset[str] = frozenset()
-    explains: frozenset[str] = frozenset()
+    proven_by: tuple[FindingKind, ...]
+    advise: Adviser
+    summary: Callable[[Facts], str] | None = None
+    needs: tuple[FindingKind, ...] = ()
+    explains: tuple[FindingKind, ...] = ()
 
 
-def free_space_then_recover(facts: Facts) -> str:
-    """Free space comes first, because a recovery needs it."""
-    return f"{commands.free_space(facts)}   # free space, then: {commands.bring_back(facts)}"
+def check(name: str, subject: str) -> Callable[[Examine], Check]:
+    """Make a function a check."""
+    return lambda examine: Check(name, subject, examine)
 
 
-def is_down(facts: Facts) -> str:
-    """The sentence about an etcd that does not run for an unknown reason. Its last error may help the user."""
-    words = facts.start.last_words
-    is_rke2 = facts.installation is not None and facts.installation.kind is InstallationKind.RKE2
-    if supervisor.is_pod(facts) and not supervisor.kubelet_runs(facts):
-        return "etcd does not run, because only the kubelet starts it, and the kubelet does not run"
-    if (supervisor.is_pod(facts) or is_rke2) and supervisor.kubelet_runs(facts):
-        if words is None:
-            return "The kubelet runs, but has not started etcd's container"
-        if supervisor.is_left_stopped(facts):
-            return "etcd ended without an error, and the kubelet does not start it again"
-    if supervisor.has_no_service(facts):
-        return "etcd does not run, and no unit or manifest that starts it was found"
-    if supervisor.is_forgotten(facts) and (words is None or newest_error(words.lines) is None):
-        return "etcd does not run. Its unit is not enabled, so systemd does not start it at boot"
-    if words is None:
-        return "etcd does not run. Its log was not found, so doctor does not know why"
-    number = newest_error(words.lines)
-    if number is None:
-        number = line_before_failure(words.lines)
-    if number is None:
-        return f"etcd does not run. Its log ({words.place}) has no error, so it was probably stopped"
-    error = f"{time_prefix(words.written(number))}{message_of(words.lines[number])}"
-    return f"etcd does not run, and doctor does not know the reason. Its last error in {words.place}: {error}"
+def rule(
+    cause: str,
+    *proven_by: FindingKind,
+    summary: Callable[[Facts], str] | None = None,
+    needs: tuple[FindingKind, ...] = (),
+    explains: tuple[FindingKind, ...] = (),
+) -> Callable[[Adviser], Rule]:
+    """Make a function the advice of a rule. It gets the facts, and the finding that proves the cause."""
+    return lambda advise: Rule(cause, proven_by, advise, summary, needs, explains)
 
 
-def fixed(text: str) -> Command:
-    """A command that is the same on all hosts."""
-    return lambda facts: text
+def manual(cause: str, *proven_by: FindingKind, look: Callable[[Facts], str]) -> Rule:
+    """A rule whose advice is the remedy of its finding, which a person carries out."""
+    return Rule(cause, proven_by, lambda facts, proof: Decision(proof.remedy, look(facts)))

@@ -169,3 +169,10 @@ ROLLBACK_REFUSED = declare(
     "to return to the old data on all hosts, run `sudo backstay recover --stand-by` on every host, and after that "
     "`sudo backstay recover --rollback` on every host",
 )
+REPAIR_REFUSED = declare(
+    "repair-refused",
+    ExitStatus.REFUSED,
+    Side.YOU,
+    "`backstay doctor` cannot make or undo a repair: there is none to undo, or somebody has changed one of its files since.",
+    "run `sudo backstay doctor`, which examines the host as it is now",
+)

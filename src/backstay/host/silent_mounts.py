@@ -7,24 +7,17 @@ Called by the command line, before anything else is read. Only Linux lists its m
 from __future__ import annotations
 
 import contextlib
-import contextvars
 import os
 import re
 import threading
 import time
-from collections.abc import Callable, Iterable
-from concurrent.futures import Future
+from collections.abc import Iterable
 from pathlib import Path
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 ANSWER_SECONDS = 3.0
-IDLE_SECONDS = 12.0
-"""Longer than doctor waits for any member or program."""
-_IDLE_PROCESSOR_SECONDS = 0.001
 WITH_SERVER = re.compile(r"nfs4?$|cifs|smb|9p|vboxsf|virtiofs|fuse(?!ctl)|gluster|ceph|vmhgfs|prl_fs|lustre")
 """The types of file systems whose files are kept by another machine or process."""
-
-Result = TypeVar("Result")
 
 
 class Mount(NamedTuple):
@@ -49,29 +42,6 @@ def find(table: Path) -> tuple[Mount, ...]:
 def is_below(path: Path, mounts: Iterable[Mount]) -> bool:
     """Whether `path` is on one of `mounts`. Only the names are compared, so no link is followed."""
     return any(Path(os.path.abspath(path)).is_relative_to(mount.place) for mount in mounts)
-
-
-def unless_stuck(work: Callable[[], Result]) -> Result | None:
-    """The result of `work`; None if it has done nothing for `IDLE_SECONDS`. Reading a large database may take much longer."""
-    result: Future[Result] = Future()
-    clocks: Future[int] = Future()
-
-    def run() -> None:
-        clocks.set_result(time.pthread_getcpuclockid(threading.get_ident()))
-        try:
-            result.set_result(work())
-        except BaseException as problem:  # raised again in the caller's thread
-            result.set_exception(problem)
-
-    thread = threading.Thread(target=contextvars.copy_context().run, args=(run,), daemon=True)
-    thread.start()
-    used, since = 0.0, time.monotonic()
-    while not result.done() and time.monotonic() - since < IDLE_SECONDS:
-        with contextlib.suppress(OSError):  # the thread has just ended
-            if (now := time.clock_gettime(clocks.result())) - used > _IDLE_PROCESSOR_SECONDS:
-                used, since = now, time.monotonic()
-        thread.join(IDLE_SECONDS / 20)
-    return result.result() if result.done() else None
 
 
 def _with_server(table: Path) -> list[Mount]:

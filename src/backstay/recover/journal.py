@@ -24,7 +24,6 @@ from __future__ import annotations
 
 import contextlib
 import fcntl
-import json
 import os
 from collections.abc import Callable, Iterator, Mapping
 from datetime import datetime
@@ -32,20 +31,18 @@ from pathlib import Path
 from typing import Any
 
 from backstay import errors
-from backstay.durable import Disk, make_directories, translated, write_durable
+from backstay.durable import Disk, make_directories, translated
 from backstay.host import Host
 from backstay.recover import journal_lines, standby
 from backstay.recover.bootstrap import plan as bootstrap_plan
 from backstay.recover.host.plan import HostPlan, plan_to_json
 from backstay.recover.join import plan as join_plan
-from backstay.recover.journal_lines import NAME
+from backstay.recover.journal_lines import MODE, Journal
 from backstay.runtime.clock import Clock
 
 DIRECTORY = journal_lines.DIRECTORY
 STANDING_BY = "--join URL --founder ID"
 """The options for a host that stands by; the first host's report has the whole command."""
-
-_MODE = 0o700
 
 
 PLANS: Mapping[str, Callable[[Mapping[str, Any]], HostPlan]] = {
@@ -58,38 +55,33 @@ _FIRST_TASK = "recover"
 """The first release had only this task, and did not write its name."""
 
 
-class RecoveryJournal:
+class RecoveryJournal(Journal):
     """The journal of one recovery, open for more lines."""
 
     def __init__(self, path: Path, lines: list[dict[str, Any]], disk: Disk, clock: Clock) -> None:
-        self.path = path
+        super().__init__(path, lines, disk, clock)
         self.task: str = lines[0].get("task", _FIRST_TASK)
         self.plan = PLANS[self.task](lines[0]["plan"])
-        self._lines = lines
-        self._disk = disk
-        self._clock = clock
-        self.after_line: Callable[[str, str], None] = lambda kind, step: None
-        """Called with kind and step when a line is on disk. Tests kill the process at this moment."""
 
     @property
     def is_finished(self) -> bool:
         """Whether all steps of the plan are done."""
-        return self._has("finished")
+        return self.has("finished")
 
     @property
     def is_rolling_back(self) -> bool:
         """Whether a rollback has begun. After that, the recovery cannot be resumed."""
-        return self._has("rolling-back")
+        return self.has("rolling-back")
 
     @property
     def is_rolled_back(self) -> bool:
         """Whether a rollback has finished."""
-        return self._has("rolled-back")
+        return self.has("rolled-back")
 
     @property
     def has_old_data_back(self) -> bool:
         """Whether a rollback has moved the old directories back. After that, their names no longer show the progress."""
-        return self._has("old-data-back")
+        return self.has("old-data-back")
 
     @property
     def is_on_standby(self) -> bool:
@@ -99,7 +91,7 @@ class RecoveryJournal:
     @property
     def is_over(self) -> bool:
         """Whether the host stood by and has started again. Then this plan no longer counts, but the recovery before it does."""
-        return self._has("started-again")
+        return self.has("started-again")
 
     @property
     def began(self) -> datetime:
@@ -131,37 +123,20 @@ class RecoveryJournal:
         """The duration of each finished step."""
         return {line["step"]: line["seconds"] for line in self._lines if line["kind"] == "done"}
 
-    def add(self, kind: str, **fields: Any) -> None:
-        """Append one line; it is on disk when this returns."""
-        line = {"kind": kind, "at": self._clock.now().isoformat(), **fields}
-        with translated(self.path):
-            descriptor = os.open(self.path, os.O_RDWR | os.O_APPEND | os.O_CLOEXEC)
-            try:
-                os.ftruncate(descriptor, _whole_bytes(descriptor))
-                self._disk.write(descriptor, [_encoded(line)])
-                self._disk.sync(descriptor)
-            finally:
-                os.close(descriptor)
-        self._lines.append(line)
-        self.after_line(kind, fields.get("step", ""))
-
-    def _has(self, kind: str) -> bool:
-        return any(line["kind"] == kind for line in self._lines)
-
 
 @contextlib.contextmanager
 def exclusive(host: Host, disk: Disk) -> Iterator[Path]:
     """Lock the directory of this host's recoveries, and yield it. Raises `RECOVERY_UNFINISHED` if another process has the lock."""
     directory = host.path(DIRECTORY)
     with translated(directory):
-        make_directories(disk, directory, _MODE)
+        make_directories(disk, directory, MODE)
         descriptor = os.open(directory / "lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
     try:
         try:
             fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
             raise errors.RECOVERY_UNFINISHED.error(
-                "another `backstay recover` command is running on this host",
+                "another recovery or repair is running on this host",
                 where=str(directory),
                 next_step="wait until that command has ended, then run the same command again",
             ) from None
@@ -172,13 +147,8 @@ def exclusive(host: Host, disk: Disk) -> Iterator[Path]:
 
 def create(directory: Path, plan: HostPlan, disk: Disk, clock: Clock, task: str = _FIRST_TASK) -> RecoveryJournal:
     """Create the journal of a new recovery. Raises `TARGET_EXISTS` if another recovery has begun in the same second."""
-    plan_dir = directory / plan.id
-    with translated(plan_dir):
-        make_directories(disk, plan_dir, _MODE)
     named = {} if task == _FIRST_TASK else {"task": task}
-    line = {"kind": "plan", "at": clock.now().isoformat(), **named, "plan": plan_to_json(plan)}
-    write_durable(disk, plan_dir / NAME, _encoded(line))
-    return RecoveryJournal(plan_dir / NAME, [line], disk, clock)
+    return RecoveryJournal.create(directory / plan.id, disk, clock, **named, plan=plan_to_json(plan))
 
 
 def newest(directory: Path, disk: Disk, clock: Clock) -> RecoveryJournal | None:
@@ -219,14 +189,3 @@ def option_to_finish(host: Host, disk: Disk, clock: Clock) -> str:
     if journal is None or journal.is_finished or journal.is_rolled_back:
         return ""
     return "--rollback" if journal.is_rolling_back else "--resume"
-
-
-def _whole_bytes(descriptor: int) -> int:
-    """The size up to the last line break."""
-    size = os.fstat(descriptor).st_size
-    return os.pread(descriptor, size, 0).rfind(b"\n") + 1
-
-
-def _encoded(line: Mapping[str, Any]) -> bytes:
-    """In ASCII, because a path may have bytes that are not text."""
-    return json.dumps(line, separators=(",", ":")).encode() + b"\n"

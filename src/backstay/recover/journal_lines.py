@@ -1,17 +1,60 @@
-"""Reads the lines of the recovery journals on this host. `journal` gets plans from these lines, and `votes` gets votes."""
+"""Reads and appends the lines of a journal. `journal` gets plans from them, `votes` gets votes, and `doctor` its repairs."""
 
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator
+import os
+from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import Any
+from typing import Any, Self
 
 from backstay import errors
+from backstay.durable import Disk, make_directories, translated, write_durable
 from backstay.errors import BackstayError
+from backstay.runtime.clock import Clock
 
 DIRECTORY = "/var/lib/backstay/recover"
 NAME = "journal.jsonl"
+MODE = 0o700
+
+
+class Journal:
+    """One journal, open for more lines."""
+
+    def __init__(self, path: Path, lines: list[dict[str, Any]], disk: Disk, clock: Clock) -> None:
+        self.path = path
+        self._lines = lines
+        self._disk = disk
+        self._clock = clock
+        self.after_line: Callable[[str, str], None] = lambda kind, step: None
+        """Called with kind and step when a line is on disk. Tests kill the process at this moment."""
+
+    @classmethod
+    def create(cls, directory: Path, disk: Disk, clock: Clock, **fields: Any) -> Self:
+        """Begin a journal in `directory` with the line of its plan. Raises `TARGET_EXISTS` if there is one already."""
+        with translated(directory):
+            make_directories(disk, directory, MODE)
+        line = {"kind": "plan", "at": clock.now().isoformat(), **fields}
+        write_durable(disk, directory / NAME, _encoded(line))
+        return cls(directory / NAME, [line], disk, clock)
+
+    def add(self, kind: str, **fields: Any) -> None:
+        """Append one line; it is on disk when this returns."""
+        line = {"kind": kind, "at": self._clock.now().isoformat(), **fields}
+        with translated(self.path):
+            descriptor = os.open(self.path, os.O_RDWR | os.O_APPEND | os.O_CLOEXEC)
+            try:
+                os.ftruncate(descriptor, _whole_bytes(descriptor))
+                self._disk.write(descriptor, [_encoded(line)])
+                self._disk.sync(descriptor)
+            finally:
+                os.close(descriptor)
+        self._lines.append(line)
+        self.after_line(kind, fields.get("step", ""))
+
+    def has(self, kind: str) -> bool:
+        """Whether there is a line of this kind."""
+        return any(line["kind"] == kind for line in self._lines)
 
 
 def paths(directory: Path, *, newest_first: bool = False) -> Iterator[Path]:
@@ -39,3 +82,14 @@ def unreadable(path: Path, problem: Exception) -> BackstayError:
         why=str(problem),
         next_step="if another release of backstay began this recovery, use that release to resume or roll back",
     )
+
+
+def _whole_bytes(descriptor: int) -> int:
+    """The size up to the last line break."""
+    size = os.fstat(descriptor).st_size
+    return os.pread(descriptor, size, 0).rfind(b"\n") + 1
+
+
+def _encoded(line: dict[str, Any]) -> bytes:
+    """In ASCII, because a path may have bytes that are not text."""
+    return json.dumps(line, separators=(",", ":")).encode() + b"\n"

@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import replace
 from pathlib import Path
 
 from backstay import errors
-from backstay.doctor.gather import Search
+from backstay.doctor.probes.gather import Search
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.host.discovery import discover
 from backstay.resolve.clusters import reach
@@ -20,11 +19,10 @@ def search_for(
     data_dir: Path | None,
     snapshot: Path | None,
     backups: tuple[Path, ...],
-    probe: bool,
     root: Path,
     environment: Mapping[str, str],
-) -> tuple[Search, tuple[str, ...]]:
-    """Where to search, and notes that explain the choice."""
+) -> Search:
+    """Where to search; `looked_at` explains the choice."""
     if data_dir is not None and snapshot is not None:
         raise errors.USAGE.error(
             "--data-dir and --snapshot cannot be used together", next_step="run the command once for each of them"
@@ -36,8 +34,7 @@ def search_for(
         data_dir = data_dir.parent
     if data_dir is not None or snapshot is not None:
         beside = find_configured_backups((), environment, Path()) if data_dir is not None else ConfiguredBackups()
-        search = Search(data_dir=data_dir, snapshot=snapshot, backup_directories=backups, probe=probe)
-        return replace(search, repositories=beside.repositories), ()
+        return Search(data_dir=data_dir, snapshot=snapshot, repositories=beside.repositories)
     discovery = discover(root)
     options: ConnectionOptions | None = None
     notes: tuple[str, ...] = discovery.reasons
@@ -58,12 +55,12 @@ def search_for(
             *notes,
             f"according to backstay.toml, the backups are in {', '.join(places.repositories)}; `backstay status` checks them",
         )
-    search = Search(
+    return Search(
         discovery,
         options=options,
-        backup_directories=(*backups, *places.folders),
+        looked_at=notes,
+        backup_directories=tuple(places.folders),
+        named_backups=backups,
         repositories=places.repositories,
         remembered=places.remembered,
-        probe=probe,
     )
-    return search, notes

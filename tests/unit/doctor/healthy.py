@@ -9,12 +9,16 @@ from pathlib import Path
 from typing import Any
 
 from backstay.cluster.certificates.inspect import CertificateFile
-from backstay.doctor.facts import ApiServerFacts, BackupFacts, BackupFile, Facts, LiveFacts, PathFact
+from backstay.doctor.facts import Answer, ApiServerFacts, Facts, LiveFacts, Peer, PrivatePath
+from backstay.doctor.logs import Log, parse_log
+from backstay.doctor.unknown import Unknown
+from backstay.doctor.urls import host_of
 from backstay.etcd.connection_options import Credentials, Endpoint
 from backstay.etcd.health import EndpointHealth
 from backstay.etcd.messages.results import HashKV, Header, Member, MemberStatus
 from backstay.host import ClockState, Connection, DiskSpace, Listener, Process
 from backstay.host.discovery import Discovery, Installation, InstallationKind
+from backstay.restore.backup_files import BackupFacts, BackupFile
 from backstay.text.values import ClusterId, MemberId, Revision
 
 NOW = datetime(2026, 11, 20, 18, 30, tzinfo=UTC)
@@ -91,7 +95,47 @@ def member(number: int, *, name: str = "control-plane", is_learner: bool = False
     return Member(MemberId(number), name, (peer or "https://10.0.0.1:2380",), (URL,), is_learner)
 
 
-LIVE = LiveFacts((health(),), (member(2),), {URL: hashed(1)}, compact_lag=1000)
+def live(healths: Iterable[EndpointHealth], members: tuple[Member, ...] = (member(2),)) -> LiveFacts:
+    """The answers of these members; the first one lists `members`."""
+    healths = tuple(healths)
+    first = [each for each in healths[:1] if each.status is not None]
+    return LiveFacts(healths, tuple(Answer(URL, URL, not each.problem, 1, 5000, 9000, members) for each in first))
+
+
+def peer(
+    name: str,
+    url: str,
+    listens: bool = False,
+    serves: bool = False,
+    ids: Iterable[int] = (),
+    cluster_id: int = 1,
+    revision: int = 900,
+) -> Peer:
+    """A member on another host. It answers if it knows the `ids` of its cluster's members."""
+    members = tuple(
+        member(each, name="control-plane" if each == 2 else name if each == 3 else f"cp{each}") for each in ids
+    )
+    answer = Answer(name, url, serves, cluster_id, revision, 9000, members)
+    return Peer(
+        name, host_of(url) or name, url, listens, answer if members else Unknown(f"the state of {name}", "no answer")
+    )
+
+
+def log_of(place: str, lines: Iterable[str], killed: int = 0) -> Log:
+    """A log with these lines."""
+    return replace(parse_log(place, list(lines)), killed=killed)
+
+
+def api_server(url: str = URL, ready: int | None = 200, **paths: Path) -> ApiServerFacts:
+    """An API server that runs, and looks for etcd at `url`."""
+    manifest = Path("/etc/kubernetes/manifests/kube-apiserver.yaml")
+    named = {name.replace("_", "-"): path for name, path in paths.items()}
+    return ApiServerFacts(
+        manifest, Installation(InstallationKind.EXTERNAL, "", manifest, (url,), Credentials(), paths=named), True, ready
+    )
+
+
+LIVE = live([health()])
 
 FACTS = Facts(
     now=NOW,
@@ -99,16 +143,16 @@ FACTS = Facts(
     installation=INSTALLATION,
     data_dir=DATA_DIR,
     data_disk=DISK,
-    quota_bytes=2 * GIBIBYTE,
+    hashes={URL: hashed(1)},
     processes=(ETCD, API_SERVER),
     listeners=(Listener("10.0.0.1", 2379, 100), Listener("127.0.0.1", 2379, 100)),
     connections=(Connection(2379, "10.0.0.1", 50000, 101),),
     clock=ClockState(True),
-    paths=(PathFact(DATA_DIR, "directory", 0o700, 0, 0o700),),
+    private_paths=(PrivatePath(DATA_DIR, "directory", 0o700),),
     certificates=(SERVER_CERTIFICATE,),
     live=LIVE,
     backups=(BackupFacts(Path("/backup"), (BACKUP,), replace(DISK, mount_point="/backup")),),
-    api_server=ApiServerFacts(Path("/etc/kubernetes/manifests/kube-apiserver.yaml"), (URL,), {}, 200, True),
+    api_server=api_server(),
     sync_seconds=(0.001,) * 100,
 )
 
@@ -116,8 +160,3 @@ FACTS = Facts(
 def facts(**changes: Any) -> Facts:
     """A healthy host but for `changes`."""
     return replace(FACTS, **changes)
-
-
-def live(healths: Iterable[EndpointHealth], **changes: Any) -> LiveFacts:
-    """Healthy answers but for these members and `changes`."""
-    return replace(LIVE, healths=tuple(healths), **changes)

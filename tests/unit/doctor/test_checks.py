@@ -9,12 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from backstay.doctor import checks
-from backstay.doctor.check import run_checks
-from backstay.doctor.checks import releases, upgrade
-from backstay.doctor.commands import newest_whole_backup
-from backstay.doctor.facts import BackupFacts, Facts
-from backstay.doctor.start_facts import History, StartFacts
+from backstay.doctor import checks, priority, rule, signatures, subjects
+from backstay.doctor.diagnosis import run_checks
+from backstay.doctor.facts import BackupFacts, Facts, History
+from backstay.doctor.subjects import releases
 from backstay.errors import findings
 from backstay.errors.findings import FindingKind
 from backstay.host import Listener
@@ -35,8 +33,8 @@ OF_FILES = {
 
 def declared() -> set[str]:
     """The codes of every finding that a module of doctor declares."""
-    names = [f"{checks.__name__}.{each.name}" for each in pkgutil.iter_modules(checks.__path__)]
-    modules = [importlib.import_module(name) for name in [*names, "backstay.doctor.check"]]
+    names = [f"{subjects.__name__}.{each.name}" for each in pkgutil.iter_modules(subjects.__path__)]
+    modules = [importlib.import_module(name) for name in [*names, signatures.__name__]]
     kinds = {each for module in modules for each in vars(module).values() if isinstance(each, FindingKind)}
     doctors_own = findings.catalogue()
     return {kind.code for kind in kinds if doctors_own[kind.code] is kind} - OF_FILES
@@ -61,7 +59,7 @@ def test_every_finding_has_a_trigger(code: str) -> None:
     ],
 )
 def test_before_an_upgrade_no_step_is_for_an_etcd_that_already_fails(release: str, history: History, step: str) -> None:
-    (found,) = upgrade.examine(facts(start=StartFacts(release="3.6.16", upgrade_to=release, history=history)))
+    (found,) = releases.upgrade.examine(facts(release="3.6.16", upgrade_to=release, history=history))
     assert step in found.remedy
     assert "again" not in found.remedy
     assert "recover" not in found.remedy
@@ -78,7 +76,7 @@ def test_every_check_has_a_name_of_its_own() -> None:
 
 def test_hashes_at_different_compact_revisions_are_not_compared() -> None:
     hashes = {URL: hashed(1), OTHER_URL: hashed(2, compact_revision=4500)}
-    assert "hashes-differ" not in codes(facts(live=live([health()], hashes=hashes)))
+    assert "hashes-differ" not in codes(facts(hashes=hashes))
 
 
 def test_a_foreign_listener_on_another_address_does_not_hide_a_running_etcd() -> None:
@@ -94,10 +92,10 @@ def test_an_etcd_that_listened_a_moment_ago_is_no_other_program() -> None:
 
 
 def test_a_fresh_backup_of_another_cluster_does_not_count() -> None:
-    theirs, own = replace(healthy.BACKUP, cluster="c2"), replace(healthy.BACKUP, cluster="c1")
-    shared = facts(cluster_id=0xC1, backups=(BackupFacts(Path("/backup"), (theirs,), DISK),))
+    theirs, own = replace(healthy.BACKUP, cluster="c2"), replace(healthy.BACKUP, cluster="1")
+    shared = facts(backups=(BackupFacts(Path("/backup"), (theirs,), DISK),))
     assert "no-backup" in codes(shared)
-    assert newest_whole_backup(shared) is None, "nobody is told to recover from it"
+    assert shared.newest_backup is None, "nobody is told to recover from it"
     assert "no-backup" not in codes(replace(shared, backups=(BackupFacts(Path("/backup"), (theirs, own), DISK),)))
 
 
@@ -111,9 +109,22 @@ def test_facts_of_a_snapshot_alone_are_judged_without_a_host() -> None:
 
 @pytest.mark.parametrize(
     ("version", "fixed"),
-    [("3.5.24", ["3.5.26", "3.5.32"]), ("3.5.31", ["3.5.32"]), ("3.6.4", ["3.6.5", "3.6.11"]), ("3.6.10", ["3.6.11"]),
+    [("3.5.1", ["3.5.32"]), ("3.5.24", ["3.5.32"]), ("3.5.31", ["3.5.32"]), ("3.6.4", ["3.6.11"]), ("3.6.10", ["3.6.11"]),
      ("3.5.35", []), ("3.6.16", []), ("3.7.3", [])],
 )  # fmt: skip
 def test_a_release_is_known_to_be_bad_until_the_one_that_its_makers_name(version: str, fixed: list[str]) -> None:
-    found = run_checks((releases.CHECK,), facts(live=live([health(version=version)])))
+    found = run_checks((releases.releases,), facts(live=live([health(version=version)])))
     assert [each.evidence.partition("fixed in ")[2].rstrip(")") for each in found] == fixed
+
+
+def test_every_rule_has_one_place_among_the_priorities_and_every_check_runs() -> None:
+    modules = [
+        importlib.import_module(f"{subjects.__name__}.{each.name}") for each in pkgutil.iter_modules(subjects.__path__)
+    ]
+    values = [each for module in modules for each in vars(module).values()]
+    assert sorted(map(id, priority.RULES)) == sorted({id(each) for each in values if isinstance(each, rule.Rule)})
+    assert set(checks.ALL) == {each for each in values if isinstance(each, rule.Check)}
+
+
+def test_every_signature_leads_to_a_rule() -> None:
+    assert {each.proves for each in signatures.ALL} <= {kind for each in priority.RULES for kind in each.proven_by}

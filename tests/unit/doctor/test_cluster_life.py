@@ -10,23 +10,20 @@ from typing import Any
 import pytest
 
 from backstay import errors
-from backstay.doctor import checks
-from backstay.doctor.check import run_checks
-from backstay.doctor.checks.etcd_signatures import reason_in
-from backstay.doctor.diagnosis import Diagnosis, diagnose
-from backstay.doctor.facts import Facts, OtherMember, StoredFacts
-from backstay.doctor.log_tail import of_lines
-from backstay.doctor.start_facts import StartFacts
+from backstay.doctor import checks, signatures
+from backstay.doctor.diagnosis import Diagnosis, diagnose, run_checks
+from backstay.doctor.facts import Facts, StoredFacts
+from backstay.doctor.logs import parse_log
 from backstay.etcd.connection_options import Endpoint
 from backstay.etcd.health import EndpointHealth
-from backstay.formats.wal import Metadata
 from backstay.host.discovery import InstallationKind
-from backstay.text.values import ClusterId, MemberId
+from backstay.text.values import MemberId
 from tests.support.doctor_k3s import server
-from tests.support.doctor_triggers import DAMAGE, of_members
-from tests.unit.doctor.healthy import INSTALLATION, NOW, facts, health, live, member
+from tests.support.doctor_triggers import DAMAGE, down, own_files
+from tests.support.doctor_units import UNIT, host, repaired
+from tests.unit.doctor.healthy import INSTALLATION, NOW, facts, health, live, log_of, member, peer, status
 
-OTHERS = (OtherMember("cp2", "https://10.0.0.2:2379", True, True, frozenset({3}), 1, 900),)
+OTHERS = (peer("cp2", "https://10.0.0.2:2379", True, True, frozenset({2, 3}), 1, 900),)
 UNEQUAL = (
     '{{"level":"fatal","msg":"discovery failed","error":"error validating peerURLs {{ClusterID:8b3e Members:['
     "\\u0026{{ID:5c12 RaftAttributes:{{PeerURLs:[https://10.0.0.2:2380] IsLearner:false}} Attributes:{{Name:control-plane "
@@ -48,42 +45,48 @@ def empty(line: str, source: Path, **changes: object) -> Facts:
         live=None,
         installation=replace(INSTALLATION, sources=(source,), manifest=source),
         stored=StoredFacts(Path("db"), None, problem=errors.SOURCE_NOT_FOUND.error("there is none")),
-        start=StartFacts(last_words=of_lines("etcd.log", [line])),
+        log=parse_log("etcd.log", [line]),
     )
     return replace(given, **changes)  # type: ignore[arg-type]
 
 
 def test_a_host_that_was_added_gets_the_list_of_the_cluster_and_names_that_differ(tmp_path: Path) -> None:
-    source = tmp_path / "etcd.yaml"
-    answer = found(empty(UNEQUAL.format(name=""), source, others=OTHERS))
-    assert "--initial-cluster does not list the same members as the cluster" in answer.sentence
-    assert answer.next_command.startswith("sudo sed -E -i ")
-    assert "control-plane-1=https://10.0.0.2:2380,control-plane=https://10.0.0.1:2380#" in answer.next_command
+    own = "--name=control-plane --initial-advertise-peer-urls=https://10.0.0.1:2380 --initial-cluster=control-plane=https://10.0.0.1:2380"
+    of = host(tmp_path, unit=f"[Service]\nExecStart=/usr/bin/etcd {own}\n")
+    answer = repaired(replace(of, peers=OTHERS, log=log_of("etcd.log", [UNEQUAL.format(name="")])))
+    assert answer.sentence.endswith("(etcd.log: discovery failed: error validating peerURLs: member count is unequal)")
+    assert (
+        "=control-plane-1=https://10.0.0.2:2380,control-plane=https://10.0.0.1:2380\n" in (tmp_path / UNIT).read_text()
+    )
 
 
 def test_a_host_that_lost_its_data_joins_again_and_does_not_start_under_its_old_id(tmp_path: Path) -> None:
-    answer = found(empty(UNEQUAL.format(name="cp1"), tmp_path / "etcd.yaml", others=OTHERS))
+    answer = found(empty(UNEQUAL.format(name="cp1"), tmp_path / "etcd.yaml", peers=OTHERS))
     assert answer.next_command.startswith("sudo backstay recover --join https://10.0.0.2:2379 ")
 
 
 def test_a_new_cluster_that_waits_for_itself_leads_to_the_setting(tmp_path: Path) -> None:
     line = '{"error":"cannot fetch cluster info from peer urls: could not retrieve cluster information from the given URLs"}'
-    silent = (replace(OTHERS[0], is_running=False, serves=False),)
-    new = empty(line, tmp_path / "etcd.conf", others=silent, backups=())
+    silent = (peer("cp2", "https://10.0.0.2:2379"),)
+    new = empty(line, tmp_path / "etcd.conf", peers=silent, backups=())
     assert new.installation is not None
     installation = replace(new.installation, kind=InstallationKind.SYSTEMD, manifest=None)
     answer = found(replace(new, installation=installation))
-    assert answer.next_command.startswith("sudo grep -inE 'initial[-_]cluster[-_]state' ")
-    assert "write new in place of existing" in answer.next_command
+    assert "--initial-cluster-state=new on each host" in answer.decision
 
 
 def test_the_first_member_names_the_new_one_that_took_its_quorum() -> None:
     waits = replace(health(), problem=errors.DEADLINE_EXCEEDED.error("no answer in time"))
-    grown = facts(live=live([waits], members=(member(2), member(3, name="", peer="https://10.0.0.9:2380"))))
+    grown = facts(
+        live=live(
+            [replace(waits, status=status(leader=MemberId(0)))],
+            members=(member(2), member(3, name="", peer="https://10.0.0.9:2380")),
+        )
+    )
     answer = found(grown)
-    assert (answer.cause, "10.0.0.9, but its etcd has never started" in answer.sentence) == ("quorum-lost", True)
-    assert answer.next_command.startswith("ssh 10.0.0.9 sudo backstay doctor ")
-    assert "recover --stand-by && sudo backstay recover --from /var/lib/etcd --gone 3" in answer.next_command
+    assert (answer.cause, "added for 10.0.0.9, but never started" in answer.sentence) == ("quorum-lost", True)
+    assert answer.next_command.startswith("ssh 10.0.0.9 sudo backstay doctor")
+    assert "recover --stand-by && sudo backstay recover --from /var/lib/etcd --gone 3" in answer.decision
 
 
 @pytest.mark.parametrize(
@@ -108,98 +111,43 @@ def test_the_first_member_names_the_new_one_that_took_its_quorum() -> None:
     ],
 )  # fmt: skip
 def test_etcds_messages_about_members_and_data_have_a_cause(line: str, code: str) -> None:
-    kind = reason_in(line, facts(live=None, others=OTHERS))
-    assert kind is not None
-    assert kind.code == code
+    assert signatures.match(signatures.OF_ETCD, line, facts(live=None, peers=OTHERS)).proves.code == code
 
 
 def test_a_member_list_is_rebuilt_from_the_same_data_and_not_from_an_older_backup() -> None:
-    panics = StartFacts(last_words=of_lines("etcd.log", ['{"level":"panic","msg":"failed to update; member unknown"}']))
-    answer = found(facts(processes=(), listeners=(), live=None, start=panics))
-    assert answer.next_command == "sudo backstay recover --from /var/lib/etcd"
+    panics = parse_log("etcd.log", ['{"level":"panic","msg":"failed to update; member unknown"}'])
+    answer = found(facts(processes=(), listeners=(), live=None, log=panics))
+    assert answer.next_command == "sudo backstay recover"
 
 
-@pytest.mark.parametrize(
-    ("changes", "command", "note"),
-    [
-        ({"kind": InstallationKind.CONTAINER, "container": "etcd"}, "sudo docker stop etcd && sudo mv ", "ctl member add "),
-        ({"kind": InstallationKind.OPENSHIFT}, "sudo mkdir -p /var/lib/etcd-backup && sudo mv /etc/", "documentation of OpenShift"),
-        ({"process": 77}, "sudo kill 77 && sudo mv ", "--initial-cluster-state=existing"),
-    ],
-    ids=["docker", "OpenShift", "by hand"],
-)  # fmt: skip
-def test_no_backup_puts_a_whole_cluster_back_because_of_one_member(
-    changes: dict[str, Any], command: str, note: str
-) -> None:
-    damaged = StoredFacts(Path("db"), None, (DAMAGE,))
-    installation = replace(INSTALLATION, **changes)
-    answer = found(
-        facts(
-            processes=(), listeners=(), live=None, others=OTHERS, stored=damaged, member_id=2, installation=installation
-        )
-    )
-    assert answer.next_command.startswith(command)
-    assert (
-        "sudo backstay ctl member remove 2 --endpoints https://10.0.0.2:2379" not in answer.next_command
-    )  # it is not listed
-    assert note in answer.next_command
-
-
-def test_a_member_whose_host_is_gone_can_be_removed() -> None:
+def test_a_member_whose_host_is_gone_can_be_replaced() -> None:
     other = replace(member(0x99, name="cp2", peer="https://10.0.0.2:2380"), client_urls=("https://10.0.0.2:2379",))
     silent = EndpointHealth(
         Endpoint.parse("https://10.0.0.2:2379"), problem=errors.ENDPOINT_UNREACHABLE.error("no answer")
     )
     answer = found(facts(live=live([health(), silent], members=(member(2), other))))
     assert answer.cause == "member-unreachable"
-    assert "if 10.0.0.2 no longer exists, remove its member: sudo backstay ctl member remove 99" in answer.next_command
+    assert "replace a lost host with `sudo backstay recover --join URL`" in answer.decision
 
 
 def test_data_that_can_be_read_goes_before_a_backup_also_if_etcd_calls_it_damaged() -> None:
-    panics = StartFacts(last_words=of_lines("etcd.log", ["panic: freepages: failed to get all reachable pages"]))
-    whole = of_members("https://10.0.0.1:2380")
-    answer = found(facts(processes=(), listeners=(), live=None, start=panics, stored=whole))
-    assert (answer.cause, answer.next_command) == ("database-damaged", "sudo backstay recover --from /var/lib/etcd")
+    panics = parse_log("etcd.log", ["panic: freepages: failed to get all reachable pages"])
+    whole = own_files("https://10.0.0.1:2380")
+    answer = found(facts(processes=(), listeners=(), live=None, log=panics, stored=whole))
+    assert (answer.cause, answer.next_command) == ("database-damaged", "sudo backstay recover")
 
 
 def test_a_backup_that_was_restored_on_one_host_only_is_not_given_up_without_a_word() -> None:
-    own = StartFacts(own=Metadata(MemberId(2), ClusterId(7)))
     alone = facts(
-        processes=(), listeners=(), live=None, start=own, others=OTHERS, stored=of_members("https://10.0.0.1:2380")
+        processes=(), listeners=(), live=None, peers=OTHERS, stored=own_files("https://10.0.0.1:2380", cluster=7)
     )
     answer = found(alone)
     assert answer.cause == "data-apart"
     assert answer.next_command.startswith("sudo backstay recover --join https://10.0.0.2:2379 ")
-    assert answer.next_command.endswith("for the whole cluster: sudo backstay recover --from /var/lib/etcd")
+    assert answer.next_command.endswith("that data instead: sudo backstay recover --from /var/lib/etcd")
 
 
 FATAL = 'time="2026-11-20T18:29:30Z" level=fatal msg="{}"'
-
-
-@pytest.mark.parametrize(
-    ("message", "because", "command"),
-    [
-        ("ETCD join failed: duplicate node name found, please use a unique name for this node", "the name of this server",
-         "ssh 10.0.0.2 sudo k3s kubectl get nodes -o wide "),
-        ("starting kubernetes: preparing server: start managed database: Managed etcd cluster membership was previously reset, "
-         "please remove the cluster-reset flag and start k3s normally.", "still have --cluster-reset",
-         "sudo grep -rn cluster-reset "),
-        ("starting kubernetes: preparing server: bootstrap data already found and encrypted with different token",
-         "not the token of the cluster", "sudo grep -rl token: /etc/rancher "),
-        ("/var/lib/rancher/k3s/server/cred/passwd newer than datastore and could cause a cluster outage. Remove the file(s) from "
-         "disk and restart to be recreated from datastore.", "newer than the data of etcd",
-         "sudo mv /var/lib/rancher/k3s/server/cred/passwd /var/lib/rancher/k3s/server/cred/passwd.old && sudo systemctl restart "),
-        ("starting kubernetes: preparing server: failed to validate server configuration: critical configuration value mismatch "
-         "between servers", "settings differ", "sudo cat /etc/rancher/k3s/config.yaml "),
-        ("ETCD join failed: etcdserver: unhealthy cluster", "accepts no new member", "ssh 10.0.0.2 sudo backstay doctor "),
-        ("a new reason", "does not know the reason", "sudo journalctl --no-pager -n 50 -u k3s"),
-    ],
-)  # fmt: skip
-def test_the_last_log_lines_of_a_server_lead_to_the_cause(message: str, because: str, command: str) -> None:
-    answer = found(server(FATAL.format(message), 'time="2026-11-20T18:29:35Z" level=info msg="Starting k3s v1.34.3"'))
-    assert answer.cause == "server-not-running"
-    assert because in answer.sentence
-    assert answer.next_command.startswith(command)
 
 
 def test_the_settings_that_differ_between_servers_are_named() -> None:
@@ -216,7 +164,46 @@ def test_an_old_failure_is_over_when_the_server_has_run_for_a_while(minutes: int
 
 
 def test_the_last_message_of_k0s_is_an_error_of_its_journal() -> None:
-    words = of_lines("journal", ["Error: failed to start controller node components: failed to sync etcd config: 500"])
+    words = parse_log("journal", ["Error: failed to start controller node components: failed to sync etcd config: 500"])
     k0s = replace(INSTALLATION, kind=InstallationKind.SYSTEMD, manifest=None, unit="k0scontroller.service")
-    ended = facts(processes=(), listeners=(), live=None, installation=k0s, start=StartFacts(last_words=words))
+    ended = facts(processes=(), listeners=(), live=None, installation=k0s, log=words)
     assert "failed to sync etcd config: 500" in found(ended).sentence
+
+
+@pytest.mark.parametrize(
+    "changes",
+    [{"kind": InstallationKind.CONTAINER, "container": "etcd"}, {"kind": InstallationKind.OPENSHIFT}, {"process": 77}],
+    ids=["docker", "OpenShift", "by hand"],
+)
+def test_no_backup_puts_a_whole_cluster_back_because_of_one_member(changes: dict[str, Any]) -> None:
+    answer = found(down(peers=OTHERS, stored=StoredFacts(Path("db"), None, (DAMAGE,)), **changes))
+    assert answer.decision.startswith("the other members have all data, so restore no backup; replace this member")
+    assert answer.next_command == "sudo backstay ctl member list -w table --endpoints https://10.0.0.2:2379"
+
+
+@pytest.mark.parametrize(
+    ("message", "advice"),
+    [
+        ("ETCD join failed: duplicate node name found, please use a unique name for this node", "node-name:"),
+        (
+            "Managed etcd cluster membership was previously reset, please remove the cluster-reset flag",
+            "--cluster-reset",
+        ),
+        (
+            "preparing server: bootstrap data already found and encrypted with different token",
+            "the token of the cluster",
+        ),
+        ("/var/lib/rancher/k3s/server/cred/passwd newer than datastore and could cause a cluster outage.", "aside"),
+        (
+            "failed to validate server configuration: critical configuration value mismatch between servers",
+            "same values",
+        ),
+        ("ETCD join failed: etcdserver: unhealthy cluster", "accepts no new member"),
+        ("K3S_TOKEN is required to join a cluster", "sudo backstay recover --join https://10.0.0.2:2379"),
+        ("a new reason", "sudo journalctl --no-pager -n 50 -u k3s"),
+    ],
+)
+def test_the_last_log_lines_of_a_server_lead_to_the_cause(message: str, advice: str) -> None:
+    answer = found(server(FATAL.format(message), 'time="2026-11-20T18:29:35Z" level=info msg="Starting k3s v1.34.3"'))
+    assert (answer.cause, message in answer.sentence) == ("server-not-running", True)
+    assert advice in f"{answer.decision} {answer.next_command}"

@@ -1,23 +1,23 @@
-"""The next commands that correct a file are run on such files, and the others name what has to change."""
+"""Repairs of settings are made on real files, and undone; where doctor has no repair, it names what has to change."""
 
 from __future__ import annotations
 
 import json
-import subprocess
 from dataclasses import replace
 from pathlib import Path
 from unittest.mock import Mock
 
 import pytest
 
-from backstay.doctor import start
-from backstay.doctor.facts import OtherMember
-from backstay.doctor.host_search import with_process
-from backstay.doctor.second_etcd import strangers
-from backstay.doctor.start_facts import ClosedPath, LastWords, StartFacts
+from backstay.doctor.facts import ClosedPath
+from backstay.doctor.probes import disks, machine
+from backstay.doctor.repairs.steps import Machine, StopUnit
+from backstay.durable import LocalDisk
 from backstay.host import Listener, LocalHost, Process
 from backstay.host.discovery import discover
-from tests.support.doctor_units import UNIT, host, said
+from backstay.runtime.clock import SystemClock
+from tests.support.doctor_units import UNIT, drop_ins, host, repaired, said
+from tests.unit.doctor.healthy import FACTS, log_of, peer
 
 
 @pytest.mark.parametrize(
@@ -34,11 +34,8 @@ from tests.support.doctor_units import UNIT, host, said
     ids=["a line too many", "a redirection", "two backslashes", "a space after the backslash"],
 )
 def test_a_stray_word_is_removed_from_the_unit(wrong: str, right: str, tmp_path: Path) -> None:
-    found = said(host(tmp_path, unit=f"[Service]\nExecStart=/usr/bin/{wrong}"))
-    assert found.cause == "settings-wrong"
-    command, _, start = found.next_command.partition(" && ")
-    assert start == "sudo systemctl daemon-reload && sudo systemctl restart etcd.service"
-    subprocess.run(["sh", "-c", command.removeprefix("sudo ")], check=True)
+    found = repaired(host(tmp_path, unit=f"[Service]\nExecStart=/usr/bin/{wrong}"))
+    assert (found.cause, str(found.repair.steps[-1])) == ("settings-wrong", "restart etcd.service")
     assert (tmp_path / UNIT).read_text() == f"[Service]\nExecStart=/usr/bin/{right}"
 
 
@@ -47,8 +44,8 @@ def test_a_stray_word_is_removed_from_the_unit(wrong: str, right: str, tmp_path:
     [
         ("--quota-backend-bytes=8G", "--quota-backend-bytes=8589934592"),
         ('--name="a" --quota-backend-bytes "8G"', '--name="a" --quota-backend-bytes "8589934592"'),
-        ("--listen-client-urls=http://cp1:2379", "--listen-client-urls=http://10.0.0.1:2379"),
-        ("--listen-client-urls=http://10.0.0.1:2379/", "--listen-client-urls=http://10.0.0.1:2379"),
+        ("--listen-peer-urls=http://cp1:2380", "--listen-peer-urls=http://10.0.0.1:2380"),
+        ("--listen-peer-urls=http://10.0.0.1:2380/", "--listen-peer-urls=http://10.0.0.1:2380"),
         ("--listen-peer-urls=10.0.0.1:2380", "--listen-peer-urls=http://10.0.0.1:2380"),
         ("--name=b --initial-cluster=a=http://10.0.0.1:2380", "--name=a --initial-cluster=a=http://10.0.0.1:2380"),
         (
@@ -59,10 +56,10 @@ def test_a_stray_word_is_removed_from_the_unit(wrong: str, right: str, tmp_path:
             "--name=b --initial-cluster=a=http://10.0.0.1:2380,b=http://10.0.0.2:2380 --initial-advertise-peer-urls=http://10.0.0.1:2380",
             "--name=a --initial-cluster=a=http://10.0.0.1:2380,b=http://10.0.0.2:2380 --initial-advertise-peer-urls=http://10.0.0.1:2380",
         ),
-        ("--name=a --enable-v2=true", "--name=a "),
+        ("--name=a --enable-v2=true", "--name=a"),
         ("--experimental-initial-corrupt-check=true --name=a", "--feature-gates=InitialCorruptCheck=true --name=a"),
         ("--experimental-max-learners=2", "--max-learners=2"),
-        ("--experimental-max-learners=2 --enable-v2=true --name=a", "--max-learners=2  --name=a"),
+        ("--experimental-max-learners=2 --enable-v2=true --name=a", "--max-learners=2 --name=a"),
         (
             "--listen-client-urls=http://:2379 --listen-peer-urls=http://:2380 --advertise-client-urls=http://:2379",
             "--listen-client-urls=http://10.0.0.1:2379 --listen-peer-urls=http://10.0.0.1:2380 "
@@ -72,11 +69,10 @@ def test_a_stray_word_is_removed_from_the_unit(wrong: str, right: str, tmp_path:
 )
 def test_the_repair_replaces_the_wrong_value(wrong: str, right: str, tmp_path: Path) -> None:
     found = host(tmp_path, unit=f"[Service]\nExecStart=/usr/bin/etcd {wrong}\n")
-    said_of = said(replace(found, start=StartFacts(release="3.7.3", addresses=frozenset({"10.0.0.1", "127.0.0.1"}))))
-    assert said_of.cause == "settings-wrong"
-    for command in said_of.next_command.split(" && "):
-        if command.startswith("sudo sed "):  # other commands would change this machine
-            subprocess.run(["sh", "-c", command.removeprefix("sudo ")], check=True)
+    assert (
+        repaired(replace(found, release="3.7.3", addresses=frozenset({"10.0.0.1", "127.0.0.1"}))).cause
+        == "settings-wrong"
+    )
     assert (tmp_path / UNIT).read_text() == f"[Service]\nExecStart=/usr/bin/etcd {right}\n"
 
 
@@ -91,16 +87,14 @@ def test_a_unit_of_podman_is_corrected_in_the_file_that_generates_it(tmp_path: P
         "[Unit]\nSourcePath=/etc/containers/systemd/etcd.container\n[Service]\nExecStart=/usr/bin/podman run --name=etcd "
         "-v /srv/etcd:/a.etcd etcd:v3.6.1 etcd --name=a --quota-backend-bytes=8G\n"
     )
-    command, _, start = said(host(tmp_path)).next_command.partition(" && ")
-    subprocess.run(["sh", "-c", command.removeprefix("sudo ")], check=True)
+    repaired(host(tmp_path))
     assert "--quota-backend-bytes=8589934592\n" in quadlet.read_text()
-    assert start == "sudo systemctl daemon-reload && sudo systemctl restart etcd.service"
 
 
-def test_a_setting_that_is_missing_goes_into_a_drop_in(tmp_path: Path) -> None:
+def test_a_setting_that_is_missing_is_added(tmp_path: Path) -> None:
     found = host(tmp_path, unit="[Service]\nExecStart=/usr/bin/etcd --listen-client-urls=http://0.0.0.0:2379\n")
-    command = said(replace(found, start=StartFacts(addresses=frozenset({"10.0.0.1"})))).next_command
-    assert "Environment=ETCD_ADVERTISE_CLIENT_URLS=http://10.0.0.1:2379" in command
+    repaired(replace(found, addresses=frozenset({"10.0.0.1"})))
+    assert discover(tmp_path).chosen.flags["advertise-client-urls"] == "http://10.0.0.1:2379"
 
 
 def test_a_peer_address_that_a_compose_file_lacks_goes_below_the_name_of_its_member(tmp_path: Path) -> None:
@@ -118,10 +112,7 @@ def test_a_peer_address_that_a_compose_file_lacks_goes_below_the_name_of_its_mem
         "Config": {"Image": "etcd:v3.6.1", "Env": variables, "Labels": labels},
         "MountPoints": {"/b.etcd": {"Source": "/srv/b"}},
     }
-    found = said(host(tmp_path, container=json.dumps(settings)))
-    command, _, start = found.next_command.partition(" && ")
-    assert (found.cause, start) == ("settings-wrong", f"sudo docker compose -f {compose} up -d")
-    subprocess.run(["sh", "-c", command.removeprefix("sudo ")], check=True)
+    assert repaired(host(tmp_path, container=json.dumps(settings))).repair.steps[-1].compose_file == str(compose)
     assert compose.read_text().endswith(
         "      - ETCD_NAME=b\n      - ETCD_INITIAL_ADVERTISE_PEER_URLS=http://b:2380\n"
         "      - ETCD_INITIAL_CLUSTER=a=http://a:2380,b=http://b:2380\n"
@@ -130,28 +121,25 @@ def test_a_peer_address_that_a_compose_file_lacks_goes_below_the_name_of_its_mem
 
 def test_a_failed_discovery_gets_replacement_settings(tmp_path: Path) -> None:
     found = host(tmp_path, unit="[Service]\nExecStart=/usr/bin/etcd --name=a --discovery=http://d/1\n")
-    assert "--initial-cluster=a=http://localhost:2380,... with all members" in said(found).sentence
+    assert "--initial-cluster=a=http://localhost:2380,..." in said(found).sentence
 
 
 def test_flags_stay_and_the_variables_that_repeat_them_go(tmp_path: Path) -> None:
     """The unit of an old package gives most settings twice, and etcd refuses that from 3.4 on."""
     text = '[Service]\nEnvironment=ETCD_NAME=a ETCD_DATA_DIR=/d\nExecStart=/usr/bin/etcd --name="${ETCD_NAME}" --logger=zap\n'
-    found = said(host(tmp_path, unit=text))
-    command = found.next_command.partition(" && ")[2].partition(" | ")[0]
-    assert subprocess.run(["sh", "-c", command], check=True, capture_output=True, text=True).stdout == (
-        "[Service]\nUnsetEnvironment=ETCD_NAME\nExecStart=\nExecStart=/usr/bin/etcd --logger=zap --name=a\n"
+    repaired(host(tmp_path, unit=text))
+    assert (
+        drop_ins(tmp_path)
+        == "[Service]\nUnsetEnvironment=ETCD_NAME\nExecStart=\nExecStart=/usr/bin/etcd --logger=zap --name=a\n"
     )
 
 
 def test_directories_above_the_data_keep_their_owner(tmp_path: Path) -> None:
     """`chown -R` of a key's parent directory once gave /root to etcd."""
-    found = host(tmp_path, unit="[Service]\nExecStart=/usr/bin/etcd --data-dir=/srv/etcd\nUser=etcd\n")
-    closed = (
-        ClosedPath(Path("/srv/etcd"), "root", Path("/srv/etcd")),
-        ClosedPath(Path("/srv"), "root", Path("/srv"), is_parent=True),
-    )
-    command = said(replace(found, start=StartFacts(user="etcd", owner="etcd:", closed=closed))).next_command
-    assert command.startswith("sudo chown -R etcd: /srv/etcd && sudo chmod a+x /srv && ")
+    found = host(tmp_path, unit="[Service]\nExecStart=/usr/bin/etcd --data-dir=/srv/etcd\nUser=998\n")
+    closed = (ClosedPath(Path("/srv/etcd"), 0, 0, 0o700), ClosedPath(Path("/srv"), 0, 0, 0o700, is_parent=True))
+    steps = said(replace(found, closed=closed)).repair.steps
+    assert list(map(str, steps[:2])) == ["give /srv/etcd to 998:998", "set the mode of /srv to 0711"]
 
 
 def test_a_second_etcd_on_the_port_is_stopped_for_good(tmp_path: Path) -> None:
@@ -166,20 +154,18 @@ def test_a_second_etcd_on_the_port_is_stopped_for_good(tmp_path: Path) -> None:
     found = said(
         replace(both, processes=(second,), strangers=frozenset({7}), listeners=(Listener("127.0.0.1", 2379, 7),))
     )
-    assert (found.cause, found.next_command.partition(" && ")[0]) == (
-        "port-taken",
-        "sudo systemctl disable --now etcd.service",
-    )
+    assert (found.cause, found.repair.steps[0]) == ("port-taken", StopUnit("etcd.service"))
 
 
 def test_an_etcd_started_by_hand_without_settings_counts_as_a_second_etcd(tmp_path: Path) -> None:
     """Its data is below the directory where it was started: https://github.com/etcd-io/etcd/issues/5688."""
     of = host(tmp_path, unit="[Service]\nExecStart=/usr/bin/etcd --data-dir=/var/lib/etcd\n")
     second = Process(7, "etcd", ("etcd",), 0, variables={"PWD": "/root"})
-    assert strangers(Mock(root=tmp_path, lock_holder=lambda _: None), of.installation, [second]) == {7}
+    started = Mock(root=tmp_path, lock_holder=lambda _: None, processes=lambda: (second,), connections=lambda _: ())
+    assert machine.with_processes(of, started).strangers == {7}
 
 
-def test_a_container_without_a_program_is_created_again_with_one(tmp_path: Path) -> None:
+def test_only_a_person_replaces_a_container_without_a_program(tmp_path: Path) -> None:
     settings = {
         "Name": "/etcd",
         "Path": "--name=a",
@@ -191,10 +177,12 @@ def test_a_container_without_a_program_is_created_again_with_one(tmp_path: Path)
     of = host(tmp_path, container=json.dumps(settings))
     (tmp_path / "var/lib/docker/containers/1/hostconfig.json").write_text('{"NetworkMode": "host"}')
     found = said(replace(of, installation=discover(tmp_path).chosen))
-    assert found.next_command == (
-        "sudo docker rm -f etcd && sudo docker run -d --name etcd --network host -v /srv/etcd:/data quay.io/coreos/etcd:v3.5.9 "
-        "etcd --name=a --data-dir=/data"
+    assert (found.cause, found.repair, found.next_command.split()[:3]) == (
+        "settings-wrong",
+        None,
+        ["sudo", "docker", "inspect"],
     )
+    assert "docker needs a new container" in found.decision
 
 
 def test_the_owners_of_an_operating_system_stay(tmp_path: Path) -> None:
@@ -206,22 +194,21 @@ def test_the_owners_of_an_operating_system_stay(tmp_path: Path) -> None:
     (tmp_path / "etc/passwd").write_text("etcd:x:998:998::/:/sbin/nologin\n")
     of = host(tmp_path, unit="[Service]\nUser=etcd\nExecStart=/usr/bin/etcd --data-dir=/data\n")
     assert of.installation is not None
-    looked = start.look(LocalHost(tmp_path), of.installation, disk, serves=False)
-    found = said(replace(of, data_dir=disk, start=replace(looked, program_problem="")))
-    assert (found.cause, found.next_command.partition("  ")[0]) == ("wrong-directory", "lsblk -f")
-    assert f"sudo umount {disk} && sudo mount {disk}" in found.next_command
+    looked = disks.with_disks(replace(of, data_dir=disk, private_paths=()), LocalHost(tmp_path))
+    found = said(replace(looked, data_disk=None))
+    assert (found.cause, found.repair, found.next_command.split()[0]) == ("wrong-directory", None, "lsblk")
+    assert (looked.closed, looked.private_paths) == ((), ())
 
 
-def test_a_unit_gives_its_container_more_memory(tmp_path: Path) -> None:
+def test_a_container_that_is_killed_again_and_again_needs_more_memory(tmp_path: Path) -> None:
     of = host(
         tmp_path,
         unit="[Service]\nExecStart=/usr/bin/docker run --memory=512M -v /data:/data etcd:v3.5.9 etcd --data-dir=/data\n",
     )
     last = "etcd.service: Main process exited, code=exited, status=137/n/a"
-    found = said(replace(of, start=StartFacts(last_words=LastWords("journalctl -u etcd", (last,), killed=2))))
+    found = said(replace(of, log=log_of("journalctl -u etcd", (last,), killed=2)))
     assert found.cause == "out-of-memory"
-    subprocess.run(["sh", "-c", found.next_command.partition(" && ")[0].removeprefix("sudo ")], check=True)
-    assert "docker run --memory=4g -v /data:/data" in (tmp_path / UNIT).read_text()
+    assert "memory limit of its container" in found.decision
 
 
 def test_an_error_of_docker_is_shown(tmp_path: Path) -> None:
@@ -233,7 +220,7 @@ def test_an_error_of_docker_is_shown(tmp_path: Path) -> None:
         tmp_path,
         unit="[Service]\nExecStart=/usr/bin/docker run --name etcd -v /data:/data etcd:v3.5.9 etcd --data-dir=/data\n",
     )
-    found = said(replace(of, start=StartFacts(last_words=LastWords("journalctl -u etcd", lines))))
+    found = said(replace(of, log=log_of("journalctl -u etcd", lines)))
     assert "Could not find container for entity id 7d74e." in found.sentence
 
 
@@ -246,10 +233,8 @@ COPIED = (
 def test_a_member_gets_its_own_name_before_it_joins(tmp_path: Path) -> None:
     """Settings copied from another member: https://github.com/etcd-io/etcd/issues/13462."""
     of = host(tmp_path, unit=f"[Service]\nExecStart=/usr/bin/etcd {COPIED}\n")
-    found = said(replace(of, others=(OtherMember("b", "http://10.0.0.2:2379", is_running=True, serves=True),)))
-    correction, _, join = found.next_command.partition(" && ")
-    assert join.startswith("sudo backstay recover --join http://10.0.0.2:2379")
-    subprocess.run(["sh", "-c", correction.removeprefix("sudo ")], check=True)
+    found = repaired(replace(of, peers=(peer("b", "http://10.0.0.2:2379", True, True, {3}),)))
+    assert len(found.repair.steps) == 1, "it must not start without data"
     assert "etcd --name=a --initial-cluster=a=http" in (tmp_path / UNIT).read_text()
 
 
@@ -262,40 +247,34 @@ def test_a_pod_without_data_does_not_start_before_its_data_is_back(tmp_path: Pat
         "kind: Pod\nmetadata:\n  name: etcd\n  namespace: kube-system\nspec:\n  containers:\n  - name: etcd\n"
         f"    image: registry.k8s.io/etcd:3.6.1-0\n    command:\n{words}"
     )
-    found = said(
-        replace(host(tmp_path), others=(OtherMember("b", "http://10.0.0.2:2379", is_running=True, serves=True),))
-    )
+    found = said(replace(host(tmp_path), peers=(peer("b", "http://10.0.0.2:2379", True, True, {3}),)))
     assert found.cause == "settings-wrong"
     assert found.next_command.startswith("sudo backstay recover --join")
 
 
-def test_a_program_that_the_image_lacks_is_not_named(tmp_path: Path) -> None:
+def test_a_program_that_the_image_lacks_is_named(tmp_path: Path) -> None:
     """Unit and log of https://github.com/IshentRas/cookbook-openshift3/issues/276."""
     of = host(
         tmp_path,
         unit="[Service]\nExecStart=/usr/bin/docker run --entrypoint=/usr/bin/etcd -v /data:/data etcd:v3.5.9 --data-dir=/data\n",
     )
     last = 'docker: Error response from daemon: OCI runtime create failed: exec: "/usr/bin/etcd": stat /usr/bin/etcd: no such file'
-    found = said(replace(of, start=StartFacts(last_words=LastWords("journalctl -u etcd", (last,)))))
+    found = said(replace(of, log=log_of("journalctl -u etcd", (last,))))
     assert found.cause == "settings-wrong"
-    subprocess.run(["sh", "-c", found.next_command.partition(" && ")[0].removeprefix("sudo ")], check=True)
-    assert "docker run --entrypoint=etcd -v /data:/data" in (tmp_path / UNIT).read_text()
+    assert 'exec: "/usr/bin/etcd"' in found.sentence
 
 
-@pytest.mark.parametrize(
-    ("address", "command"),
-    [("127.0.0.1", "sudo ip link set lo up"), ("27.0.0.1", "sudo sed -i 's/^27\\.0\\.0\\.1/127.0.0.1/' {}/etc/hosts")],
-)
-def test_localhost_works_again(address: str, command: str, tmp_path: Path) -> None:
+@pytest.mark.parametrize("address", ["127.0.0.1", "27.0.0.1"])
+def test_a_broken_localhost_is_named(address: str, tmp_path: Path) -> None:
     """Of https://github.com/kubernetes/kubernetes/issues/5128 and https://github.com/etcd-io/etcd/issues/3874."""
     (tmp_path / "etc").mkdir()
     (tmp_path / "etc/hosts").write_text(f"{address} localhost\n")
     of = host(tmp_path, unit="[Service]\nExecStart=/usr/bin/etcd\n")
     last = f"discovery failed: listen tcp {address}:2380: bind: cannot assign requested address"
-    words = LastWords("journalctl -u etcd", (last,))
-    found = said(replace(of, start=StartFacts(addresses=frozenset({"10.0.0.1"}), last_words=words)))
+    words = log_of("journalctl -u etcd", (last,))
+    found = said(replace(of, addresses=frozenset({"10.0.0.1"}), log=words))
     assert found.cause == "settings-wrong"
-    assert found.next_command.partition(" && ")[0] == command.format(tmp_path)
+    assert (address in found.sentence, found.next_command) == (True, "ip -brief address")
 
 
 def test_an_etcd_that_somebody_has_started_by_hand_is_found(tmp_path: Path) -> None:
@@ -303,8 +282,42 @@ def test_an_etcd_that_somebody_has_started_by_hand_is_found(tmp_path: Path) -> N
         7, "etcd", ("etcd", "--name=a", "--listen-client-urls=http://127.0.0.1:5879"), 0, variables={"PWD": "/srv"}
     )
     started = Mock(root=tmp_path, path=LocalHost(tmp_path).path, processes=lambda: (process,))
-    found = with_process(discover(tmp_path), started).chosen
+    found = machine.started_by_hand(started)
     assert found is not None
     assert (found.process, found.endpoint, found.data_dir) == (7, "http://127.0.0.1:5879", tmp_path / "srv/a.etcd")
     (tmp_path / "proc/7/root").mkdir(parents=True)  # as in a container, for example of kind
-    assert with_process(discover(tmp_path), started).chosen is None
+    assert machine.started_by_hand(started) is None
+
+
+def test_the_only_data_is_copied_out_of_a_container_that_no_longer_starts(tmp_path: Path) -> None:
+    """A person will replace the container, which deletes the data in it. Its variables may have a password."""
+    settings = {
+        "Name": "/etcd",
+        "Path": "etcd",
+        "Args": ["--data-dir=/data"],
+        "Config": {"Image": "etcd:v3.5.9", "Env": ["ETCD_ROOT_PASSWORD=hunter2"]},
+        "State": {"Error": 'exec: "etcd": permission denied'},
+    }
+    of = host(tmp_path, container=json.dumps(settings))
+    docker = tmp_path / "usr/bin/docker"
+    docker.parent.mkdir(parents=True)
+    docker.write_text('#!/bin/sh\nmkdir "$4" && echo "$@" > "$4/called"\n')
+    docker.chmod(0o755)
+    first = said(of)
+    (copy,) = first.repair.steps
+    copy.apply(Machine(LocalHost(tmp_path), LocalDisk(), SystemClock(), None))
+    assert (tmp_path / "var/lib/etcd-data/called").read_text().startswith("cp --archive etcd:/data ")
+    assert "its data is inside the container" in said(of).decision
+    assert "hunter2" not in f"{first} {said(of)}"
+
+
+def test_a_repair_lets_no_etcd_create_an_empty_cluster_in_place_of_its_lost_data(tmp_path: Path) -> None:
+    of = host(tmp_path, unit="[Service]\nExecStart=/usr/bin/etcd --quota-backend-bytes=8G\n")
+    repaired(replace(of, backups=FACTS.backups))
+    assert discover(tmp_path).chosen.flags["initial-cluster-state"] == "existing"
+
+
+def test_the_diff_of_a_repair_shows_no_password(tmp_path: Path) -> None:
+    run = "docker run -e ETCD_ROOT_PASSWORD=hunter2 -v /d:/default.etcd etcd:v3.6.1 etcd --quota-backend-bytes=8G"
+    diff = repaired(host(tmp_path, unit=f"[Service]\nExecStart=/usr/bin/{run}\n")).repair.diff
+    assert ("8589934592" in diff, "hunter2" in diff) == (True, False)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import shlex
-import subprocess
 from dataclasses import replace
 from datetime import timedelta
 from pathlib import Path
@@ -11,16 +10,17 @@ from pathlib import Path
 import pytest
 
 from backstay.doctor import checks
-from backstay.doctor.check import run_checks
-from backstay.doctor.diagnosis import diagnose
-from backstay.doctor.facts import BackupFacts, Facts, OtherMember
+from backstay.doctor.diagnosis import diagnose, run_checks
+from backstay.doctor.facts import BackupFacts, Facts, Peer
 from backstay.host import UnitState
 from backstay.host.control_plane import KUBELET
-from backstay.host.discovery import InstallationKind
+from backstay.host.discovery import Discovery, InstallationKind
 from backstay.recover.bootstrap.survivors import parse
 from tests.support.doctor_failures import DAMAGED, DEAD
 from tests.support.doctor_triggers import TRIGGERS, no_answer
-from tests.unit.doctor.healthy import BACKUP, DISK, ETCD, FACTS, INSTALLATION, NOW, facts, live
+from tests.support.doctor_units import repaired, said
+from tests.support.host_layouts import pod
+from tests.unit.doctor.healthy import BACKUP, DISK, ETCD, FACTS, INSTALLATION, NOW, facts, live, member, peer
 
 FULL = replace(DISK, available=1 << 20)
 API_SERVER_DOWN = replace(FACTS.api_server, ready=None)  # type: ignore[type-var]
@@ -75,7 +75,7 @@ def test_each_trouble_alone_is_its_own_cause(code: str, expected: str) -> None:
         ("disk-read-only", "disk-read-only", "sudo dmesg "),
         ("inodes-gone", "inodes-gone", "sudo du --inodes "),
         ("inodes-low", "none", "backstay explain inodes-low"),
-        ("certificate-not-yet-valid", "certificate-not-yet-valid", "date -u "),
+        ("certificate-not-yet-valid", "certificate-not-yet-valid", "date"),
     ],
 )
 def test_the_next_command_addresses_the_cause_and_not_a_side_effect(code: str, expected: str, command: str) -> None:
@@ -87,62 +87,37 @@ def test_the_next_command_addresses_the_cause_and_not_a_side_effect(code: str, e
 def test_the_next_command_restores_the_newest_backup_that_is_whole() -> None:
     damaged = facts(**DEAD, stored=DAMAGED)
     command = diagnose(run_checks(checks.ALL, damaged), damaged).next_command
-    assert command == "sudo backstay recover --from /backup/etcd-backup-20261120-180000.db.age"
-
-
-@pytest.mark.parametrize(
-    ("revision", "expected"),
-    [(10**10, "sudo backstay recover --join https://cp2:2379 --cluster-name "), (1, "ssh cp2 ")],
-)
-def test_the_cluster_with_more_history_is_kept(revision: int, expected: str) -> None:
-    """An emptied first host founds one with the old id of its member, so the lists of members have one in common."""
-    known = facts().own_member
-    other = OtherMember("cp2", "https://cp2:2379", True, True, known.lists | {77}, known.cluster_id + 1, revision)
-    split = facts(others=(other,))
-    found = diagnose(run_checks(checks.ALL, split), split)
-    assert found.cause == "two-clusters"
-    assert found.next_command.startswith(expected)
-
-
-@pytest.mark.parametrize(
-    ("name", "expected"),
-    [("a-host", "sudo backstay recover --join https://a-host:2379 "), ("z-host", "ssh z-host sudo backstay doctor")],
-)
-def test_hosts_that_each_restored_a_backup_are_two_clusters_despite_equal_ids(name: str, expected: str) -> None:
-    """Their revisions are equal too, so the name decides which of them stays."""
-    split = facts(others=(replace(facts().own_member, name=name, url=f"https://{name}:2379", names=(name,)),))
-    found = diagnose(run_checks(checks.ALL, split), split)
-    assert found.cause == "two-clusters"
-    assert found.next_command.startswith(expected)
+    assert command == "sudo backstay recover"
+    named = replace(damaged, named_backups=(Path("/backup"),))
+    assert said(named).next_command == "sudo backstay recover --from /backup/etcd-backup-20261120-180000.db.age"
 
 
 def test_a_member_that_answers_at_a_second_address_is_the_same_cluster() -> None:
-    same = facts(others=(replace(facts().own_member, name="alias", url="https://alias:2379"),))
-    assert diagnose(run_checks(checks.ALL, same), same).cause == "none"
+    assert cause(facts(peers=(peer("alias", "https://alias:2379", True, True, {2}),))) == "none"
 
 
 def test_a_damaged_member_joins_also_while_the_others_elect_a_leader() -> None:
     """Members that are electing a leader are neither healthy nor down."""
-    others = tuple(OtherMember(name, f"https://{name}:2379", True, False, frozenset()) for name in ("cp2", "cp3"))
-    damaged = facts(**DEAD, stored=DAMAGED, others=others)
+    others = tuple(peer(name, f"https://{name}:2379", True, False, {2, 3, 4}) for name in ("cp2", "cp3"))
+    damaged = facts(**DEAD, stored=DAMAGED, peers=others)
     command = diagnose(run_checks(checks.ALL, damaged), damaged).next_command
     assert command.startswith("sudo backstay recover --join https://cp2:2379 ")
 
 
 def test_the_last_of_two_members_bootstraps_the_cluster_again() -> None:
     """One of two is no majority, so a host without data would wait for ever."""
-    damaged = facts(**DEAD, stored=DAMAGED, others=(OtherMember("cp2", "https://cp2:2379", True, False, frozenset()),))
+    damaged = facts(**DEAD, stored=DAMAGED, peers=(peer("cp2", "https://cp2:2379", True, False, {2, 3}),))
     here, there = diagnose(run_checks(checks.ALL, damaged), damaged).next_command.split(" && ssh cp2 ")
     assert here == "sudo backstay recover --stand-by --for cp2"
-    assert shlex.split(there, comments=True)[0].startswith(f"{here} && sudo backstay recover --from /")
+    assert shlex.split(there, comments=True)[0].startswith(f"{here} && sudo backstay recover --gone control-plane")
 
 
 def test_a_command_for_another_host_is_quoted_for_its_shell() -> None:
     """`ssh` hands its words to a second shell, which split the line behind --seen."""
     line = "{} member={} cluster=1 last=3,{} revision=9 hash=1 compacted=-1 data=whole state=standing-by"
     own, best = (parse(line.format(*each)) for each in (("control-plane", 1, 5), ("cp2", 2, 7)))
-    others = (OtherMember("cp2", "https://cp2:2379", False, False, frozenset()),)
-    lost = facts(**DEAD, others=others, survivors=(own, best))
+    others = (peer("cp2", "https://cp2:2379", False, False, frozenset()),)
+    lost = facts(**DEAD, peers=others, survivors=(own, best))
     ssh, host, command = shlex.split(diagnose(run_checks(checks.ALL, lost), lost).next_command, comments=True)
     assert (ssh, host) == ("ssh", "cp2")
     assert shlex.split(command)[-2:] == ["--seen", str(own)]
@@ -150,16 +125,18 @@ def test_a_command_for_another_host_is_quoted_for_its_shell() -> None:
 
 def test_a_manifest_restored_on_an_empty_disk_bootstraps_no_cluster(tmp_path: Path) -> None:
     """The kubelet starts etcd as soon as the file is there."""
-    lost = facts(**DEAD, installation=replace(INSTALLATION, kind=InstallationKind.KUBEADM_FILES))
-    found = diagnose(run_checks(checks.ALL, lost), lost)
-    assert found.cause == "manifest-missing"
-    stop, make, seal, start = found.next_command.partition("   #")[0].split(" && ")
-    assert (stop, start) == ("sudo systemctl stop kubelet", "sudo systemctl start kubelet")
-    assert make == "sudo kubeadm init phase etcd local"
-    manifest = tmp_path / "etcd.yaml"
-    manifest.write_text("    - etcd\n    - --initial-cluster=cp1=https://10.0.0.1:2380\n    - --name=cp1\n")
-    subprocess.run([*shlex.split(seal)[1:-1], manifest], check=True)
-    assert "    - --initial-cluster-state=existing\n    - --name=cp1\n" in manifest.read_text()
+    moved = tmp_path / "root/etcd.yaml"
+    moved.parent.mkdir()
+    moved.write_text(pod("etcd", ["etcd", "--name=cp1", "--data-dir=/data"], {"/data": "/data"}))
+    found = Discovery((), None, (), (), manifests=tmp_path / "manifests")
+    lost = facts(
+        **DEAD, root=tmp_path, discovery=found, installation=replace(INSTALLATION, kind=InstallationKind.KUBEADM_FILES)
+    )
+    assert (said(lost).cause, said(lost).next_command) == ("manifest-missing", "sudo backstay recover")
+    repaired(replace(lost, moved_manifest=moved))
+    assert (
+        "    - --name=cp1\n    - --initial-cluster-state=existing\n" in (tmp_path / "manifests/etcd.yaml").read_text()
+    )
 
 
 def test_an_etcd_of_a_user_in_a_pod_does_not_stand_for_that_of_the_host() -> None:
@@ -169,14 +146,12 @@ def test_an_etcd_of_a_user_in_a_pod_does_not_stand_for_that_of_the_host() -> Non
 
 
 @pytest.mark.parametrize("age", [None, timedelta(days=400)], ids=["no file", "an old file"])
-def test_a_repository_backup_is_preferred_to_a_missing_or_older_file(age: timedelta | None) -> None:
+def test_a_repository_stands_for_a_missing_or_older_backup_file(age: timedelta | None) -> None:
     old = () if age is None else (BackupFacts(Path("/backup"), (replace(BACKUP, modified=NOW - age),), DISK),)
     lost = facts(**DEAD, stored=DAMAGED, backups=old, repositories=("near",))
     found = run_checks(checks.ALL, lost)
     assert not {"no-backup", "backup-old"} & {each.code for each in found}
-    assert "sudo backstay restore near --to /var/lib/backstay/snapshots/near.db " in diagnose(found, lost).next_command
-    fresh = replace(lost, backups=FACTS.backups)
-    assert diagnose(run_checks(checks.ALL, fresh), fresh).next_command == f"sudo backstay recover --from {BACKUP.path}"
+    assert diagnose(found, lost).next_command == "sudo backstay recover"
 
 
 @pytest.mark.parametrize(
@@ -191,15 +166,31 @@ def test_a_kubelet_that_fails_again_and_again_is_not_started_once_more(state: Un
     ("others", "expected", "advice"),
     [
         ((), "etcd-not-running", "crictl logs"),
-        ((OtherMember("cp2", ""), OtherMember("cp3", "")), "quorum-lost", "ssh cp2 sudo backstay doctor"),
-        ((OtherMember("cp2", ""), OtherMember("cp3", "", is_running=True)), "etcd-not-running", "crictl logs"),
+        ((peer("cp2", ""), peer("cp3", "")), "quorum-lost", "ssh cp2 sudo backstay doctor"),
+        ((peer("cp2", ""), peer("cp3", "", listens=True)), "etcd-not-running", "crictl logs"),
     ],
     ids=["alone", "without the others", "with a majority"],
 )
 def test_an_etcd_that_listens_and_says_nothing_starts_or_waits_for_the_others(
-    others: tuple[OtherMember, ...], expected: str, advice: str
+    others: tuple[Peer, ...], expected: str, advice: str
 ) -> None:
     """It opens its port before it reads its data. After a power cut the first of three hosts waits so."""
-    found = facts(live=live([no_answer()]), others=others, api_server=API_SERVER_DOWN)
+    found = facts(live=live([no_answer()]), peers=others, api_server=API_SERVER_DOWN)
     assert cause(found) == expected
     assert advice in diagnose(run_checks(checks.ALL, found), found).next_command
+
+
+@pytest.mark.parametrize("revision", [10**10, 1])
+def test_a_person_decides_which_of_two_clusters_stays(revision: int) -> None:
+    """An emptied first host founds one with the old id of its member. A restore raises the revision, so that decides nothing."""
+    found = said(facts(peers=(peer("cp2", "https://cp2:2379", True, True, {2, 77}, 2, revision),)))
+    assert (found.cause, found.next_command) == (
+        "two-clusters",
+        "sudo backstay keys live --count --endpoints https://cp2:2379",
+    )
+    assert "`sudo backstay recover --join https://cp2:2379 --cluster-name control-plane`" in found.decision
+
+
+def test_hosts_that_each_restored_a_backup_are_two_clusters_despite_equal_ids() -> None:
+    twin = replace(FACTS.own_answer, name="cp2", members=(member(2, name="cp2"),))  # type: ignore[type-var]
+    assert cause(facts(peers=(Peer("cp2", "cp2", "https://cp2:2379", True, twin),))) == "two-clusters"  # type: ignore[arg-type]

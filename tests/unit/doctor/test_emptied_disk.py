@@ -13,8 +13,8 @@ import pytest
 import trustme
 
 from backstay import errors
-from backstay.doctor.emptied_disk import AUTHORITY_FLAG, earlier_history
-from backstay.doctor.facts import ApiServerFacts, EarlierHistory, LiveFacts
+from backstay.doctor.facts import Answer, EarlierHistory, LiveFacts
+from backstay.doctor.probes.backups import earlier_history
 from backstay.etcd.messages.results import Header
 from backstay.host import LocalHost
 from backstay.repository.points.writer_state import RememberedPoint
@@ -22,7 +22,7 @@ from backstay.restore import backup_files
 from backstay.rotate.file_names import record_name
 from backstay.text.values import ClusterId, MemberId, Revision
 from tests.support.emptied_disk import authority_of, kubernetes_backup
-from tests.unit.doctor.healthy import health, live
+from tests.unit.doctor.healthy import URL, api_server, facts, health, live
 
 REVISION = 2214
 """Of the backup."""
@@ -33,7 +33,7 @@ INSTALLED = datetime(2026, 11, 23, 0, 55, 49, tzinfo=UTC)
 def serving(revision: int = 5, log: int = 9) -> LiveFacts:
     """An etcd at this revision, with so many entries in its log."""
     header = Header(ClusterId(1), MemberId(2), Revision(revision), 3)
-    return live([health(header=header, raft_applied_index=log)])
+    return LiveFacts((health(header=header),), (Answer(URL, URL, True, 1, revision, log, ()),))
 
 
 @pytest.fixture(scope="module")
@@ -47,8 +47,8 @@ def found(
     """What is said on a host whose API server has this authority, else that of the backup's cluster."""
     path = backup.parents[1] / "ca.crt"
     path.write_bytes(authority or authority_of(backup))
-    api_server = ApiServerFacts(Path("/m/kube-apiserver.yaml"), paths={AUTHORITY_FLAG: path})
-    return earlier_history(answers, api_server, backup_files.look(LocalHost(backup.parents[1]), (), None), remembered)
+    backups = backup_files.look(LocalHost(backup.parents[1]), (), None)
+    return earlier_history(facts(live=answers, api_server=api_server(client_ca_file=path), backups=backups), remembered)
 
 
 def test_a_bare_backup_is_known_by_the_authority_that_its_cluster_published(backup: Path) -> None:

@@ -9,13 +9,14 @@ from pathlib import Path
 import pytest
 
 from backstay import errors
-from backstay.doctor.checks.etcd_signatures import is_solved, reason_in
-from backstay.doctor.facts import StoredFacts
-from backstay.doctor.log_tail import of_lines
-from backstay.doctor.start_facts import StartFacts
+from backstay.cli.commands.explain.etcd_messages import find_message
+from backstay.doctor import signatures
+from backstay.doctor.facts import Facts, StoredFacts
+from backstay.doctor.logs import parse_log
+from backstay.doctor.subjects.last_words import etcd_log
 from backstay.host import Listener, LockHolder, Process
 from backstay.host.journald import without_origin
-from tests.unit.doctor.healthy import FACTS, facts
+from tests.unit.doctor.healthy import FACTS, facts, log_of
 
 WRITTEN = Path(__file__).parents[2] / "data" / "etcd_refusals.tsv"
 """Release, code of the finding, and the line that this release wrote when it was broken so."""
@@ -83,10 +84,17 @@ READ = (
 EMPTIED = facts(
     live=None,
     stored=StoredFacts(Path("db"), None, problem=errors.SOURCE_NOT_FOUND.error("there is none")),
-    start=StartFacts(lock=LockHolder(1), disk_error="/d: Structure needs cleaning"),
+    lock=LockHolder(1),
+    disk_error="/d: Structure needs cleaning",
     processes=(Process(7, "nginx", ("nginx",), 0),),
     listeners=(Listener("0.0.0.0", 2379, 7),),
 )
+
+
+def reason_in(line: str, of: Facts) -> str:
+    """The code of the finding about a log with this line."""
+    (found,) = etcd_log.examine(replace(of, log=log_of("log", [line])))
+    return found.code
 
 
 def written() -> list[tuple[str, str]]:
@@ -96,44 +104,43 @@ def written() -> list[tuple[str, str]]:
 
 @pytest.mark.parametrize(("code", "line"), [*written(), *READ])
 def test_a_line_proves_its_cause(code: str, line: str) -> None:
-    found = reason_in(line, EMPTIED)
-    assert found is not None
-    assert found.code == code
+    assert signatures.match(signatures.OF_ETCD, line, EMPTIED).proves.code == code
+    assert find_message(line) is not None, "explain reads the same table"
 
 
 def test_lines_from_before_the_last_good_start_do_not_count() -> None:
     old, new = "listen tcp: bind: address already in use", "panic: unmarshal should never fail"
-    words = of_lines("log", [old, '"msg":"ready to serve client requests"', new])
+    words = parse_log("log", [old, '"msg":"ready to serve client requests"', new])
     assert words.lines == (new,)
 
 
 def test_a_full_disk_that_has_room_again_is_no_reason() -> None:
     line = "write /var/lib/etcd/member/wal/0.tmp: no space left on device"
-    assert reason_in(line, EMPTIED) is None
+    assert reason_in(line, EMPTIED) == "last-failure-solved"
     assert EMPTIED.data_disk is not None
     full = replace(EMPTIED, data_disk=replace(EMPTIED.data_disk, available=0))
-    assert reason_in(line, full) is not None
+    assert reason_in(line, full) == "disk-full"
 
 
 @pytest.mark.parametrize(("minutes", "holds"), [(-5, True), (5, False)], ids=["edited before", "edited since"])
 def test_a_line_says_nothing_about_settings_that_were_edited_since(minutes: int, holds: bool) -> None:
     line, written = "flag provided but not defined: -debug", datetime(2026, 11, 20, 18, 0, tzinfo=UTC)
-    edited = replace(EMPTIED, start=StartFacts(changed=written + timedelta(minutes=minutes)))
-    assert (reason_in(line, edited, written) is not None, is_solved(line, edited, written)) == (holds, not holds)
+    edited = replace(EMPTIED, changed=written + timedelta(minutes=minutes))
+    assert reason_in(f"{written.isoformat()} {line}", edited) == ("flag-unknown" if holds else "last-failure-solved")
 
 
 def test_a_port_that_is_free_again_is_no_reason() -> None:
     line = "listen tcp 127.0.0.1:2379: bind: address already in use"
     ended = replace(EMPTIED, listeners=(Listener("0.0.0.0", 22, 7),), connections=())
-    assert (reason_in(line, ended), is_solved(line, ended, None)) == (None, True)
-    assert not is_solved(line, replace(ended, connections=FACTS.connections), None), (
+    assert reason_in(line, ended) == "last-failure-solved"
+    assert reason_in(line, replace(ended, connections=FACTS.connections)) == "port-taken", (
         "an outgoing connection has the port"
     )
 
 
 def test_a_line_of_the_journal_keeps_its_time_and_loses_its_origin() -> None:
     (line,) = map(without_origin, ["2026-12-24T18:30:07+0100 cp1 etcd[222]: panic: failed to create WAL"])
-    words = of_lines("journalctl -u etcd", [line, "main.main()"])
+    words = parse_log("journalctl -u etcd", [line, "main.main()"])
     assert words.lines == ("panic: failed to create WAL", "main.main()")
     assert words.times == (datetime(2026, 12, 24, 17, 30, 7, tzinfo=UTC),) * 2
 
@@ -141,5 +148,11 @@ def test_a_line_of_the_journal_keeps_its_time_and_loses_its_origin() -> None:
 def test_lines_of_a_container_runtime_and_of_k0s_are_read_as_etcd_wrote_them() -> None:
     line = '{"msg":"discovery failed"}'
     quoted = line.replace('"', '\\"')
-    assert of_lines("log", [f"2026-12-24T11:56:14.621Z stderr F {line}"]).lines == (line,)
-    assert line in of_lines("log", [f'time="x" level=info msg="{quoted}" component=etcd']).lines[0]
+    assert parse_log("log", [f"2026-12-24T11:56:14.621Z stderr F {line}"]).lines == (line,)
+    assert line in parse_log("log", [f'time="x" level=info msg="{quoted}" component=etcd']).lines[0]
+
+
+@pytest.mark.parametrize("row", signatures.ALL, ids=lambda row: row.says[0])
+def test_explain_knows_every_message_of_the_table(row: signatures.Signature) -> None:
+    for words in row.says:
+        assert find_message(words.replace(" ... ", " x ") + "x") is not None, words

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import subprocess
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -12,21 +11,18 @@ import pytest
 from backstay.cluster.certificates import PkiOptions, make_plan, write_certificates
 from backstay.cluster.certificates.inspect import CertificateFile, CertificatePaths, read
 from backstay.cluster.certificates.layout import SERVER
-from backstay.doctor.certificate_renewal import AUTHORITY, sign_again, sign_authority_again
-from backstay.doctor.facts import Facts, OtherMember
-from backstay.doctor.firewall import open_ports
-from backstay.doctor.network_commands import go_without_proxy
-from backstay.doctor.start_facts import LastWords, StartFacts
+from backstay.doctor.facts import Facts
+from backstay.doctor.repairs.certificates import sign_again, sign_authority_again
+from backstay.doctor.repairs.steps import Machine
 from backstay.durable import LocalDisk
 from backstay.errors import DEADLINE_EXCEEDED
-from backstay.formats.wal import Metadata
-from backstay.host import Process
-from backstay.host.discovery import Discovery
-from backstay.text.values import ClusterId, MemberId
-from tests.support.doctor_k3s import SERVER as K3S
-from tests.support.doctor_triggers import codes, of_members
-from tests.support.doctor_units import UNIT, host, said
-from tests.unit.doctor.healthy import ETCD, FACTS, facts, health, live, status
+from backstay.host import LocalHost, Process
+from backstay.runtime.clock import SystemClock
+from backstay.text.values import MemberId
+from tests.support.doctor_triggers import codes, own_files
+from tests.support.doctor_units import UNIT, drop_ins, host, repaired, said
+from tests.support.host_layouts import pod
+from tests.unit.doctor.healthy import ETCD, api_server, facts, health, live, log_of, peer, status
 
 HERE = frozenset({"127.0.0.1", "10.0.0.2"})
 PROBER = '{{"caller":"rafthttp/probing_status.go:68","msg":"prober detected unhealthy status","error":"{}"}}'
@@ -34,16 +30,14 @@ PROBER = '{{"caller":"rafthttp/probing_status.go:68","msg":"prober detected unhe
 
 def unit(root: Path, flags: str, *lines: str, addresses: frozenset[str] = HERE) -> Facts:
     """A host whose unit starts etcd with `flags`. etcd has written `lines`, and ended."""
-    words = LastWords("journalctl -u etcd", lines) if lines else None
+    words = log_of("journalctl -u etcd", lines) if lines else None
     found = host(root, unit=f"[Service]\nExecStart=/usr/bin/etcd {flags}\n")
-    return replace(found, start=StartFacts(addresses=addresses, last_words=words))
+    return replace(found, addresses=addresses, log=words)
 
 
 def corrected(of: Facts) -> str:
-    """The flags in the unit after the next command. Only its changes of files are carried out."""
-    for command in said(of).next_command.partition("   #")[0].split(" && "):
-        if command.startswith("sudo sed "):
-            subprocess.run(["sh", "-c", command.removeprefix("sudo ")], check=True)
+    """The flags in the unit after the repair."""
+    repaired(of)
     return (of.root / UNIT).read_text().partition("/usr/bin/etcd ")[2].strip()
 
 
@@ -80,22 +74,13 @@ OWN = f"--initial-advertise-peer-urls=http://10.0.0.2:2380 {TWO}"
 )
 def test_etcd_listens_at_an_address_of_its_own_host(wrong: str, right: str, tmp_path: Path) -> None:
     of = unit(tmp_path, wrong, addresses=HERE | {"fd00::2", "2600::2"})
-    assert "ip address add" not in said(of).next_command, "another host may have this address"
     assert corrected(of) == right
 
 
 def test_members_that_have_swapped_their_addresses_keep_their_names(tmp_path: Path) -> None:
     of = unit(tmp_path, f"--name=a --listen-peer-urls=http://10.0.0.1:2380 {TWO}")
-    own = replace(of.start, own=Metadata(MemberId(2), ClusterId(1)))
-    of = replace(of, start=own, stored=of_members("http://10.0.0.1:2380", "http://10.0.0.2:2380"))
-    assert said(of).next_command.startswith("ping -c 1 127.0.0.1 >/dev/null && ! ping -c 1 -W 2 10.0.0.1 && ")
-
-
-def test_exceptions_from_a_proxy_are_kept(tmp_path: Path) -> None:
-    (tmp_path / "etc/default").mkdir(parents=True)
-    (tmp_path / "etc/default/k3s").write_text("NO_PROXY=registry.example.org\n")
-    k3s = replace(FACTS, root=tmp_path, discovery=Discovery((), None, (), (), server=K3S))
-    assert go_without_proxy(k3s).startswith("sudo grep -n NO_PROXY /etc/default/k3s ")
+    found = said(replace(of, stored=own_files("http://10.0.0.1:2380", "http://10.0.0.2:2380")))
+    assert (found.repair, found.next_command) == (None, "ip -brief address")
 
 
 LINES = (
@@ -130,7 +115,7 @@ def test_a_name_that_resolves_again_is_not_a_cause(tmp_path: Path) -> None:
     assert "name-unresolved" not in codes(unit(tmp_path, "--name=b", failed, found))
 
 
-def test_a_name_of_this_host_gets_an_address_that_others_reach(tmp_path: Path) -> None:
+def test_a_name_of_this_host_that_others_cannot_reach_is_shown(tmp_path: Path) -> None:
     """Debian and Ubuntu give the host's name the address 127.0.1.1: https://github.com/jepsen-io/jepsen/issues/615."""
     (tmp_path / "etc").mkdir()
     (tmp_path / "etc/hosts").write_text("127.0.0.1 localhost\n127.0.1.1 n2\n")
@@ -138,65 +123,46 @@ def test_a_name_of_this_host_gets_an_address_that_others_reach(tmp_path: Path) -
         "--initial-cluster has b=http://n2:2380 but missing from --initial-advertise-peer-urls=http://10.0.0.2:2380 "
         '(resolved urls: "http://10.0.0.2:2380" != "http://127.0.1.1:2380")'
     )
-    of = unit(tmp_path, "--name=b", error)
-    corrected(of)
-    assert (tmp_path / "etc/hosts").read_text() == "127.0.0.1 localhost\n10.0.0.2 n2\n"
+    assert said(unit(tmp_path, "--name=b", error)).next_command == "getent hosts n2"
 
 
-def test_a_member_that_has_lost_the_others_opens_its_port() -> None:
+def test_a_member_that_has_lost_the_others_is_led_to_its_firewall() -> None:
     """The client port is open, so the other members answer doctor."""
     alone = replace(health(), status=status(leader=MemberId(0)), problem=DEADLINE_EXCEEDED.error("no leader"))
-    blocked = LastWords("log", (PROBER.format("dial tcp 10.0.0.2:2380: i/o timeout"),))
+    blocked = log_of("log", (PROBER.format("dial tcp 10.0.0.2:2380: i/o timeout"),))
     firewall = Process(9, "firewalld", ("/usr/bin/python3", "/usr/sbin/firewalld"), 0)
     of = facts(
         live=live([alone, health("https://10.0.0.2:2379")]),
         processes=(ETCD, firewall),
-        start=StartFacts(last_words=blocked),
+        log=blocked,
     )
     found = said(of)
-    assert (found.cause, found.next_command.partition(" ")[2][:12]) == ("member-unreachable", "firewall-cmd")
+    assert (found.cause, found.next_command.partition(" ")[2][:12]) == ("member-unreachable", "iptables -S ")
     assert "dial tcp 10.0.0.2:2380: i/o timeout" in found.sentence
-
-
-def test_a_firewall_is_opened_with_its_own_program(tmp_path: Path) -> None:
-    (tmp_path / "etc/ufw").mkdir(parents=True)
-    (tmp_path / "etc/ufw/ufw.conf").write_text("ENABLED=yes\n")
-    assert open_ports(facts(root=tmp_path)) == "sudo ufw allow proto tcp from 10.0.0.1 to any port 2379:2380"
-
-
-def test_a_firewall_stays_closed_for_everybody_but_the_members(tmp_path: Path) -> None:
-    of = unit(tmp_path, "--name=b --initial-cluster=a=http://10.0.0.1:2380,b=http://10.0.0.2:2380")
-    (tmp_path / "etc/ufw").mkdir(parents=True)
-    (tmp_path / "etc/ufw/ufw.conf").write_text("ENABLED=yes\n")
-    allowed = [line.split()[6] for line in open_ports(of).split(" && ")]
-    assert allowed == ["10.0.0.1", "10.0.0.2"]
 
 
 def test_etcd_leaves_a_proxy_out(tmp_path: Path) -> None:
     proxied = replace(ETCD, variables={"HTTP_PROXY": "http://proxy.example.org:3128"})
     of = replace(unit(tmp_path, f"--name=b --listen-peer-urls=http://10.0.0.2:2380 {OWN}"), processes=(proxied,))
-    assert "UnsetEnvironment=HTTP_PROXY" in said(of).next_command
+    repaired(of)
+    assert "UnsetEnvironment=HTTP_PROXY" in drop_ins(tmp_path)
     direct = replace(proxied, variables={**proxied.variables, "NO_PROXY": "10.0.0.0/8"})
     assert "proxy-between-members" not in codes(replace(of, processes=(direct,)))
 
 
-def test_the_api_server_uses_the_scheme_of_etcd() -> None:
-    assert FACTS.api_server is not None
-    server = replace(FACTS.api_server, etcd_servers=("http://10.0.0.1:2379",), ready=500)
-    found = said(facts(api_server=server))
-    assert found.cause == "api-server-not-ready"
-    assert "s#(etcd-servers[= ][^ ]*)http://10\\.0\\.0\\.1:2379#\\1https://10.0.0.1:2379#I" in found.next_command
+def test_the_api_server_uses_the_scheme_of_etcd(tmp_path: Path) -> None:
+    manifest = tmp_path / "kube-apiserver.yaml"
+    manifest.write_text(pod("kube-apiserver", ["kube-apiserver", "--etcd-servers=http://10.0.0.1:2379"], {}))
+    server = replace(api_server("http://10.0.0.1:2379", ready=500), manifest=manifest)
+    assert repaired(facts(root=tmp_path, api_server=server)).cause == "api-server-not-ready"
+    assert "--etcd-servers=https://10.0.0.1:2379\n" in manifest.read_text()
 
 
 def test_members_that_all_run_are_not_started_again(tmp_path: Path) -> None:
     line = PROBER.format("dial tcp 10.0.0.1:2380: connect: no route to host")
     of = unit(tmp_path, f"--name=b --listen-peer-urls=http://10.0.0.2:2380 {OWN}", line)
-    of = replace(of, processes=(ETCD,), others=(OtherMember("a", "http://10.0.0.1:2379", is_running=True),))
+    of = replace(of, processes=(ETCD,), peers=(peer("a", "http://10.0.0.1:2379", listens=True),))
     assert said(of).next_command.startswith("sudo iptables -S ")
-
-
-def run_here(command: str) -> None:
-    subprocess.run(["sh", "-c", command.replace("sudo ", "")], check=True, capture_output=True)
 
 
 def test_an_old_certificate_gets_the_missing_names_and_its_authority_new_years(tmp_path: Path) -> None:
@@ -207,13 +173,15 @@ def test_an_old_certificate_gets_the_missing_names_and_its_authority_new_years(t
     )
     ca, server, key = tmp_path / "etcd/ca.crt", SERVER.certificate_in(tmp_path), SERVER.key_in(tmp_path)
 
+    place = CertificatePaths("server certificate", server, key, ca, frozenset({"10.0.0.9"}))
+
     def look() -> tuple[CertificateFile, CertificateFile]:
-        place = CertificatePaths("server certificate", server, key, ca, frozenset({"10.0.0.9"}))
-        return read(place), read(CertificatePaths(AUTHORITY, ca))
+        return read(place), read(CertificatePaths("", ca))
 
     old, authority = look()
-    run_here(sign_authority_again(authority))
-    run_here(sign_again(old))
+    machine, now = Machine(LocalHost(tmp_path), LocalDisk(), SystemClock(), None), datetime.now(UTC)
+    for step in (*sign_authority_again(ca, now), *sign_again(place, "cp1", now)):
+        step.apply(machine)
     new, authority = look()
     assert new.names == old.names | {"10.0.0.9"}
     assert new.is_issued_by_authority
@@ -221,5 +189,5 @@ def test_an_old_certificate_gets_the_missing_names_and_its_authority_new_years(t
     for each in (new, authority):
         assert each.not_after is not None
         assert each.not_after > datetime.now(UTC)
-    key.rename(tmp_path / "elsewhere")
-    assert not sign_again(look()[0])
+    ca.with_suffix(".key").rename(tmp_path / "elsewhere")
+    assert not sign_again(place, "cp1", now)

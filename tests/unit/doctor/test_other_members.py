@@ -7,12 +7,14 @@ from types import SimpleNamespace
 
 import pytest
 
-from backstay.doctor import other_members
+from backstay.doctor.probes import members
+from backstay.doctor.probes.deadline import Probes
 from backstay.formats.membership import Member
 from backstay.host import LocalHost
 from backstay.host.discovery import discover
 from backstay.runtime.clock import SystemClock
 from backstay.text.values import MemberId
+from tests.unit.doctor.healthy import facts
 
 
 @pytest.mark.parametrize(
@@ -31,7 +33,9 @@ def test_a_single_member_in_the_store_is_another_one_if_the_settings_list_it(
     unit.write_text(f"[Service]\nExecStart=/usr/bin/etcd --data-dir=/data {flags}\n")
     installation = discover(tmp_path).chosen
     assert installation is not None
-    monkeypatch.setattr(other_members, "present_store", lambda *given: SimpleNamespace(members=(left,)))
-    monkeypatch.setattr(other_members, "who_runs", lambda *given: ())
-    found = other_members.look_at_others(installation, tmp_path / "data", (), LocalHost(tmp_path), SystemClock())
+    monkeypatch.setattr(members, "present_store", lambda *given: SimpleNamespace(members=(left,)))
+    monkeypatch.setattr(members, "accepts", lambda url: False)
+    found = members.ask_peers(
+        facts(installation=installation, api_server=None), Probes(), LocalHost(tmp_path), SystemClock()
+    )
     assert [each.name for each in found] == expected

@@ -4,16 +4,15 @@ from __future__ import annotations
 
 import pytest
 
-from backstay.doctor.facts import OtherMember
-from backstay.doctor.quorum import describe_lost_quorum
-from backstay.doctor.start_facts import LastWords, StartFacts
-from tests.unit.doctor.healthy import facts
+from backstay.doctor.facts import Peer
+from backstay.doctor.subjects import quorum
+from tests.unit.doctor.healthy import facts, log_of, peer
 
-CP2, CP3 = OtherMember("cp2", "https://10.0.0.2:2379"), OtherMember("cp3", "https://10.0.0.3:2379")
-RUNNING = OtherMember("cp3", "https://10.0.0.3:2379", is_running=True)
+CP2, CP3 = peer("cp2", "https://10.0.0.2:2379"), peer("cp3", "https://10.0.0.3:2379")
+RUNNING = peer("cp3", "https://10.0.0.3:2379", listens=True)
 ELECTION = '{{"ts":"2026-12-24T14:{}:27.619+0100","msg":"f074 is starting a new election at term 9"}}'
 ELECTED = '{"ts":"2026-12-24T14:02:27.619+0100","msg":"raft.node: f074 elected leader 9c11 at term 8"}'
-WORDS = LastWords("log", (ELECTION.format("01"), ELECTED, ELECTION.format("04"), ELECTION.format("05")))
+WORDS = log_of("log", (ELECTION.format("01"), ELECTED, ELECTION.format("04"), ELECTION.format("05")))
 
 
 @pytest.mark.parametrize(
@@ -27,10 +26,11 @@ WORDS = LastWords("log", (ELECTION.format("01"), ELECTED, ELECTION.format("04"),
         ),
         (
             (RUNNING,),
-            "All 2 members run, but do not agree on a leader, since 2026-12-24 13:04 UTC or earlier: they may not reach each other",
+            "2 of 2 members run, but have no leader, since 2026-12-24 13:04 UTC or earlier: "
+            "they may be overloaded, or not reach each other",
         ),
     ],
     ids=["alone", "two are silent", "all run"],
 )
-def test_the_summary_names_reachable_and_unreachable_members(others: tuple[OtherMember, ...], expected: str) -> None:
-    assert describe_lost_quorum(facts(others=others, start=StartFacts(last_words=WORDS))) == expected
+def test_the_summary_names_reachable_and_unreachable_members(others: tuple[Peer, ...], expected: str) -> None:
+    assert quorum.lost.summary(facts(peers=others, log=WORDS)) == expected

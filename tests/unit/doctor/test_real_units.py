@@ -3,32 +3,28 @@
 from __future__ import annotations
 
 import os
-import subprocess
 from dataclasses import replace
 from pathlib import Path
-from unittest.mock import Mock
 
 import pytest
 import trustme
 
 from backstay.cluster.certificates.inspect import CertificatePaths, read
-from backstay.doctor import log_tail, start
-from backstay.doctor.api_server import look_at_api_server
-from backstay.doctor.checks.manifests import RECOVERY_OPEN
-from backstay.doctor.checks.settings import FLAG_INVALID
-from backstay.doctor.diagnosis import diagnose
-from backstay.doctor.facts import Facts, OtherMember, RestoreSource, StoredFacts
-from backstay.doctor.start_facts import LastWords, StartFacts
+from backstay.doctor.facts import Facts
+from backstay.doctor.logs import parse_log
+from backstay.doctor.probes import disks, machine
 from backstay.host import LocalHost
 from backstay.host.discovery import InstallationKind, discover
-from tests.support.doctor_units import host, said
-from tests.unit.doctor.healthy import ETCD, FACTS, LIVE, SERVER_CERTIFICATE
+from backstay.runtime.clock import SystemClock
+from tests.support.doctor_triggers import own_files
+from tests.support.doctor_units import host, repaired, said
+from tests.unit.doctor.healthy import ETCD, FACTS, LIVE, SERVER_CERTIFICATE, log_of, member, peer
 
 UNIT = "[Service]\nType=notify\nExecStart=/usr/bin/etcd --name=a --data-dir=/var/lib/etcd"
 SERVED = '{"level":"info","msg":"ready to serve client requests"}'
 BEGUN = '{"level":"info","msg":"starting an etcd server"}'
 FAILED = "etcd.service: Control process exited, code=exited, status=1/FAILURE"
-SILENT = (OtherMember("b", "http://10.0.0.2:2379"), OtherMember("c", "http://10.0.0.3:2379"))
+SILENT = (peer("b", "http://10.0.0.2:2379"), peer("c", "http://10.0.0.3:2379"))
 
 
 def write(root: Path, name: str, text: str = "") -> Path:
@@ -38,12 +34,8 @@ def write(root: Path, name: str, text: str = "") -> Path:
 
 
 def logged(root: Path, *lines: str, flags: str = "") -> Facts:
-    words = log_tail.of_lines("journalctl -u etcd", lines)
-    return replace(host(root, unit=f"{UNIT} {flags}\n"), start=StartFacts(last_words=words), connections=())
-
-
-def run_first(command: str) -> None:
-    subprocess.run(["sh", "-c", command.partition(" && ")[0].removeprefix("sudo ")], check=True)
+    words = parse_log("journalctl -u etcd", lines)
+    return replace(host(root, unit=f"{UNIT} {flags}\n"), log=words, connections=())
 
 
 def test_kubeadms_certificates_do_not_hide_the_unit_that_runs_etcd(tmp_path: Path) -> None:
@@ -69,9 +61,11 @@ def test_an_api_server_in_a_unit_gets_the_authority_of_etcd(tmp_path: Path) -> N
     (unit.parent / "multi-user.target.wants").mkdir()
     (unit.parent / "multi-user.target.wants" / unit.name).symlink_to(unit)
     of = host(tmp_path, unit=f"{UNIT} --listen-client-urls=https://127.0.0.1:2379 --cert-file=/s.crt --key-file=/s.key")
-    server = look_at_api_server(LocalHost(tmp_path), discover(tmp_path))
+    server = machine.with_installation(
+        of, discover(tmp_path), LocalHost(tmp_path), SystemClock(), stands_by=False
+    ).api_server
     own = replace(SERVER_CERTIFICATE, path=shown, authority=tmp_path / "ca.crt")
-    found = said(
+    found = repaired(
         replace(
             of,
             api_server=server,
@@ -82,8 +76,7 @@ def test_an_api_server_in_a_unit_gets_the_authority_of_etcd(tmp_path: Path) -> N
             stored=None,
         )
     )
-    assert found.next_command.endswith("sudo systemctl restart kube-apiserver.service")
-    run_first(found.next_command)
+    assert str(found.repair.steps[-1]) == "restart kube-apiserver.service"
     assert unit.read_text().endswith("--etcd-cafile=/ca.crt --client-ca-file=/other.crt")
 
 
@@ -104,7 +97,7 @@ def test_files_that_etcd_ignores_are_not_closed_to_it(tmp_path: Path) -> None:
         each.chmod(0o700 if each.name in ("lost+found", "db") else 0o777)
     installation = host(tmp_path, unit=f"{UNIT}\nUser={os.getuid() + 1}\n").installation
     assert installation is not None
-    closed = start.look(LocalHost(tmp_path), installation, data, serves=False).closed
+    closed = disks.closed_paths(LocalHost(tmp_path), installation, data)
     assert [each.path.name for each in closed if not each.is_parent] == ["db"]
 
 
@@ -117,7 +110,7 @@ def test_the_last_line_of_a_panic_does_not_hide_its_reason(tmp_path: Path) -> No
 def test_the_log_moves_into_the_directory_that_etcd_cannot_replace(tmp_path: Path) -> None:
     (tmp_path / "wal").mkdir()
     of = logged(tmp_path, "failed to create WAL: mkdir /wal.tmp: permission denied", flags="--wal-dir=/wal")
-    run_first(said(of).next_command)
+    repaired(of)
     assert of.installation is not None
     assert "--wal-dir=/wal/wal\n" in of.installation.found_in.read_text()
 
@@ -140,9 +133,12 @@ def test_the_order_of_systemds_messages_decides(
     assert (code in said(logged(tmp_path, *lines)).explains) is is_found
 
 
-def test_a_message_without_a_flag_leads_to_the_flag_with_its_value(tmp_path: Path) -> None:
+def test_a_message_without_a_flag_leads_to_the_settings(tmp_path: Path) -> None:
     of = logged(tmp_path, 'failed to verify flags: couldn\'t open sink "/log/a.log"', flags="--log-outputs=/log/a.log")
-    assert "log[-_]outputs" in said(of).next_command
+    assert ("/log/a.log" in said(of).sentence, said(of).next_command) == (
+        True,
+        f"sudo cat -n {of.installation.found_in}",
+    )
 
 
 def test_members_with_different_authorities_do_not_send_people_to_each_other(tmp_path: Path) -> None:
@@ -155,39 +151,40 @@ def test_members_with_different_authorities_do_not_send_people_to_each_other(tmp
 
 
 def test_a_restart_does_not_wait_for_a_majority_that_is_down(tmp_path: Path) -> None:
-    of = logged(tmp_path, flags="--quota-backend-bytes=8G")
+    of = logged(tmp_path, "listen tcp 127.0.0.1:2379: bind: address already in use")
     assert said(of).next_command.endswith("restart etcd.service")
-    assert said(replace(of, others=SILENT)).next_command.endswith("restart --no-block etcd.service")
+    assert said(replace(of, peers=SILENT)).next_command.endswith("restart --no-block etcd.service")
 
 
 def test_a_member_that_never_started_is_named_also_after_a_restart(tmp_path: Path) -> None:
-    new = OtherMember("a9a32275d04758bb", "http://10.0.0.9:2379", is_unstarted=True)
-    found = said(replace(logged(tmp_path), others=(new,), processes=(ETCD,), stored=None))
-    assert found.next_command.endswith("--gone a9a32275d04758bb")
+    new = replace(peer("a9a32275d04758bb", "http://10.0.0.9:2379"), is_unstarted=True)
+    found = said(replace(logged(tmp_path), peers=(new,), processes=(ETCD,), stored=None))
+    assert found.decision.endswith("--gone a9a32275d04758bb`")
 
 
 def test_a_host_is_given_up_under_the_name_that_the_other_member_has_for_it(tmp_path: Path) -> None:
     """A member that has never started has no name in the cluster."""
-    other = OtherMember("b", "http://10.0.0.2:2379", is_running=True, names=("b", "69a65198ca38da5a"))
+    other = peer("b", "http://10.0.0.2:2379", True, False, {3})
+    other = replace(
+        other, answer=replace(other.answer, members=(member(3, name="b"), member(0x69A65198CA38DA5A, name="")))
+    )
     assert (
         "--gone 69a65198ca38da5a"
-        in said(replace(logged(tmp_path, "error validating peerURLs"), others=(other,))).next_command
+        in said(replace(logged(tmp_path, "error validating peerURLs"), peers=(other,))).next_command
     )
 
 
-def test_a_host_that_stands_by_prefers_its_own_data_to_a_backup(tmp_path: Path) -> None:
-    of = replace(
-        logged(tmp_path), unfinished_recovery="--join URL", own_way_back=RestoreSource(Path("/d"), 9), others=SILENT
-    )
-    assert "--from /d --gone b --gone c" in said(of).next_command
+def test_a_host_that_stands_by_says_how_to_go_on_alone(tmp_path: Path) -> None:
+    of = replace(logged(tmp_path), open_recovery="--join URL", peers=SILENT)
+    assert "`sudo backstay recover --gone b --gone c`" in said(of).decision
 
 
 def test_members_that_all_look_for_a_cluster_are_not_advised_to_join_each_other(tmp_path: Path) -> None:
     """An etcd that looks for its cluster listens on its peer port, but has no data to offer."""
     of = logged(tmp_path, SERVED, "cannot fetch cluster info from peer urls: could not retrieve cluster information")
-    found = said(replace(of, others=tuple(replace(each, is_running=True) for each in SILENT)))
+    found = said(replace(of, peers=tuple(replace(each, listens=True) for each in SILENT)))
     assert "--join" not in found.next_command
-    assert "if no host has data" in found.next_command
+    assert "Unknown: the state of b and c" in found.sentence
 
 
 def test_an_init_script_may_take_its_names_from_its_own(tmp_path: Path) -> None:
@@ -199,22 +196,17 @@ def test_an_init_script_may_take_its_names_from_its_own(tmp_path: Path) -> None:
 
 
 def test_a_word_that_etcd_refuses_is_shown_in_its_file(tmp_path: Path) -> None:
-    assert (
-        "grep -nF -e '>>' " in said(logged(tmp_path, "error verifying flags, '>>' is not a valid flag.")).next_command
-    )
+    assert "sudo cat -n " in said(logged(tmp_path, "error verifying flags, '>>' is not a valid flag.")).next_command
 
 
 def test_a_wrong_cgroup_driver_is_named_while_etcd_serves_between_two_endings(tmp_path: Path) -> None:
-    words = LastWords("1.log", (), killed=1)  # the kubelet has deleted the logs of all earlier endings
-    found = said(replace(FACTS, start=StartFacts(last_words=words, container_settings=tmp_path / "config.toml")))
+    words = log_of("1.log", (), killed=1)  # the kubelet has deleted the logs of all earlier endings
+    found = said(replace(FACTS, log=words, has_other_cgroup_driver=True))
     assert found.cause == "ended-from-outside"
 
 
 def test_an_open_recovery_does_not_hide_why_etcd_refuses_to_start(tmp_path: Path) -> None:
     of = logged(tmp_path, flags="--quota-backend-bytes=8G")
-    stored = StoredFacts(Path("db"), Mock(current_revision=9, contents=Mock(members=())))
-    assert said(replace(of, unfinished_recovery="--resume")).cause == "recovery-open", "the data is not in place yet"
-    found = diagnose(
-        [RECOVERY_OPEN.at("", ""), FLAG_INVALID.at("", "")], replace(of, unfinished_recovery="--resume", stored=stored)
-    )
-    assert (found.cause, found.sentence.endswith("--resume`")) == ("settings-wrong", True)
+    assert said(replace(of, open_recovery="--resume")).cause == "recovery-open", "the data is not in place yet"
+    found = said(replace(of, open_recovery="--resume", stored=own_files()))
+    assert (found.cause, found.summary.endswith("--resume`")) == ("settings-wrong", True)

@@ -10,8 +10,10 @@ from pathlib import Path
 
 import pytest
 
-from backstay.doctor import host_search
 from backstay.doctor.facts import Facts
+from backstay.doctor.probes import store
+from backstay.doctor.probes.deadline import Probes
+from backstay.doctor.unknown import Unknown
 from backstay.host import LocalHost, silent_mounts
 from backstay.host.silent_mounts import Mount
 from backstay.restore import backup_files
@@ -25,7 +27,6 @@ pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="only Linux list
 def server(monkeypatch: pytest.MonkeyPatch) -> Iterator[threading.Event]:
     """Is set when the test is over, so that the waiting threads end."""
     monkeypatch.setattr(silent_mounts, "ANSWER_SECONDS", 0.2)
-    monkeypatch.setattr(silent_mounts, "IDLE_SECONDS", 0.2)
     is_back = threading.Event()
     yield is_back
     is_back.set()
@@ -40,13 +41,6 @@ def test_only_the_mount_that_hangs_is_named(
     assert silent_mounts.find(table) == (Mount("nas:/a", Path("/mnt/old data"), "nfs4"),)
 
 
-def test_work_that_waits_is_given_up_and_other_work_is_finished(server: threading.Event) -> None:
-    assert silent_mounts.unless_stuck(server.wait) is None
-    assert silent_mounts.unless_stuck(lambda: 7) == 7
-    with pytest.raises(ZeroDivisionError):
-        silent_mounts.unless_stuck(lambda: 1 // 0)
-
-
 def test_no_search_enters_a_mount_that_hangs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     silent = [Mount("nas:/a", tmp_path / each, "nfs") for each in ("backup", "var/backups/nas", "mnt/nas")]
     for each in silent:
@@ -56,7 +50,7 @@ def test_no_search_enters_a_mount_that_hangs(tmp_path: Path, monkeypatch: pytest
         real = getattr(Path, name)
         monkeypatch.setattr(Path, name, lambda path, real=real: touched.append(path) or real(path))  # type: ignore[func-returns-value]
     backup_files.look(LocalHost(tmp_path), (), None, silent)
-    host_search.other_stores(LocalHost(tmp_path), None, None, silent)
+    store.other_stores(Facts(NOW, silent_mounts=tuple(silent)), LocalHost(tmp_path))
     assert touched
     assert not [each for each in touched if silent_mounts.is_below(each, silent)]
 
@@ -65,6 +59,16 @@ def test_no_search_enters_a_mount_that_hangs(tmp_path: Path, monkeypatch: pytest
     ("source", "host"), [("nas:/etcd", "nas"), ("[fd00::1]:/etcd", "fd00::1"), ("//nas/etcd", "nas")]
 )
 def test_the_next_command_tests_the_way_to_the_server(source: str, host: str) -> None:
-    found = said(Facts(NOW, silent_mounts=(Mount(source, Path("/var/lib/etcd"), "nfs"),), is_blocked=True))
+    found = said(
+        Facts(NOW, silent_mounts=(Mount(source, Path("/var/lib/etcd"), "nfs"),), blocked=Unknown("files", "no answer"))
+    )
     assert (found.cause, found.next_command.partition("   #")[0]) == ("mount-silent", f"ping -c 3 {host}")
     assert "/var/lib/etcd" in found.sentence
+
+
+def test_work_that_waits_is_given_up_and_other_work_is_finished(server: threading.Event) -> None:
+    assert Probes(0).start("the mount", server.wait).result() == Unknown("the mount", "no answer in time")
+    assert Probes(600).start("seven", lambda: 7).result() == 7
+    assert isinstance(Probes(600).start("a file", Path("/nowhere/file").read_bytes).result(), Unknown)
+    with pytest.raises(ZeroDivisionError):
+        Probes(600).start("a defect", lambda: 1 // 0).result()

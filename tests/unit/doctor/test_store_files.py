@@ -11,8 +11,8 @@ import pytest
 
 from backstay import errors
 from backstay.cli.app import run
-from backstay.doctor import restorable_files, store_files
-from backstay.doctor.facts import Rest, RestoreSource
+from backstay.doctor.facts import Part, RestoreSource
+from backstay.doctor.probes import store
 from backstay.errors.findings import Severity
 from backstay.snapshot.inspect import inspect
 from backstay.telemetry import SilentProgress
@@ -26,7 +26,7 @@ REFUSED_FOR_ITS_AGE = "damaged-dirs/3.5.35-state-gone"
 
 
 def errors_of(data: Path, log: Path | None = None) -> list[str]:
-    stored = store_files.of_directory(data, log)
+    stored = store.of_directory(data, log)
     return [each.code for each in (*stored.findings, *stored.log_findings) if each.severity is Severity.ERROR]
 
 
@@ -50,9 +50,9 @@ def test_a_database_older_than_the_newest_raft_snapshot_is_reported_and_loses_no
     revision = golden.expectation("3.5.1/killed")["revision"]
     put_back_older_database(data, 60, tmp_path / "scratch")
     assert errors_of(data) == ["database-behind-snapshot"]
-    found = restorable_files.of_member(data, None, SilentProgress())
+    found = store.of_member(data, None, SilentProgress()).source
     assert found is not None
-    assert (found.source, found.revision) == (data, revision)
+    assert (found.path, found.revision) == (data, revision)
 
 
 def test_a_member_that_has_never_joined_its_cluster_has_no_data(tmp_path: Path) -> None:
@@ -81,30 +81,30 @@ def test_a_log_elsewhere_is_read_there(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("name", "source", "rest"),
     [
-        ("3.5.35/killed", "", Rest.ALL),
-        ("damaged-dirs/3.5.35-middle-flip", "member/snap/db", Rest.DATABASE),
-        ("damaged-dirs/3.5.35-wal-gone", "member/snap/db", Rest.DATABASE),
+        ("3.5.35/killed", "", Part.ALL),
+        ("damaged-dirs/3.5.35-middle-flip", "member/snap/db", Part.DATABASE),
+        ("damaged-dirs/3.5.35-wal-gone", "member/snap/db", Part.DATABASE),
     ],
 )
-def test_the_way_back_is_the_directory_else_its_database(name: str, source: str, rest: Rest, tmp_path: Path) -> None:
+def test_the_way_back_is_the_directory_else_its_database(name: str, source: str, rest: Part, tmp_path: Path) -> None:
     data = golden.unpack(name, tmp_path / "data")
-    found = restorable_files.of_member(data, None, SilentProgress())
+    found = store.of_member(data, None, SilentProgress()).source
     assert found is not None
-    assert (found.source, found.rest) == (data / source, rest)
+    assert (found.path, found.part) == (data / source, rest)
 
 
 def test_a_log_that_begins_with_its_first_entry_makes_up_for_a_damaged_database(tmp_path: Path) -> None:
     data = golden.unpack("3.5.35/killed", tmp_path / "data")
     (data / "member/snap/db").write_bytes(b"\xff" * 65536)
-    found = restorable_files.of_member(data, None, SilentProgress())
-    assert found == RestoreSource(data, golden.expectation("3.5.35/killed")["revision"], Rest.LOG)
+    found = store.of_member(data, None, SilentProgress()).source
+    assert found == RestoreSource(data, golden.expectation("3.5.35/killed")["revision"], Part.LOG)
 
 
 def test_a_complete_log_beside_raft_snapshots_makes_up_for_a_damaged_database(tmp_path: Path) -> None:
     data = golden.unpack("3.5.1/killed", tmp_path / "data")
     (data / "member/snap/db").write_bytes(b"\xff" * 65536)
-    found = restorable_files.of_member(data, None, SilentProgress())
-    assert found == RestoreSource(data, golden.expectation("3.5.1/killed")["revision"], Rest.LOG_WITH_SNAPSHOTS)
+    found = store.of_member(data, None, SilentProgress()).source
+    assert found == RestoreSource(data, golden.expectation("3.5.1/killed")["revision"], Part.LOG)
 
 
 def test_the_log_of_a_restored_directory_does_not_make_up_for_its_database(tmp_path: Path) -> None:
@@ -112,7 +112,7 @@ def test_the_log_of_a_restored_directory_does_not_make_up_for_its_database(tmp_p
     snapshot.write_bytes(golden.snapshot("3.6.16"))
     assert run(["snapshot", "restore", str(snapshot), "--data-dir", str(data), "--quiet"], {}) == 0
     (data / "member/snap/db").write_bytes(b"\xff" * 65536)
-    assert restorable_files.of_member(data, None, SilentProgress()) is None
+    assert store.of_member(data, None, SilentProgress()).source is None
 
 
 def test_without_a_restorable_source_no_recovery_is_offered(tmp_path: Path) -> None:
@@ -120,7 +120,7 @@ def test_without_a_restorable_source_no_recovery_is_offered(tmp_path: Path) -> N
     (data / "member/snap/db").write_bytes(b"\xff" * 65536)
     (segment,) = (data / "member/wal").glob("*.wal")
     segment.write_bytes(b"\xff" * 65536)
-    assert restorable_files.of_member(data, None, SilentProgress()) is None
+    assert store.of_member(data, None, SilentProgress()).source is None
 
 
 @pytest.mark.parametrize("rests", [True, False], ids=["at last", "never"])
@@ -141,10 +141,10 @@ def test_concurrent_writes_of_a_running_etcd_are_not_damage(
         os.utime(database, ns=(0, len(looks)))
         return inspect(*arguments, **options)
 
-    monkeypatch.setattr(store_files, "inspect", inspect_while_it_writes)
+    monkeypatch.setattr(store, "inspect", inspect_while_it_writes)
     with database.open("rb") as held:
         fcntl.flock(held, fcntl.LOCK_EX)
-        stored = store_files.of_directory(tmp_path / "data")
+        stored = store.of_directory(tmp_path / "data")
     assert not stored.is_damaged
     assert (stored.problem is None) is rests
     assert rests or (stored.problem is not None and stored.problem.kind is errors.DIRECTORY_IN_USE)

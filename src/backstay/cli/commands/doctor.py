@@ -1,10 +1,12 @@
-"""`backstay doctor`: find out what is wrong with the etcd of this host, and name one cause and the next command."""
+"""`backstay doctor`: find out what is wrong with the etcd of this host, name one cause and one next step, and repair it."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
+from typing import NamedTuple
 
 import click
 
@@ -12,26 +14,27 @@ from backstay import errors
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.packed_snapshots import downloading, unpacking_options
 from backstay.cli.options.shared import connection_options, given_flags
-from backstay.cli.output.findings import exit_status, findings_plain, findings_table
-from backstay.cli.output.json_yaml import Plain
-from backstay.cli.output.line_wrap import paragraph
+from backstay.cli.output import diagnosis as output
+from backstay.cli.output.findings import exit_status
 from backstay.cli.output.sudo import as_typed
-from backstay.doctor import repair
-from backstay.doctor.check import Check, run_checks
-from backstay.doctor.checks import ALL, mounts, upgrade
-from backstay.doctor.checks.installation import NO_INSTALLATION
-from backstay.doctor.diagnosis import Diagnosis, diagnose, diagnose_upgrade
-from backstay.doctor.etcd_flags import minor_of
+from backstay.doctor.checks import ALL
+from backstay.doctor.diagnosis import CAUSES, Diagnosis, diagnose, repair_for, run_checks
 from backstay.doctor.facts import Facts
-from backstay.doctor.gather import Search, gather
-from backstay.errors.findings import Finding
-from backstay.host import LocalHost, silent_mounts
+from backstay.doctor.flag_table import minor_of
+from backstay.doctor.probes.gather import Search, gather
+from backstay.doctor.repairs.executor import UNDONE, Executor, Outcome
+from backstay.doctor.repairs.steps import Machine, Repair
+from backstay.doctor.rule import Check
+from backstay.doctor.subjects import releases
+from backstay.durable import LocalDisk
+from backstay.errors import ExitStatus
+from backstay.host import LocalHost
 from backstay.recover.bootstrap.survivors import parse as parse_survivor
 from backstay.resolve.clusters import host_root
 from backstay.resolve.connection_options import ConnectionSettings
 from backstay.resolve.doctor_search import search_for
 from backstay.snapshot.opened import Unpacking
-from backstay.text.plural import counted
+from backstay.telemetry import Progress, SilentProgress
 
 NAMES = {check.name: check for check in ALL}
 
@@ -39,12 +42,13 @@ NAMES = {check.name: check for check in ALL}
 @own_command(
     examples="""
     sudo backstay doctor
+    sudo backstay doctor --fix
+    sudo backstay doctor --undo
     sudo backstay doctor -o json | jq -r .cause
-    backstay doctor --only space,certificates
+    backstay doctor --verbose --only space,certificates
     backstay doctor --data-dir /var/lib/etcd
     backstay doctor --snapshot backup.db
     sudo backstay doctor --before-upgrade 3.6
-    sudo backstay doctor --fix
     """,
     changes=True,
     asks=True,
@@ -72,7 +76,10 @@ NAMES = {check.name: check for check in ALL}
 @click.option(
     "--before-upgrade", metavar="RELEASE", default="", help="List what prevents an upgrade to this release of etcd."
 )
-@click.option("--fix", is_flag=True, help="Plan safe repairs, and carry them out after you confirm.")
+@click.option("--verbose", is_flag=True, help="Also list all findings, and the places that were searched.")
+@click.option("--fix", is_flag=True, help="Show the repair of the cause, and carry it out after you confirm.")
+@click.option("--cause", default="", help="With --fix: repair this cause, and nothing if the cause is another one.")
+@click.option("--undo", is_flag=True, help="Take the last repair back.")
 @unpacking_options
 @downloading("snapshot")
 def command(
@@ -86,120 +93,110 @@ def command(
     seen: tuple[str, ...],
     probe: bool,
     before_upgrade: str,
+    verbose: bool,
     fix: bool,
+    cause: str,
+    undo: bool,
     unpacking: Unpacking,
     connection: ConnectionSettings,
 ) -> int:
     """Find out what is wrong with the etcd of this host, and what to do next.
 
-    The command works even if the API server and etcd are down. It changes nothing without --fix, which can compact, defragment
-    and clear alarms when the disk has space again, and correct the permissions of data and keys.
+    The command works even if the API server and etcd are down, and changes nothing without --fix or --undo.
 
-    The exit status is 0 when nothing is wrong, 3 with warnings, and 4 with errors.
+    --fix saves what it will change, carries out the repair, and compares etcd's keys with those from before. If etcd is worse off,
+    it undoes the repair. With --yes and without --cause, it only frees space after the alarm NOSPACE, and corrects the modes of
+    data and keys.
+
+    The exit status is 0 when nothing is wrong, 3 with warnings, and 4 with errors; after --fix, it is that of a second look.
     """
-    if before_upgrade and minor_of(before_upgrade) is None:
-        raise errors.USAGE.error(
-            f"{before_upgrade!r} is not a release of etcd", next_step="write the release as 3.6 or 3.6.16"
-        )
-    checks = (upgrade.CHECK,) if before_upgrade else selected(only, skip)
-    clock = call.clock
-    host = LocalHost(host_root(call.environment))
-    silent = silent_mounts.find(host.path("/proc/mounts"))
-    environment = call.environment  # `look` may run on a thread without the context of click
-    progress = call.reporting.watch()
+    _refuse_wrong_usage(before_upgrade, fix=fix, cause=cause, undo=undo)
+    checks = (releases.upgrade,) if before_upgrade else selected(only, skip)
+    environment, survivors = call.environment, tuple(map(parse_survivor, seen))
+    host = LocalHost(host_root(environment))
+    is_debug = "true" in given_flags(click.get_current_context()).get("debug", ())
 
-    def look() -> tuple[Search, tuple[str, ...], Facts]:
-        search, notes = search_for(connection, data_dir, snapshot, backups, probe, host.root, environment)
-        search = replace(search, unpacking=replace(unpacking, progress=progress), upgrade_to=before_upgrade)
-        search = replace(search, seen=tuple(map(parse_survivor, seen)), silent_mounts=silent)
-        return search, notes, replace(gather(search, host, clock, progress), silent_mounts=silent)
+    def examine(progress: Progress, checks: Sequence[Check] = checks) -> tuple[Facts, Diagnosis]:
+        def find() -> Search:
+            search = search_for(connection, data_dir, snapshot, backups, host.root, environment)
+            if is_debug and search.discovery is not None:
+                search = replace(search, looked_at=(*search.looked_at, *search.discovery.looked_at))
+            return replace(
+                search,
+                unpacking=replace(unpacking, progress=progress),
+                probe=probe,
+                upgrade_to=before_upgrade,
+                seen=survivors,
+            )
 
-    try:
-        found = silent_mounts.unless_stuck(look) if silent else look()
-    finally:
-        progress.finish()
-    search, notes, facts = found or (Search(), (), Facts(clock.now(), silent_mounts=silent, is_blocked=True))
-    if "true" in given_flags(click.get_current_context()).get("debug", ()) and search.discovery is not None:
-        notes = (*notes, *search.discovery.looked_at)
-    checks = (mounts.CHECK,) if facts.is_blocked else checks
-    findings = run_checks(checks, facts)
-    diagnosis = diagnose_upgrade(findings, facts) if before_upgrade and found else diagnose(findings, facts)
+        facts = gather(find, host, call.clock, progress)
+        return facts, diagnose(run_checks(checks, facts), facts)
+
+    def examine_during_repair() -> tuple[Facts, Diagnosis]:
+        facts = replace(examine(SilentProgress(), ())[0], open_repair="")
+        return facts, diagnose(run_checks(ALL, facts), facts)
+
+    with call.progress() as progress:
+        facts, diagnosis = examine(progress)
+    executor = Executor(Machine(host, LocalDisk(), call.clock, facts.options), examine_during_repair, SilentProgress())
+    plan = _Plan(executor.last().repair, Executor.undo) if undo else None
+    plan = _fix_plan(executor, facts, diagnosis, cause, call) if fix else plan
+    outcome = None
+    if plan is not None:
+        click.echo(output.plan_text(plan.repair, diagnosis, is_undo=undo), err=True)
+    if plan is not None and not call.dry_run:
+        call.confirm("Do this now?")
+        with call.progress() as progress:
+            outcome = plan.carry_out(replace(executor, progress=progress))
+            facts, diagnosis = examine(progress)
     if host.root == Path("/"):  # otherwise the user types the next command on another machine
-        diagnosis = replace(diagnosis, next_command=as_typed(diagnosis.next_command, call.environment))
-    steps = repair.plan(findings, facts, search.options, clock) if fix else ()
+        diagnosis = replace(diagnosis, next_command=as_typed(diagnosis.next_command, environment))
     call.show(
-        as_data(facts, checks, findings, diagnosis, steps, notes),
-        lambda: as_text(facts, checks, findings, diagnosis, notes),
+        output.as_data(facts, checks, diagnosis, plan.repair if plan is not None else None, outcome),
+        lambda: output.as_text(facts, diagnosis, outcome, verbose=verbose or is_debug),
     )
-    if fix:
-        carry_out(steps, call)
-    return exit_status(findings)
+    has_failed = fix and outcome is not None and outcome.state == UNDONE
+    return ExitStatus.VERIFICATION_FAILED if has_failed else exit_status(diagnosis.findings)
 
 
 def selected(only: str, skip: str) -> tuple[Check, ...]:
     """The checks that the flags select. Raises `USAGE` for an unknown name."""
-    wanted, unwanted = _names(only), _names(skip)
-    unknown = [name for name in (*wanted, *unwanted) if name not in NAMES]
-    if unknown:
+    wanted, unwanted = ([name for part in text.split(",") if (name := part.strip())] for text in (only, skip))
+    if unknown := [name for name in (*wanted, *unwanted) if name not in NAMES]:
         raise errors.USAGE.error(f"doctor has no check {unknown[0]!r}", next_step=f"the checks are {', '.join(NAMES)}")
     return tuple(check for check in ALL if (not wanted or check.name in wanted) and check.name not in unwanted)
 
 
-def carry_out(steps: Sequence[repair.Repair], call: Call) -> None:
-    """Show the plan, ask the user, and carry out the repairs."""
-    if not steps:
-        click.echo("--fix cannot safely repair any of these problems.", err=True)
-        return
-    click.echo("\nPlan:", err=True)
-    for number, step in enumerate(steps, start=1):
-        click.echo(f"  {number}. {step.title}", err=True)
-    if call.dry_run:
-        return
-    call.confirm("Do this now?")
-    for step in steps:
-        call.reporting.note(f"{step.title}: {step.act()}")
+def _refuse_wrong_usage(before_upgrade: str, *, fix: bool, cause: str, undo: bool) -> None:
+    if before_upgrade and minor_of(before_upgrade) is None:
+        raise errors.USAGE.error(
+            f"{before_upgrade!r} is not a release of etcd", next_step="write the release as 3.6 or 3.6.16"
+        )
+    if fix and undo:
+        raise errors.USAGE.error("--fix and --undo cannot be used together", next_step="use one of them")
+    if cause and not fix:
+        raise errors.USAGE.error("--cause needs --fix", next_step="add --fix")
+    if cause and cause not in CAUSES:
+        raise errors.USAGE.error(
+            f"doctor knows no cause {cause!r}", next_step=f"the causes are {', '.join(sorted(CAUSES))}"
+        )
 
 
-def as_data(
-    facts: Facts,
-    checks: Sequence[Check],
-    findings: Sequence[Finding],
-    diagnosis: Diagnosis,
-    steps: Sequence[repair.Repair],
-    notes: Sequence[str],
-) -> dict[str, Plain]:
-    """The report for JSON and YAML. Scripts rely on the names of its fields."""
-    return {
-        "cause": diagnosis.cause,
-        "sentence": diagnosis.sentence,
-        "next_command": diagnosis.next_command,
-        "explains": list(diagnosis.explains),
-        "installation": str(facts.installation) if facts.installation is not None else None,
-        "data_dir": str(facts.data_dir) if facts.data_dir is not None else None,
-        "looked_at": list(notes),
-        "checks": [check.name for check in checks],
-        "findings": findings_plain(findings),
-        "plan": [step.title for step in steps],
-    }
+class _Plan(NamedTuple):
+    repair: Repair
+    carry_out: Callable[[Executor], Outcome]
 
 
-def as_text(
-    facts: Facts, checks: Sequence[Check], findings: Sequence[Finding], diagnosis: Diagnosis, notes: Sequence[str]
-) -> str:
-    """The report for people: the searched places, the findings, the cause, and last the next command."""
-    head = "\n".join(paragraph(f"Looked at: {note}") for note in notes)
-    if diagnosis.cause == NO_INSTALLATION.code and not facts.unreadable:  # a host without etcd needs no findings
-        parts = [head] if len(notes) > 1 else []
+def _fix_plan(executor: Executor, facts: Facts, diagnosis: Diagnosis, cause: str, call: Call) -> _Plan | None:
+    """An interrupted repair was confirmed before, and must end first."""
+    if facts.open_repair:
+        return _Plan(executor.last().repair, Executor.resume)
+    if (repair := repair_for(diagnosis, facts, cause=cause, is_unattended=call.yes)) is not None:
+        return _Plan(repair, partial(Executor.fix, repair=repair, facts=facts))
+    if cause and cause != diagnosis.cause:
+        call.reporting.warn(f"nothing was changed, because the cause is `{diagnosis.cause}`, and not `{cause}`")
+    elif diagnosis.repair is not None:
+        call.reporting.warn("nothing was changed: with --yes, this repair needs --cause, as NEXT shows")
     else:
-        parts = [
-            head,
-            findings_table(findings) or f"Ran {counted(len(checks), 'check')}, and found no problem.",
-        ]
-    cause = paragraph(f"CAUSE: {diagnosis.sentence}")
-    if diagnosis.next_command:
-        cause += f"\nNEXT:  {diagnosis.next_command}"
-    return "\n\n".join(part for part in (*parts, cause) if part)
-
-
-def _names(text: str) -> tuple[str, ...]:
-    return tuple(name for part in text.split(",") if (name := part.strip()))
+        call.reporting.note("--fix has nothing to repair here")
+    return None

@@ -1,17 +1,18 @@
-"""Messages of etcd and Kubernetes, each with a command that proves the cause, the remedy, and its page in the guide.
+"""Finds the explanation of a pasted message, for `backstay explain "context deadline exceeded"`.
 
-`backstay explain "context deadline exceeded"` searches this table. `page` is the name of a page in docs/guide/failures/.
-
-People paste whole log lines, JSON with escapes, or half a line. So quotes and escapes are ignored, a message can be anywhere in
-the text, and the text may contain only a part of the message. The first match counts, so messages about a cause come before
-messages about a timeout.
+The messages with which etcd refuses to start are in doctor's table of signatures. This module adds those that doctor never reads
+in a log: the messages of clients, of tools and of Kubernetes. People paste whole log lines, JSON with escapes, or half a line. So
+quotes and escapes are ignored, and a part of a message is enough. The first match counts, so causes come before timeouts.
 """
 
 from __future__ import annotations
 
-import re
-from functools import lru_cache
 from typing import NamedTuple
+
+from backstay.doctor import signatures
+from backstay.doctor.priority import RULES
+from backstay.doctor.signatures import Signature
+from backstay.doctor.subjects.disk import CLOSED_TO_ETCD
 
 
 class Message(NamedTuple):
@@ -26,26 +27,11 @@ class Message(NamedTuple):
 
 MESSAGES: tuple[Message, ...] = (
     Message(
-        ("cluster id mismatch", "has already been bootstrapped"),
-        "A member with an empty directory starts under an old name, or there are two clusters.",
-        "backstay ctl endpoint status --cluster -w table",
-        "stop the second cluster; remove the dead member, then add it again",
-        "two-clusters",
-    ),
-    Message(
         ("this server is a not a member of the etcd cluster",),
         "A k3s or RKE2 server has a new address, and etcd's list of members has the old one.",
         "backstay doctor",
-        "write the new address into the list: `backstay ctl member update ID --peer-urls URL`",
+        "write the new address into the list: `backstay doctor --fix`",
         "server-address-old",
-    ),
-    Message(
-        ("member has been permanently removed",),
-        "The cluster continues without this member: it was removed, or the cluster was recovered while this host "
-        "was down.",
-        "backstay doctor",
-        "let this host join again with `backstay recover --join URL`",
-        "member-removed",
     ),
     Message(
         ("mirror pod ... already exists", "etcd.yaml ... no effect", "manifest ... no effect"),
@@ -53,13 +39,6 @@ MESSAGES: tuple[Message, ...] = (
         "ls -A /etc/kubernetes/manifests",
         "move the copy out of the directory",
         "manifest-copy",
-    ),
-    Message(
-        ("member unknown",),
-        "The directory was restored by the tools of an older release than the server's.",
-        "backstay doctor",
-        "restore again with the etcdutl of the server's release, or with `backstay snapshot restore`",
-        "restore-refused",
     ),
     Message(
         (
@@ -77,28 +56,14 @@ MESSAGES: tuple[Message, ...] = (
         "restore-refused",
     ),
     Message(
-        ("version ... is not supported",),
-        "The backup comes from a newer release of etcd than the server.",
-        "backstay snapshot status FILE",
-        "use a newer etcd, or `backstay snapshot restore`, whose directories work with every release",
-        "restore-refused",
-    ),
-    Message(
-        ("failed to recover v3 backend", "failed to find database snapshot file", "snapshot file doesnt exist"),
-        "The database is older than the log beside it, after a power cut or because somebody restored an older file.",
-        "backstay snapshot verify /var/lib/etcd",
-        "`backstay recover --from` the newest backup that verifies",
-        "database-behind",
-    ),
-    Message(
-        ("corrupt cluster", "alarm:corrupt", "found data inconsistency", "checkinitialhashkv failed"),
+        ("corrupt cluster", "alarm:corrupt", "checkinitialhashkv failed"),
         "The members do not have the same data.",
         "backstay ctl endpoint hashkv --cluster -w table",
         "first save a snapshot of each member; then replace the one that differs",
         "members-diverged",
     ),
     Message(
-        ("x509 ... expired", "certificate has expired", "expired certificate", "not yet valid"),
+        ("certificate has expired", "expired certificate", "not yet valid"),
         "A certificate has expired, or a clock is wrong.",
         "backstay pki show /etc/kubernetes/pki",
         "renew it with the same authority, then restart the programs that read it only at their start",
@@ -112,7 +77,6 @@ MESSAGES: tuple[Message, ...] = (
             "bad certificate",
             "certificate required",
             "certificate verify failed",
-            "private key does not match",
         ),
         "The client and the server do not trust each other's certificates, or the client sent none.",
         "backstay pki show /etc/kubernetes/pki",
@@ -125,48 +89,6 @@ MESSAGES: tuple[Message, ...] = (
         "backstay ctl member list -w table",
         "promote it once it has caught up",
         "learner-waits",
-    ),
-    Message(
-        ("flocked by another process",),
-        "Another process has locked the database, and etcd waits for it.",
-        "backstay doctor",
-        "end the process that holds the lock",
-        "database-locked",
-    ),
-    Message(
-        ("tocommit ... is out of range",),
-        "The log of this member is shorter than the cluster expects: its disk was emptied, or restored to an older "
-        "state.",
-        "backstay doctor",
-        "let this host join again with `backstay recover --join URL`",
-        "data-apart",
-    ),
-    Message(
-        (
-            "flag provided but not defined",
-            "invalid value",
-            "expected ip in url",
-            "conflicting environment variable",
-            "error converting yaml",
-            "cannot assign requested address",
-            "couldnt find local name",
-        ),
-        "etcd refuses one of its settings: a flag, a variable, or a line of its file.",
-        "backstay doctor",
-        "correct the setting that `doctor` names",
-        "settings-wrong",
-    ),
-    Message(
-        (
-            "disallowed custom content in v2store",
-            "unmarshal should never fail",
-            "invalid downgrade",
-            "too many learner members",
-        ),
-        "This release of etcd cannot start on the data of another release.",
-        "backstay doctor",
-        "start the release that ran before, or rebuild the data with `backstay recover --from DIR`",
-        "wrong-release",
     ),
     Message(
         ("received signal; shutting down",),
@@ -183,25 +105,11 @@ MESSAGES: tuple[Message, ...] = (
         "quota-exceeded",
     ),
     Message(
-        ("no space left on device", "failed to commit tx"),
+        ("failed to commit tx",),
         "The disk of etcd is full, which can damage the database.",
         "df /var/lib/etcd; backstay doctor",
         "free space, then verify the database with `backstay snapshot verify`",
         "disk-full",
-    ),
-    Message(
-        ("structure needs cleaning", "bad message", "input/output error"),
-        "The kernel cannot read etcd's files, because the disk fails or its file system is damaged.",
-        "sudo dmesg",
-        "stop etcd, then repair the file system with fsck, or replace the disk",
-        "disk-failing",
-    ),
-    Message(
-        ("read-only file system",),
-        "The file system with etcd's data is mounted read-only. Usually the kernel has done that after a disk error.",
-        "findmnt -T /var/lib/etcd; sudo dmesg",
-        "repair or replace the disk, mount it for writing, then verify the database with `backstay snapshot verify`",
-        "disk-read-only",
     ),
     Message(
         (
@@ -210,9 +118,6 @@ MESSAGES: tuple[Message, ...] = (
             "page type",
             "page expected to be",
             "freelist",
-            "invalid database",
-            "crc mismatch",
-            "max entry size limit exceeded",
             "member directory is missing",
             "raft log corrupted",
             "file truncated",
@@ -222,13 +127,6 @@ MESSAGES: tuple[Message, ...] = (
         "backstay snapshot verify /var/lib/etcd",
         "`backstay recover --from` the newest backup that verifies",
         "database-damaged",
-    ),
-    Message(
-        ("address already in use",),
-        "Another program listens on etcd's port.",
-        "ss -ltnp",
-        "stop that program",
-        "port-taken",
     ),
     Message(
         (
@@ -310,25 +208,30 @@ MESSAGES: tuple[Message, ...] = (
     ),
 )
 
-_QUOTES = re.compile(r"""\\[nt]|[\\"'`´“”‘’«»]""")
 _LEAST_CELLS, _LONG_CELLS = 7, 12
 """A part of a message is recognised if it has at least 7 characters and contains a space, or if it has at least 12 characters."""
 
 
 def find_message(text: str) -> Message | None:
-    """The message in a pasted text, or None."""
-    message = " ".join(_QUOTES.sub(lambda found: " " if found[0][1:] else "", text).lower().split())
-    whole = (
-        explanation for explanation in MESSAGES if any(_pattern(words).search(message) for words in explanation.says)
-    )
-    return next(whole, None) or next(
-        (explanation for explanation in MESSAGES if any(_is_cut(words, message) for words in explanation.says)), None
-    )
+    """The message in a pasted text, or None. A meaning that depends on the host counts only if there is no general one."""
+    pasted = signatures.normalized(text)
+    rows = sorted(signatures.ALL, key=lambda row: not row.is_general)
+    rows = [
+        row for row in rows if row.proves is not CLOSED_TO_ETCD
+    ]  # more often, it is the person who lacks permission
+    known = [
+        *(_message(row) for row in rows if not row.beside or signatures.says(row.beside, pasted)),
+        *MESSAGES,
+        *map(_message, rows),
+    ]
+    whole = (message for message in known if signatures.says(message.says, pasted))
+    cut = (message for message in known if any(_is_cut(words.lower(), pasted) for words in message.says))
+    return next(whole, None) or next(cut, None)
 
 
-@lru_cache
-def _pattern(words: str) -> re.Pattern[str]:
-    return re.compile(".*".join(map(re.escape, words.split(" ... "))))
+def _message(row: Signature) -> Message:
+    cause = next(rule.cause for rule in RULES if row.proves in rule.proven_by and not rule.needs)
+    return Message(row.says, row.proves.meaning, "sudo backstay doctor", row.remedy or row.proves.remedy, cause)
 
 
 def _is_cut(words: str, message: str) -> bool:

@@ -1,0 +1,106 @@
+"""The report of `doctor`: one answer on one screen, the plan of a repair, and the same as data."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from backstay.cli.output.findings import findings_plain, findings_table
+from backstay.cli.output.json_yaml import Plain
+from backstay.cli.output.line_wrap import from_here, paragraph, width, wrapped
+from backstay.cli.output.tables import printable
+from backstay.doctor.diagnosis import Diagnosis
+from backstay.doctor.facts import Facts
+from backstay.doctor.repairs.executor import Outcome
+from backstay.doctor.repairs.steps import Repair
+from backstay.doctor.rule import Check
+from backstay.errors.findings import Severity
+from backstay.errors.suggest import split_note
+from backstay.text.plural import counted
+
+COLUMNS = 100
+LISTED_STEPS = 20
+
+_INDENT = " " * len("CAUSE: ")
+
+
+def as_text(facts: Facts, diagnosis: Diagnosis, outcome: Outcome | None, *, verbose: bool) -> str:
+    """The answer in at most 15 lines. The last line is the bare command, which is never broken."""
+    command, note = split_note(diagnosis.next_command)
+    task = "; ".join(filter(None, (diagnosis.decision, note.removeprefix("   # "))))
+    answer = [
+        *_labelled("DONE", f"{outcome.state}: {outcome.proof}" if outcome is not None else "", 2),
+        *_labelled("CAUSE", diagnosis.summary, 4 if outcome is None else 3),
+        *_labelled(
+            "PROOF", diagnosis.proof.sentence if diagnosis.proof is not None else "", 4 if outcome is None else 3
+        ),
+        *_labelled("ALSO", "" if verbose else _other_findings(diagnosis), 2),
+        *_labelled("FIX", diagnosis.repair.title if diagnosis.repair is not None else "", 2),
+        *_labelled("TO DO" if diagnosis.decision else "NOTE", task, 4),
+        *([f"NEXT:  {command}"] if command else []),
+    ]
+    places = "\n".join(paragraph(f"Looked at: {place}") for place in facts.looked_at)
+    details = (places, findings_table(diagnosis.findings)) if verbose else ()
+    return "\n\n".join(filter(None, (*details, "\n".join(answer))))
+
+
+def plan_text(repair: Repair, diagnosis: Diagnosis, *, is_undo: bool) -> str:
+    """The steps of a repair and their diff, so that a person can check them, or make the changes by hand."""
+    lines = [] if is_undo or diagnosis.repair is None else list(_labelled("CAUSE", diagnosis.sentence, 4))
+    lines.append(f"Plan: take back these steps of `{repair.title}`" if is_undo else f"Plan: {repair.title}")
+    for number, step in enumerate(repair.steps[:LISTED_STEPS], start=1):
+        lines.append(f"  {number}. {step}{'' if step.can_be_undone else ' (cannot be undone)'}")
+    if more := repair.steps[LISTED_STEPS:]:
+        lines.append(f"  and {counted(len(more), 'more step')}; --dry-run -o json lists them")
+    diff = (line for step in repair.steps for line in step.diff(is_undo=is_undo))
+    return "\n".join(printable(from_here(line)) for line in (*lines, *diff))
+
+
+def as_data(
+    facts: Facts, checks: Sequence[Check], diagnosis: Diagnosis, planned: Repair | None, outcome: Outcome | None
+) -> dict[str, Plain]:
+    """The report for JSON and YAML. Scripts rely on the names of its fields."""
+    repair = diagnosis.repair
+    return {
+        "cause": diagnosis.cause,
+        "sentence": diagnosis.sentence,
+        "next_command": str(diagnosis.next_command),
+        "decision": diagnosis.decision or None,
+        "repair": {"title": repair.title, "steps": _steps(repair), "diff": repair.diff} if repair is not None else None,
+        "explains": list(diagnosis.explains),
+        "unknown": [{"what": unknown.what, "why": unknown.why} for unknown in diagnosis.unknowns],
+        "installation": str(facts.installation) if facts.installation is not None else None,
+        "data_dir": str(facts.data_dir) if facts.data_dir is not None else None,
+        "looked_at": list(facts.looked_at),
+        "checks": [check.name for check in checks],
+        "findings": findings_plain(diagnosis.findings),
+        "plan": _steps(planned) if planned is not None else [],
+        "outcome": {name: str(value) for name, value in outcome._asdict().items()} if outcome is not None else None,
+    }
+
+
+def _steps(repair: Repair) -> list[Plain]:
+    return [str(step) for step in repair.steps]
+
+
+def _labelled(label: str, text: str, most_lines: int) -> Iterator[str]:
+    room = min(width() or COLUMNS, COLUMNS) - len(_INDENT)
+    lines = wrapped(printable(from_here(text)), room) if text else []
+    if len(lines) > most_lines and room + len(_INDENT) == COLUMNS:
+        lines[most_lines - 1 :] = [f"{lines[most_lines - 1][: room - 4]} ..."]
+    for number, line in enumerate(lines):
+        yield f"{f'{label}:' if number == 0 else '':<{len(_INDENT)}}{line}"
+
+
+def _other_findings(diagnosis: Diagnosis) -> str:
+    """The codes of the errors and warnings that the cause does not explain, and a count of the rest."""
+    others = [
+        finding
+        for finding in diagnosis.findings
+        if diagnosis.proof is None or finding.sentence != diagnosis.proof.sentence
+    ]
+    unrelated = [finding for finding in others if finding.code not in diagnosis.explains]
+    codes = list(dict.fromkeys(finding.code for finding in unrelated if finding.severity is not Severity.NOTE))
+    notes = sum(finding.severity is Severity.NOTE for finding in unrelated)
+    counts = ((len(codes[3:]), "more warning"), (len(others) - len(unrelated), "consequence"), (notes, "note"))
+    parts = [*codes[:3], *(counted(count, word) for count, word in counts if count)]
+    return f"{', '.join(parts)} (see --verbose)" if parts else ""

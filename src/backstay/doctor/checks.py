@@ -1,0 +1,34 @@
+"""All checks, ordered by urgency for somebody whose cluster is down. Their names are the values of --only and --skip."""
+
+from __future__ import annotations
+
+from backstay.doctor.rule import Check
+from backstay.doctor.subjects import (
+    api_server,
+    backups,
+    data,
+    disk,
+    installation,
+    kubelet,
+    last_words,
+    members,
+    network,
+    process,
+    quorum,
+    quota,
+    releases,
+    settings,
+    tls,
+)
+
+ALL: tuple[Check, ...] = (
+    *(disk.mounts, installation.installation, last_words.server_log, kubelet.manifests, installation.masks),
+    *(settings.settings, data.directories, disk.space, quota.quota, quota.alarms, last_words.kubelet_log),
+    *(process.processes, network.addresses, disk.owners, process.machine, api_server.readiness, api_server.address),
+    *(data.database, releases.data_releases, tls.certificates, disk.permissions, quorum.members),
+    *(members.member_list, members.clusters, members.peers, network.connections, members.standing, quorum.hashes),
+    *(network.exposure, backups.backups, tls.clock, disk.sync_latency, quota.large_keys, releases.releases),
+    *(last_words.etcd_log, releases.upgrade, installation.probes),
+)
+
+__all__ = ["ALL"]

@@ -1,0 +1,217 @@
+"""Finds wrong values among etcd's settings, and the right values if the other settings or this host show them. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from itertools import combinations
+from typing import NamedTuple
+
+from backstay.doctor.flag_table import CIPHER_SUITES, NUMBERS
+from backstay.doctor.urls import (
+    ADVERTISED,
+    DEFAULT_PEER_URL,
+    EVERYWHERE,
+    LISTEN_FLAGS,
+    host_of,
+    initial_cluster,
+    is_address,
+    is_loopback,
+    own_address,
+    port_of,
+    urls_of,
+    with_host,
+)
+from backstay.host.discovery import Installation
+
+OF_SYSTEMD = re.compile(r"[A-Z]\w+=")
+"""The beginning of a setting in a unit, such as `Restart=on-failure`."""
+REDIRECTION = re.compile(r"[\d&]?[<>]")
+
+_ADVERTISED_AS = {"listen-client-urls": "advertise-client-urls", "listen-peer-urls": ADVERTISED}
+
+
+class Mistake(NamedTuple):
+    """One wrong setting. The flag `name` must get the value `right`; that is "" if it is unknown, and None to delete the flag."""
+
+    why: str
+    name: str = ""
+    right: str | None = ""
+
+    def __str__(self) -> str:
+        return f"{self.why}; write --{self.name}={self.right}" if self.right else self.why
+
+
+def mistakes(etcd: Installation, addresses: frozenset[str]) -> Iterator[Mistake]:
+    """The values that etcd refuses at each start. `addresses` are the IP addresses of this host."""
+    flags = etcd.flags
+    for word in etcd.strays[:1]:
+        yield Mistake(f"`{word}` is among etcd's flags, but is not a flag{_why_among_flags(word)}")
+    for name in sorted(NUMBERS & flags.keys()):
+        if not flags[name].strip().removeprefix("-").isdigit():
+            yield Mistake(f"--{name}={flags[name]} is not a whole number", name, _as_number(flags[name]))
+    yield from _in_addresses(etcd, addresses)
+    yield from _overlapping(flags)
+    for side, name in (("", "listen-client-urls"), ("peer-", "listen-peer-urls")):
+        has_pair = flags.get(f"{side}cert-file") and flags.get(f"{side}key-file")
+        if "https:" in flags.get(name, "") and not has_pair and flags.get(f"{side}auto-tls", "false") == "false":
+            yield Mistake(f"--{name} has an https address, but --{side}cert-file and --{side}key-file are not both set")
+    suites = urls_of(flags, "cipher-suites")
+    if unknown := [suite for suite in suites if suite not in CIPHER_SUITES]:
+        rest = ",".join(suite for suite in suites if suite in CIPHER_SUITES)
+        yield Mistake(f"--cipher-suites has {unknown[0]}, which etcd does not know", "cipher-suites", rest or None)
+    if (state := flags.get("initial-cluster-state", "new")) not in ("new", "existing"):
+        yield Mistake(f"--initial-cluster-state={state} is neither new nor existing")
+    heartbeat, election = flags.get("heartbeat-interval", "100"), flags.get("election-timeout", "1000")
+    if heartbeat.isdigit() and election.isdigit() and int(election) < 5 * int(heartbeat):
+        why = f"--election-timeout={election} is less than five times --heartbeat-interval={heartbeat}"
+        yield Mistake(why, "election-timeout", str(10 * int(heartbeat)))
+
+
+def advertised_here(flags: Mapping[str, str], name: str, addresses: frozenset[str]) -> str:
+    """The address of this host at which etcd advertises the port of the listen flag `name`; "" if there is none."""
+    hosts = map(host_of, urls_of(flags, _ADVERTISED_AS.get(name, "")))
+    return next((host for host in hosts if host in addresses or is_loopback(host)), "")
+
+
+def in_membership(etcd: Installation, addresses: frozenset[str]) -> Mistake | None:
+    """The mistake if --initial-cluster does not list this member. A member without data must be listed."""
+    flags, name = etcd.flags, etcd.name
+    if not (listed := [(member, url.rstrip("/")) for member, url in initial_cluster(flags)]):
+        return None
+    own, names = {url for member, url in listed if member == name}, sorted({member for member, _ in listed})
+    advertised = {url.rstrip("/") for url in urls_of(flags, ADVERTISED)} or {DEFAULT_PEER_URL}
+    known_as = next((member for member, url in listed if member != name and url in advertised), "")
+    if not own:
+        here = {member for member, url in listed if host_of(url) in addresses} or {*names}
+        right = known_as or (here.pop() if len(here) == 1 else "")
+        return Mistake(f"--name is {name}, and --initial-cluster has {', '.join(names)}", "name", right)
+    if advertised < own:
+        return Mistake(
+            f"--initial-cluster has the name {name} for {len(own)} members, but each member needs its own name"
+        )
+    has_names = not all(map(_can_listen_at, own))  # only etcd can look them up, and two names may have the same address
+    if _numeric(own) == _numeric(advertised) or (has_names and DEFAULT_PEER_URL not in advertised):
+        return None
+    if known_as:
+        return Mistake(
+            f"--name is {name}, but --initial-cluster has the name {known_as} for this address", "name", known_as
+        )
+    told, wanted = ",".join(sorted(advertised)), ",".join(sorted(own))
+    why = f"--initial-cluster has {wanted} for {name}, but --{ADVERTISED} is {told}"
+    if has_names or set(map(host_of, own)) <= addresses:
+        return Mistake(why, ADVERTISED, wanted)
+    return Mistake(why, "initial-cluster", flags["initial-cluster"].replace(f"{name}={wanted}", f"{name}={told}"))
+
+
+def in_joining(etcd: Installation) -> Mistake | None:
+    """The mistake if a new member shall join a cluster, and its settings name no other member."""
+    has_others = any(name != etcd.name for name, _ in initial_cluster(etcd.flags))
+    if (
+        etcd.flags.get("initial-cluster-state") != "existing"
+        or has_others
+        or etcd.flags.keys() & {"discovery", "discovery-srv"}
+    ):
+        return None
+    return Mistake("--initial-cluster names no other member, but --initial-cluster-state is existing")
+
+
+def _in_addresses(etcd: Installation, addresses: frozenset[str]) -> Iterator[Mistake]:
+    flags, own = etcd.flags, own_address(etcd.flags, addresses)
+    for name in (*LISTEN_FLAGS, *_ADVERTISED_AS.values()):
+        here = advertised_here(flags, name, addresses) or ("127.0.0.1" if "metrics" in name else own)
+        for url in urls_of(flags, name):
+            host = host_of(url)
+            if why := _why_no_url(url):
+                right = flags[name].replace(url, _corrected(url, name, flags, here)) if here or "//:" not in url else ""
+                yield Mistake(f"--{name} has {url}, {why}", name, right)
+            elif name in LISTEN_FLAGS and not _can_listen_at(url):
+                why = f"--{name}={url} has a host name, and etcd listens on IP addresses only"
+                yield Mistake(why, name, with_host(flags[name], host, here) if here else "")
+            elif name in LISTEN_FLAGS and etcd.has_own_network and host in addresses and not is_loopback(host):
+                why = f"--{name} has {host}, an address of the host, but the container has its own network"
+                yield Mistake(why, name, with_host(flags[name], host, "0.0.0.0"))
+    if (
+        (told := flags.get("listen-client-urls"))
+        and not flags.get("advertise-client-urls")
+        and "config-file" not in flags
+    ):
+        right = told if {*map(host_of, urls_of(flags, "listen-client-urls"))}.isdisjoint(EVERYWHERE) else ""
+        right = right or (with_host(with_host(told, "0.0.0.0", own), "::", own) if own else "")
+        why = "--listen-client-urls is set, but --advertise-client-urls is not; etcd needs both"
+        yield Mistake(why, "advertise-client-urls", re.sub(r"(:\d+)/", r"\1", right))
+
+
+def _overlapping(flags: Mapping[str, str]) -> Iterator[Mistake]:
+    """Two addresses that etcd cannot use together: 0.0.0.0 includes every other address with the same port."""
+    urls = [
+        (name, url) for name in LISTEN_FLAGS for url in urls_of(flags, name) if url.startswith("http") and host_of(url)
+    ]
+    for (name, url), (other_name, other) in combinations(urls, 2):
+        hosts = {host_of(url), host_of(other)}
+        if port_of(url) == port_of(other) and (name != other_name if len(hosts) == 1 else hosts & {*EVERYWHERE}):
+            narrow = other if host_of(url) in EVERYWHERE else url
+            kept = ",".join(listed for listed in urls_of(flags, name) if listed != narrow)
+            why = f"--{name} has {url}, and --{other_name} has {other}, but etcd cannot listen twice at one port"
+            yield Mistake(why, name, kept if name == other_name else "")
+
+
+def _can_listen_at(url: str) -> bool:
+    return url.startswith("unix") or host_of(url) == "localhost" or is_address(host_of(url))
+
+
+def _numeric(urls: set[str]) -> set[str]:
+    return {with_host(url, "localhost", "127.0.0.1") for url in urls}
+
+
+def _why_no_url(url: str) -> str:
+    """Why etcd refuses the form of an address; "" if the form is right."""
+    if url.startswith("unix"):
+        return ""
+    if "://" not in url:
+        return "which does not begin with http:// or https://"
+    _, _, rest = url.partition("://")
+    if "/" in rest:
+        return "and etcd accepts nothing after the port, not even a slash"
+    if rest.startswith(":") and not rest.startswith("::"):
+        return "which has no IP address; maybe a variable is empty"
+    if _lacks_brackets(rest):
+        return "whose IPv6 address needs brackets"
+    return "" if re.search(r":\d+$", rest) else "which has no port"
+
+
+def _corrected(url: str, name: str, flags: Mapping[str, str], host: str) -> str:
+    """The address in the form that etcd accepts, with `host` if it has none."""
+    side = "peer-" if "peer" in name else ""
+    if "://" not in url:
+        url = f"{'https' if flags.get(f'{side}cert-file') else 'http'}://{url}"
+    scheme, _, rest = url.partition("://")
+    rest = rest.partition("/")[0]
+    if _lacks_brackets(rest):
+        address, _, port = rest.rpartition(":")
+        rest = f"[{address}]:{port}"
+    if rest.startswith(":"):
+        rest = f"{host}{rest}"
+    return f"{scheme}://{rest}" if re.search(r":\d+$", rest) else f"{scheme}://{rest}:{2380 if side else 2379}"
+
+
+def _lacks_brackets(rest: str) -> bool:
+    """Whether `rest` is an IPv6 address and a port without brackets."""
+    return bool(re.fullmatch(r"[\da-f:]*:[\da-f:]*:\d{4,5}", rest, re.IGNORECASE))
+
+
+def _why_among_flags(word: str) -> str:
+    """Why systemd passes a word to etcd that is not one of its flags; "" for an unknown reason."""
+    if word == "\\":
+        return ", so systemd ignores the lines below ExecStart=: a line continues only if it ends with one backslash, and no space"
+    if OF_SYSTEMD.match(word):
+        return ": the line above it ends with a backslash, which joins the two lines"
+    if REDIRECTION.match(word):
+        return ": systemd starts programs without a shell, so it cannot write their output to a file in this way"
+    return ""
+
+
+def _as_number(text: str) -> str:
+    """The number that is meant by a size such as `8G`, which etcd does not accept; "" for other text."""
+    found = re.fullmatch(r"(\d+) *([KMGT])(?:i?B)?", text.strip(), re.IGNORECASE)
+    return str(int(found[1]) << 10 * (1 + "KMGT".index(found[2].upper()))) if found is not None else ""

@@ -1,0 +1,127 @@
+"""The end of a log of etcd, the kubelet, k3s or RKE2 as a value, and its lines in a readable form. Pure."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from itertools import pairwise
+
+LONGEST = 300
+"""Longer messages are cut after this number of characters."""
+SHORT_LIFE_SECONDS = 600
+"""If etcd does not serve within some minutes after its start, the kubelet or systemd ends it."""
+BEGINS = re.compile(r"starting an etcd server|etcd Version: ")
+KLOG = re.compile(r"(?:^|\s)([IWEF])\d{4} \d\d:\d\d:\d\d\.\d+ ")
+"""Programs of Kubernetes begin a line with its level and time: `E1224 18:30:07.123456`."""
+
+_SERVES = "ready to serve client requests"
+_STAMP = re.compile(r"^\d{4}-\d\d-\d\dT\S+ (?:std(?:err|out) [FP] )?")
+"""The time that the container runtime or the journal has put before a line."""
+_MOMENT = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:?\d\d)")
+_LOCAL_TIME = re.compile(r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d")
+_SIGNAL = re.compile(r"received (?:\w+ )?signal[;,] shutting down")
+_PANIC = re.compile(r'"level":"panic".*?"msg":"([^"]*)"')
+_FATAL = re.compile(r'level=(?:fatal|panic) msg="((?:[^"\\]|\\.)*)"')
+_GO_STRUCT = re.compile(r" ?\{ClusterID:.*\}")
+_ERROR = re.compile(
+    r'"level":"(?:error|fatal|panic)"| [EC] \| |panic: |fatal error: |response from daemon: | level=(?:fatal|panic) '
+    r"|Error: failed to start "
+)
+_NO_ERROR = re.compile(r"setting up serving from embedded etcd failed|use of closed network|No such container")
+"""etcd logs the first two when a signal ends it, and docker the last when a unit deletes a container that does not exist."""
+_FAILED = re.compile(r"Main process exited, code=(?:exited, status=[1-9]|dumped)")
+_OF_SYSTEMD = re.compile(r"^(?:Start|Stopp|Failed to start|\S+\.service: )")
+
+
+@dataclass(frozen=True, slots=True)
+class Log:
+    """The lines since etcd last served, oldest first, and their times. `place` is the file or the command that shows them.
+
+    `killed` is how many times in a row etcd was ended within minutes of its start.
+    """
+
+    place: str
+    lines: tuple[str, ...]
+    times: tuple[datetime | None, ...]
+    killed: int = 0
+    has_served: bool = False
+
+    @property
+    def last_error(self) -> str:
+        """The newest error with its time, else etcd's last line before systemd has reported a failure; "" if there is none."""
+        numbers = range(len(self.lines) - 1, -1, -1)
+        errors = [number for number in numbers if is_error(self.lines[number])]
+        failed = next((number for number in numbers if _FAILED.search(self.lines[number])), 0)
+        before = [number for number in numbers if number < failed and not _OF_SYSTEMD.search(self.lines[number])]
+        return self.quote((errors or before)[0]) if errors or before else ""
+
+    def quote(self, number: int) -> str:
+        """The message of a line, after its time."""
+        written = self.times[number]
+        return (f"{written:%Y-%m-%d %H:%M} UTC: " if written is not None else "") + message_of(self.lines[number])
+
+
+def parse_log(place: str, raw_lines: Sequence[str]) -> Log:
+    """The part of a log that can explain a failure. Lines from before etcd last served prove nothing."""
+    plain = [_plain(line) for line in raw_lines]
+    first = max((number + 1 for number, line in enumerate(plain) if _SERVES in line), default=0)
+    # Go repeats the message of a panic in a later line, but without the reason.
+    repeated = {f"panic: {found[1]}" for line in plain[first:] if (found := _PANIC.search(line))}
+    lines: list[str] = []
+    times: list[datetime | None] = []
+    for raw, line in zip(raw_lines[first:], plain[first:], strict=True):
+        if line.strip() and line not in repeated:
+            moment = _MOMENT.search(raw)
+            lines.append(line)
+            times.append(datetime.fromisoformat(moment[0]).astimezone(UTC) if moment else (times or [None])[-1])
+    return Log(place, tuple(lines), tuple(times), _killed(plain), first > 0)
+
+
+def message_of(line: str) -> str:
+    """The message and the error of a line, without its other fields."""
+    try:
+        fields = json.loads(line) if line.startswith("{") else {}
+    except ValueError:
+        fields = {}
+    message = ": ".join(str(fields[name]) for name in ("msg", "error") if fields.get(name))
+    return _GO_STRUCT.sub("", message or fatal_text(line) or line.strip())[:LONGEST]
+
+
+def fatal_text(line: str) -> str:
+    """The message with which k3s, RKE2 or k0s ends; "" for other lines."""
+    found = _FATAL.search(line)
+    return found[1].replace('\\"', '"') if found is not None else ""
+
+
+def is_error(line: str) -> bool:
+    """Whether a line has the level error or higher, or is a panic of Go."""
+    return _ERROR.search(line) is not None and _NO_ERROR.search(line) is None
+
+
+def _plain(line: str) -> str:
+    """The line as its program wrote it, without the additions of the container runtime or k0s."""
+    line = _STAMP.sub("", line)
+    if line.startswith('{"log":'):
+        try:
+            line = str(json.loads(line)["log"]).rstrip()
+        except ValueError:
+            return line
+    return line.replace('\\"', '"') if "component=etcd" in line else line
+
+
+def _killed(lines: Sequence[str]) -> int:
+    """etcd logs a signal only while it serves; before that, its log ends without an error. The latest run may still go on."""
+    begins = [number for number, line in enumerate(lines) if BEGINS.search(line)]
+    lives = [lines[start:end] for start, end in pairwise([*begins, len(lines)])]
+    count = 0
+    for life in reversed(lives):
+        times = [datetime.fromisoformat(found[0]) for line in life if (found := _LOCAL_TIME.search(line))]
+        is_short = bool(times) and (times[-1] - times[0]).total_seconds() < SHORT_LIFE_SECONDS
+        has_signal = any(map(_SIGNAL.search, life))
+        if not is_short or (any(map(is_error, life)) and not has_signal):
+            break
+        count += has_signal or life is not lives[-1]
+    return count

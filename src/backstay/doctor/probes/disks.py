@@ -1,0 +1,155 @@
+"""Reads the disks under etcd's data: their space and mounts, modes and owners of the files, read errors, and the time of a sync."""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import os
+import re
+import stat
+import tempfile
+import time
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+from pathlib import Path
+
+from backstay.doctor.facts import ClosedPath, Facts, PrivatePath
+from backstay.host import Host
+from backstay.host.accounts import groups_of, ids_of
+from backstay.host.discovery import Installation, etcd_flags
+
+SYNC_ROUNDS = 100
+SYNC_BYTES = 8192
+SYNC_SECONDS = 10.0
+
+_ACCESS_LIST = "system.posix_acl_access"
+_OF_DISKS = frozenset({errno.EIO, errno.EUCLEAN, errno.EBADMSG, errno.ENXIO, errno.ESTALE})
+_FORBIDS_WRITING = re.compile(
+    r"^[ \t]*(?:ProtectSystem|ProtectHome|ReadOnlyPaths|ReadOnlyDirectories)=(?!no\b|false\b)\S+"
+    r"|\S+:ro\b|--read-only\b|read_only: *true|readOnly(?:RootFilesystem)?: *true",
+    re.MULTILINE,
+)
+
+
+def with_disks(facts: Facts, host: Host) -> Facts:
+    """Add the facts about the disks and the files. Why etcd could not use them is examined only if it does not serve."""
+    etcd, data_dir = facts.installation, facts.data_dir
+    if data_dir is None:
+        return replace(facts, private_paths=tuple(private_paths(etcd, None)))
+    facts = replace(facts, data_disk=host.disk(data_dir))
+    if etcd is None or facts.unreadable:
+        return facts
+    is_system = all((data_dir / name).is_dir() for name in ("bin", "etc", "usr"))  # its owners must never change
+    facts = replace(
+        facts,
+        wal_disk=host.disk(etcd.wal_dir) if etcd.wal_dir is not None else None,
+        unmounted=unmounted(host, data_dir),
+        is_system_disk=is_system and not facts.serves,
+        private_paths=tuple(private_paths(etcd, None if is_system else data_dir)),
+    )
+    if facts.serves or is_system:
+        return facts
+    settings = (found for source in etcd.sources if (found := _FORBIDS_WRITING.search(_text(source))))
+    return replace(
+        facts,
+        closed=tuple(closed_paths(host, etcd, data_dir)),
+        is_log_mounted=etcd.wal_dir is not None and os.path.ismount(etcd.wal_dir),
+        disk_error=next(_read_errors(data_dir, etcd.wal_dir), ""),
+        forbids_writing=next((found[0].strip() for found in settings), ""),
+    )
+
+
+def unmounted(host: Host, data_dir: Path) -> Path | None:
+    """A mount point at or above the data directory that /etc/fstab or a unit names, and where nothing is mounted."""
+    rows = (line.split() for line in _text(host.path("/etc/fstab")).splitlines())
+    wanted = [row[1] for row in rows if len(row) > 3 and row[0][0] != "#" and "noauto" not in row[3]]
+    units = host.path("/etc/systemd/system")
+    enabled = {path.name for path in units.glob("*.*/*.mount")}
+    for unit in sorted(units.glob("*.mount")):
+        if unit.name in enabled or "[Install]" not in _text(unit):
+            wanted += re.findall(r"^Where=(.*\S)", _text(unit), re.MULTILINE)
+    above = (point for point in map(host.path, wanted) if point != host.root and data_dir.is_relative_to(point))
+    return next((point for point in above if not os.path.ismount(point)), None)
+
+
+def private_paths(etcd: Installation | None, data_dir: Path | None) -> Iterator[PrivatePath]:
+    """The data and the private keys with their modes. They give access to every Secret of the cluster."""
+    wanted: dict[Path, str] = {}
+    if data_dir is not None:
+        wanted = {data_dir / name: "directory" for name in (".", "member", "member/snap", "member/wal")}
+        wanted[data_dir / "member/snap/db"] = "database"
+    if etcd is not None:
+        keys = (etcd.paths.get("key-file"), etcd.paths.get("peer-key-file"), etcd.credentials.key)
+        wanted |= {Path(key): "private key" for key in keys if key}
+    for path, what in wanted.items():
+        with contextlib.suppress(OSError):
+            yield PrivatePath(path, what, stat.S_IMODE(path.stat().st_mode))
+
+
+def closed_paths(host: Host, etcd: Installation, data_dir: Path) -> Iterator[ClosedPath]:
+    """The data, logs and certificates that etcd's user cannot open. doctor runs as another user, so owners and modes decide."""
+    ids = ids_of(host.root, etcd.user, etcd.group) if etcd.user else None
+    if ids is None or ids[0] == 0:
+        return
+    user, groups = ids[0], groups_of(host.root, etcd.user) | {ids[1]}
+
+    def closed(paths: Iterable[Path], wanted: int) -> Iterator[ClosedPath]:
+        for path in paths:
+            with contextlib.suppress(OSError):
+                status = path.lstat()
+                needed = wanted | stat.S_IXUSR if stat.S_ISDIR(status.st_mode) else wanted
+                shift = 0 if status.st_uid == user else 3 if status.st_gid in groups else 6
+                is_plain = not stat.S_ISLNK(status.st_mode) and _ACCESS_LIST not in os.listxattr(path)
+                if is_plain and (needed >> shift) & ~status.st_mode:
+                    yield ClosedPath(path, status.st_uid, status.st_gid, stat.S_IMODE(status.st_mode))
+
+    if not data_dir.exists():
+        for parent in closed([next(filter(Path.is_dir, data_dir.parents))], stat.S_IWUSR):
+            yield parent._replace(path=data_dir, is_missing=True)
+    tops = [top for top in (data_dir, etcd.wal_dir) if top is not None]
+    keys = list(dict.fromkeys(etcd.paths[name] for name in etcd_flags.PATHS if name in etcd.paths and "file" in name))
+    yield from closed(dict.fromkeys(path for top in tops for path in _tree(top)), stat.S_IRUSR | stat.S_IWUSR)
+    yield from closed(keys, stat.S_IRUSR)
+    if etcd.manifest is None and not etcd.image:  # a container mounts the parent directories itself
+        below = [*tops, *keys, *([etcd.working_directory / "file"] if etcd.working_directory else [])]
+        parents = {parent for path in below for parent in path.parents if parent.is_relative_to(host.root)}
+        yield from (found._replace(is_parent=True) for found in closed(sorted(parents - {*tops}), 0))
+
+
+def sync_seconds(directory: Path) -> tuple[float, ...]:
+    """The sorted times of a hundred small writes with their syncs, to a file without a name. Raises `OSError`."""
+    seconds: list[float] = []
+    deadline = time.monotonic() + SYNC_SECONDS
+    with tempfile.TemporaryFile(prefix=".backstay-probe-", dir=directory) as file:
+        while len(seconds) < SYNC_ROUNDS and (begun := time.monotonic()) < deadline:
+            os.pwrite(file.fileno(), bytes(SYNC_BYTES), 0)
+            os.fsync(file.fileno())
+            seconds.append(time.monotonic() - begun)
+    return tuple(sorted(seconds))
+
+
+def _tree(top: Path) -> Iterator[Path]:
+    """A directory of data or of the log, and etcd's files in it. etcd ignores others, such as `lost+found`."""
+    yield from (top, top / "member", *sorted(top.glob("*.wal")))
+    for folder, folders, files in os.walk(top / "member"):
+        yield from (Path(folder) / name for name in sorted([*folders, *files]))
+
+
+def _read_errors(*directories: Path | None) -> Iterator[str]:
+    """The files that the kernel cannot read. Without this probe, a directory that cannot be listed looks like an empty one."""
+    problems: list[OSError] = []
+    for directory in filter(None, directories):
+        for folder, _, names in os.walk(directory, onerror=problems.append):
+            for path in (os.path.join(folder, name) for name in names):
+                try:
+                    with open(os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_NOFOLLOW), "rb", buffering=0) as file:
+                        file.read(1)
+                except OSError as problem:
+                    problems.append(OSError(problem.errno, problem.strerror, path))
+    return (f"{problem.filename}: {problem.strerror}" for problem in problems if problem.errno in _OF_DISKS)
+
+
+def _text(path: Path) -> str:
+    with contextlib.suppress(OSError, ValueError):
+        return path.read_text(encoding="utf-8")
+    return ""

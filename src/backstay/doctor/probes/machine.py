@@ -1,0 +1,344 @@
+"""Reads the machine: which etcd it has, its processes and units, etcd's program, the API server and the certificates."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import posixpath
+import re
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+
+from backstay.cluster.certificates.inspect import CertificateFile, CertificatePaths, paths_from_flags, read
+from backstay.cluster.etcd_binary import find_etcd
+from backstay.doctor.facts import ApiServerFacts, Facts
+from backstay.doctor.probes import log_files
+from backstay.doctor.repairs import journal as repair_journal
+from backstay.doctor.unknown import Unknown
+from backstay.doctor.urls import ADVERTISED, host_of, listening, port_of, urls_of
+from backstay.durable import LocalDisk
+from backstay.errors import BackstayError
+from backstay.etcd.connection_options import ConnectionOptions, Endpoint
+from backstay.formats.go_yaml import load_yaml
+from backstay.host import Host, Process, UnitState
+from backstay.host.accounts import ids_of
+from backstay.host.api_server_readiness import DEFAULT_PORT, address_of, readiness
+from backstay.host.control_plane import API_SERVER, CONTROLLERS, KUBELET, STOP_ORDER
+from backstay.host.discovery import EtcdHost, HostFiles, Installation, discover, static_pod, systemd, systemd_unit
+from backstay.host.discovery.manual_start import read_process
+from backstay.host.discovery.pod_manifest import mapping_of, read_pod
+from backstay.host.service_commands import manager_of
+from backstay.recover import journal
+from backstay.recover.host.facts import files_of
+from backstay.runtime.clock import Clock
+
+PROGRAMS = ("crictl", "kubeadm", "ssh")
+"""Programs that suggested commands use, and that a host may lack."""
+CONTROL_PLANE = frozenset(STOP_ORDER)
+
+_PROGRAM_DIRECTORIES = ("/usr/local/bin", "/usr/bin", "/bin", "/usr/local/sbin", "/usr/sbin", "/sbin", "/opt/bin")
+_API_SERVER_UNIT = f"{API_SERVER}.service"
+_USUAL_PLACES_OF_MANIFESTS = ("/etc/kubernetes", "/root", "/tmp")
+_SYSTEMD_CGROUP = re.compile(r"^\s*SystemdCgroup\s*=\s*true\b", re.MULTILINE)
+_CLOCK_STEP = timedelta(seconds=5)
+_ELF = b"\x7fELF"
+_PROCESSORS = {3: "i686", 21: "ppc64le", 22: "s390x", 40: "armv7l", 62: "x86_64", 183: "aarch64", 243: "riscv64"}
+"""Processors by their number in the header of an ELF file."""
+_ALSO_RUN_BY = {"i686": "x86_64", "armv7l": "aarch64"}
+"""Processors that also run the programs of an older one, such as a Raspberry Pi with a 64-bit kernel and 32-bit programs."""
+_DOWNLOADS = (b"<", b"Not ", b"\x1f\x8b", b"PK")
+"""The first bytes of web pages and archives, which somebody has saved in place of the program."""
+
+
+def with_installation(facts: Facts, found: EtcdHost | None, host: Host, clock: Clock, *, stands_by: bool) -> Facts:
+    """Add what all other probes need: this host's etcd, its processes, and the settings of its API server."""
+    assert found is not None
+    options = facts.options
+    if stands_by and (recovery := last_recovery(host, clock)) is not None and recovery.is_on_standby:
+        found = discover(host.root, files=files_of(host, recovery.plan))  # with the manifests that were moved away
+    if found.chosen is None and found.server is None and options is None and (etcd := started_by_hand(host)):
+        reason = f"found the etcd of process {etcd.process} at {etcd.endpoint}, which somebody has started by hand"
+        found = replace(found, found=(etcd,), chosen=etcd, reasons=(reason,))
+        options = ConnectionOptions.of(etcd.client_urls[:1], etcd.credentials)
+    data_dir = found.chosen.data_dir if found.chosen is not None else None
+    suspects = [*(Path(finding.subject) for finding in found.findings), *([data_dir] if data_dir else [])]
+    database = found.server.database if found.server is not None else None
+    facts = replace(
+        facts,
+        options=options,
+        discovery=found,
+        installation=found.chosen,
+        data_dir=data_dir or (database.parent if database is not None else None),
+        unreadable=tuple(filter(is_closed, suspects)),
+        services=manager_of(host.root),
+        addresses=host.addresses(),
+        has_other_cgroup_driver=bool(found.chosen and found.chosen.manifest) and _has_other_cgroup_driver(host),
+    )
+    facts = with_processes(facts, host)
+    return replace(facts, api_server=_api_server(facts, found, HostFiles(host.root)))
+
+
+def with_processes(facts: Facts, host: Host) -> Facts:
+    """Add the processes, their sockets, and the lock on the database."""
+    etcd, listeners, processes = facts.installation, host.listeners(), host.processes()
+    lock, strangers = None, set()
+    if etcd is not None and etcd.data_dir is not None:
+        lock = host.lock_holder(etcd.data_dir / "member" / "snap" / "db")
+        own = {"", etcd.flags.get("data-dir", ""), str(etcd.data_dir), HostFiles(host.root).host_path(etcd.data_dir)}
+        etcds = (process for process in processes if process.name == "etcd" and not process.is_workload)
+        strangers = {process.pid for process in etcds if data_dir_of(process) not in own}
+        strangers -= {lock.pid, *lock.waiting} if lock is not None else set()
+    ports = {port_of(etcd.endpoint)} if etcd is not None else set()
+    ports |= {port for _, _, port in listening(facts.flags) if not facts.serves}
+    return replace(
+        facts,
+        processes=processes,
+        listeners=listeners,
+        connections=tuple(connection for port in sorted(ports) for connection in host.connections(port)),
+        strangers=frozenset(strangers),
+        lock=lock,
+    )
+
+
+def with_files(facts: Facts, host: Host, clock: Clock) -> Facts:
+    """Add what the files of the installation show."""
+    etcd, recovery = facts.installation, ""
+    with contextlib.suppress(BackstayError, OSError):
+        recovery = journal.option_to_finish(host, LocalDisk(), clock)
+    directories = [host.path(directory) for directory in _PROGRAM_DIRECTORIES]
+    facts = replace(
+        facts,
+        machine=os.uname().machine,
+        clock=host.clock(),
+        missing_programs=frozenset(name for name in PROGRAMS if not any((d / name).exists() for d in directories)),
+        open_recovery=recovery,
+        open_repair=repair_journal.open_title(host, clock),
+        masked_unit=masked_unit(host),
+        moved_manifest=_moved_manifest(host, facts.discovery) if facts.discovery and not facts.serves else None,
+        api_server=_with_readiness(facts),
+        certificates=_certificates(facts),
+        outdated_pods=_outdated_pods(facts, host),
+    )
+    if etcd is None or etcd.data_dir is None:
+        return facts
+    return replace(
+        facts,
+        release=_release(etcd),
+        changed=_last_change(etcd, etcd.data_dir),
+        program_problem="" if facts.serves else _why_not_started(host, etcd),
+        has_no_container=not facts.serves and log_files.lacks_container(host, etcd),
+    )
+
+
+def units(facts: Facts, host: Host) -> Mapping[str, UnitState]:
+    """The states of the services that run etcd on this host; empty without a service manager."""
+    if host.units is None or facts.discovery is None:
+        return {}
+    names = {KUBELET if etcd.manifest is not None else etcd.unit for etcd in facts.discovery.found}
+    names |= {facts.server.unit} if facts.server is not None else set()
+    return {name: host.units.state(name) for name in sorted(names - {""})}
+
+
+def last_recovery(host: Host, clock: Clock) -> journal.RecoveryJournal | None:
+    """The journal of this host's newest recovery; None if there is none, or if it cannot be read."""
+    with contextlib.suppress(BackstayError, OSError):
+        return journal.newest(host.path(journal.DIRECTORY), LocalDisk(), clock)
+    return None
+
+
+def stranger_answers(facts: Facts, options: ConnectionOptions) -> bool:
+    """Whether a second etcd listens at the address of this host's etcd, and would answer in its place."""
+    own = (
+        {Endpoint.parse(url) for url in facts.installation.client_urls}
+        if facts.strangers and facts.installation
+        else set()
+    )
+    ports = {listener.port for listener in facts.listeners if listener.pid in facts.strangers}
+    return all(endpoint in own and endpoint.port in ports for endpoint in options.endpoints)
+
+
+def data_dir_of(process: Process) -> str:
+    """The data directory of a process of etcd; "" if it is unknown. By default, it is below the working directory."""
+    told, started_in = process.setting("data-dir", "").rstrip("/"), process.variables.get("PWD", "")
+    if not told and started_in:
+        told = f"{process.setting('name', 'default')}.etcd"
+    return posixpath.join(started_in, told) if told else ""
+
+
+def started_by_hand(host: Host) -> Installation | None:
+    """An etcd that runs without a unit or a manifest. The settings of one in a container, as of kind, name other files."""
+    for process in host.processes():
+        root, log = host.path(f"/proc/{process.pid}/root"), host.path(f"/proc/{process.pid}/fd/2")
+        if process.name == "etcd" and not process.is_workload:
+            with contextlib.suppress(OSError, ValueError):
+                if not os.path.lexists(root) or root.samefile(host.root):
+                    output = log.resolve() if log.is_file() else None
+                    return read_process(HostFiles(host.root), process.pid, process.arguments, process.variables, output)
+    return None
+
+
+def is_closed(path: Path) -> bool:
+    """Whether `path` exists, but this user may not open it."""
+    try:
+        os.close(os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK))
+    except (OSError, ValueError) as problem:
+        return isinstance(problem, PermissionError)
+    return False
+
+
+def masked_unit(host: Host) -> Path | None:
+    """The link that masks etcd's unit, if the unit itself still exists."""
+    mask, *originals = (host.path(f"{directory}/{systemd.UNIT}") for directory in systemd_unit.DIRECTORIES)
+    return mask if mask.is_symlink() and os.readlink(mask) == os.devnull and any(map(Path.is_file, originals)) else None
+
+
+def why_not_run(program: Path) -> str:
+    """The reason why the system cannot execute `program`, "" if it can."""
+    try:
+        with program.open("rb") as file:
+            head = file.read(20)
+    except OSError as problem:
+        return f"{problem.strerror}"
+    if not os.access(program, os.X_OK):
+        is_noexec = os.statvfs(program).f_flag & getattr(os, "ST_NOEXEC", 0)
+        return "its file system is mounted with noexec" if is_noexec else "it is not executable"
+    if head.startswith(_DOWNLOADS):
+        return "it is an archive or a web page, and not a program"
+    made_for = _PROCESSORS.get(int.from_bytes(head[18:20], "little")) if head.startswith(_ELF) else None
+    own = os.uname().machine
+    if made_for is not None and own not in (made_for, _ALSO_RUN_BY.get(made_for)):
+        return f"it is made for {made_for}, and this host is {own}"
+    return ""
+
+
+def _why_not_started(host: Host, installation: Installation) -> str:
+    """Why systemd cannot run the unit's command, "" if it can."""
+    directory = installation.working_directory
+    if directory is not None and not directory.is_dir():
+        return f"WorkingDirectory={directory} does not exist"
+    if installation.unit and installation.user and ids_of(host.root, installation.user, installation.group) is None:
+        is_group = ids_of(host.root, installation.user) is not None
+        missing = f"Group={installation.group}" if is_group else f"User={installation.user}"
+        return f"{missing} does not exist on this host"
+    return why_not_run(installation.program) if installation.program is not None else ""
+
+
+def _release(etcd: Installation) -> str:
+    """The release from the name of the image, else from the program. A script is not run, because it may start etcd."""
+    if etcd.version or etcd.program is None:
+        return etcd.version
+    with contextlib.suppress(BackstayError, OSError), etcd.program.open("rb") as file:
+        if file.read(4) == _ELF and (program := find_etcd(etcd.program, "")) is not None and not program.is_backstay:
+            return program.version
+    return ""
+
+
+def _last_change(etcd: Installation, data_dir: Path) -> datetime | None:
+    if etcd.container:
+        return None  # docker writes to the settings of a container whenever it ends
+    drop_ins = (file.parent for file in etcd.sources if file.parent.suffix == ".d")
+    paths = (*etcd.sources, *drop_ins, *etcd.paths.values(), etcd.program or data_dir, data_dir)
+    times = [path.stat().st_ctime for path in paths if os.path.exists(path)]
+    return datetime.fromtimestamp(max(times), UTC) if times else None
+
+
+def _moved_manifest(host: Host, found: EtcdHost) -> Path | None:
+    """A manifest of etcd that somebody has moved away. A file of another user does not count: the kubelet would run it as root."""
+    for directory in dict.fromkeys([found.manifests.parent, *map(host.path, _USUAL_PLACES_OF_MANIFESTS)]):
+        with contextlib.suppress(OSError):
+            for path in (directory / "etcd.yaml", *sorted(directory.glob("*/etcd.yaml"))):
+                with contextlib.suppress(OSError, ValueError):
+                    is_candidate = path.parent != found.manifests and path.lstat().st_uid in (0, os.geteuid())
+                    if is_candidate and "etcd" in read_pod(HostFiles(Path("/")).read(str(path.absolute()))).programs:
+                        return path
+    return None
+
+
+def _has_other_cgroup_driver(host: Host) -> bool:
+    """kubeadm configures the kubelet for systemd's driver, but containerd uses `cgroupfs` by default."""
+    files, settings = HostFiles(host.root), "/etc/containerd/config.toml"
+    with contextlib.suppress(OSError, ValueError):
+        driver = mapping_of(load_yaml(files.read("/var/lib/kubelet/config.yaml"))).get("cgroupDriver", "systemd")
+        containerd = files.read(settings) if files.is_file(settings) else ""
+        return files.is_file("/usr/bin/containerd") and driver == "systemd" and not _SYSTEMD_CGROUP.search(containerd)
+    return False
+
+
+def _api_server(facts: Facts, found: EtcdHost, files: HostFiles) -> ApiServerFacts | None:
+    is_running = bool(facts.processes_of(API_SERVER))
+    if pods := found.pods_running(API_SERVER):
+        path, unit, reader = pods[0].path, "", static_pod.read_api_server
+    elif (file := systemd_unit.find_unit(files, _API_SERVER_UNIT)) and (
+        is_running or systemd_unit.is_enabled(files, _API_SERVER_UNIT)
+    ):
+        path, unit, reader = files.path(file), _API_SERVER_UNIT, systemd.read_api_server_unit
+    else:
+        return None
+    try:
+        settings = reader(files, files.host_path(path))
+    except (OSError, ValueError) as problem:
+        return ApiServerFacts(path, Unknown("the API server", f"`{path}`: {problem}"), is_running, unit=unit)
+    shown = found.chosen.paths.get("cert-file") if found.chosen is not None else None
+    trusts = read(CertificatePaths("", shown, authority=settings.paths.get("etcd-cafile"))) if shown else None
+    return ApiServerFacts(path, settings, is_running, None, unit, trusts.is_issued_by_authority if trusts else None)
+
+
+def _with_readiness(facts: Facts) -> ApiServerFacts | None:
+    """Ask /readyz without credentials. The answer 401 or 403 also proves that the server runs."""
+    if facts.api_server is None or not (processes := facts.processes_of(API_SERVER)):
+        return facts.api_server
+    address = address_of({"bind-address": processes[0].flag("bind-address") or ""})
+    return replace(facts.api_server, ready=readiness(int(processes[0].flag("secure-port") or DEFAULT_PORT), address))
+
+
+def _certificates(facts: Facts) -> tuple[CertificateFile, ...]:
+    """The certificates of etcd and its clients, and that of the API server. A file with several uses counts once."""
+    first: dict[Path, CertificatePaths] = {}
+    for paths in _certificate_paths(facts):
+        first.setdefault(paths.certificate, paths)
+    return tuple(map(read, first.values()))
+
+
+def _certificate_paths(facts: Facts) -> Iterator[CertificatePaths]:
+    etcd, settings = facts.installation, facts.api_server.settings if facts.api_server is not None else None
+    of_server = settings.paths if isinstance(settings, Installation) else {}
+    if etcd is not None:
+        peer_urls = urls_of(etcd.flags, ADVERTISED) if etcd.member_count > 1 and not facts.serves else []
+        yield from paths_from_flags(
+            etcd.paths, frozenset(map(host_of, etcd.client_urls)), frozenset(map(host_of, peer_urls))
+        )
+        authority = Path(etcd.credentials.cacert) if etcd.credentials.cacert else None
+        if etcd.credentials.cert:
+            own, key = Path(etcd.credentials.cert), Path(etcd.credentials.key)
+            yield CertificatePaths("client certificate of this tool", own, key, authority)
+        if client := of_server.get("etcd-certfile"):
+            trusted = etcd.paths.get("trusted-ca-file", authority)
+            yield CertificatePaths(
+                "client certificate of the API server", client, of_server.get("etcd-keyfile"), trusted
+            )
+    shown = (
+        facts.server.directory / "tls/serving-kube-apiserver.crt" if facts.server else of_server.get("tls-cert-file")
+    )
+    if shown is not None and os.path.exists(shown):
+        yield CertificatePaths("certificate of the API server", shown)
+
+
+def _outdated_pods(facts: Facts, host: Host) -> tuple[str, ...]:
+    """kubeadm also renews the kubeconfigs of the controllers, which read these only at their start."""
+
+    def started(program: str) -> list[datetime]:
+        ages = [process.started_seconds_ago for process in facts.processes_of(program)]
+        is_pod = facts.discovery is not None and facts.discovery.pods_running(program) and facts.server is None
+        return [facts.now - timedelta(seconds=age) for age in ages if age is not None and is_pod]
+
+    for program in CONTROLLERS:
+        for process in facts.processes_of(program):
+            with contextlib.suppress(OSError):
+                if kubeconfig := process.flag("kubeconfig"):
+                    renewed = datetime.fromtimestamp(host.path(kubeconfig).stat().st_mtime, UTC)
+                    outdated = [name for name in STOP_ORDER if any(at < renewed - _CLOCK_STEP for at in started(name))]
+                    if program in outdated and renewed <= facts.now:
+                        return tuple(outdated)
+    return ()

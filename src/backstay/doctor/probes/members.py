@@ -1,0 +1,213 @@
+"""Asks the members, with short deadlines: those of the endpoints, and those on other hosts.
+
+The running members do not list a member that a recovery has left behind. So the other hosts also come from this host's settings,
+its database, its API server and its last recovery.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterable, Iterator, Mapping
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+
+from backstay import errors
+from backstay.cluster.start_timeouts import lasts
+from backstay.doctor.facts import Answer, Facts, LiveFacts, Peer
+from backstay.doctor.probes import machine
+from backstay.doctor.probes.deadline import Probes
+from backstay.doctor.unknown import Maybe, Unknown, known
+from backstay.doctor.urls import ADVERTISED, DEFAULT_PEER_URL, host_of, is_loopback, urls_of
+from backstay.errors import BackstayError
+from backstay.etcd.client import Client
+from backstay.etcd.connection_options import ConnectionOptions, Endpoint
+from backstay.etcd.health import EndpointHealth, check_health
+from backstay.etcd.messages.results import HashKV
+from backstay.formats.membership import Member
+from backstay.host import Host
+from backstay.host.discovery import Installation
+from backstay.recover import JoinPlan, RecoverPlan
+from backstay.recover.bootstrap.old_cluster import accepts, client_url_of, known_members, name_of, present_store
+from backstay.runtime.clock import Clock
+from backstay.text.values import MemberId, Revision
+
+DIAL_SECONDS = 2.0
+COMMAND_SECONDS = 3.0
+HASH_SECONDS = 10.0
+
+
+def ask(options: ConnectionOptions, clock: Clock) -> LiveFacts:
+    """Ask the endpoints, and then the other members that they list, with the same credentials."""
+    options = _hurried(options)
+    try:
+        healths = _healths(options, clock)
+    except BackstayError as problem:  # our own credentials are wrong
+        return LiveFacts(tuple(EndpointHealth(endpoint, problem=problem) for endpoint in options.endpoints))
+    answers = [answer for health in healths if (answer := _answer(str(health.endpoint), health, options, clock))]
+    asked = {health.status.header.member_id for health in healths if health.status is not None}
+    listed = [member for answer in answers[:1] for member in answer.members]
+    # With k0s, every member advertises 127.0.0.1:2379. At such an address, only this host's member answers.
+    own = {url for member in listed if member.member_id in asked for url in member.client_urls}
+    urls = [member.client_urls[0] for member in listed if member.client_urls and own.isdisjoint(member.client_urls)]
+    if others := tuple(endpoint for endpoint in map(Endpoint.parse, urls) if endpoint not in options.endpoints):
+        healths += _healths(replace(options, endpoints=others), clock)
+    return LiveFacts(healths, tuple(answers))
+
+
+def without_answer(options: ConnectionOptions, why: str) -> LiveFacts:
+    """The facts about endpoints whose probe has failed."""
+    problem = errors.DEADLINE_EXCEEDED.error("the member did not answer", why=why)
+    return LiveFacts(tuple(EndpointHealth(endpoint, problem=problem) for endpoint in options.endpoints))
+
+
+def hashes(facts: Facts, clock: Clock) -> Mapping[str, HashKV]:
+    """The HashKV of each member that serves, at the lowest of their newest revisions. Raises the errors of the calls."""
+    serving = [(health, status) for health, status in facts.live.statuses if not health.problem] if facts.live else []
+    if not serving or facts.options is None:
+        return {}
+    options, revision = _hurried(facts.options), min(status.header.revision for _, status in serving)
+
+    def hash_of(endpoint: Endpoint) -> tuple[str, HashKV]:
+        with Client(options.only(endpoint), clock=clock) as client:
+            return str(endpoint), client.maintenance.hash_kv(Revision(revision))
+
+    with ThreadPoolExecutor(len(serving), thread_name_prefix="backstay-hashes") as pool:
+        return dict(pool.map(hash_of, (health.endpoint for health, _ in serving)))
+
+
+def ask_peers(facts: Facts, probes: Probes, host: Host, clock: Clock) -> tuple[Peer, ...]:
+    """Ask the members on other hosts; they are sorted by name. Every wait has the deadline of `probes`."""
+    etcd = facts.installation
+    if etcd is None or etcd.data_dir is None or facts.unreadable:
+        return ()
+
+    def asked(members: Iterable[Member]) -> list[Peer]:
+        started = [(member, probes.start("a member", partial(_ask_peer, member, etcd, clock))) for member in members]
+        results = ((member, probe.result()) for member, probe in started)
+        return [_peer(member, etcd, found.why) if isinstance(found, Unknown) else found for member, found in results]
+
+    present = probes.start("the members", partial(_in_data, etcd, etcd.data_dir, clock))
+    recovered = probes.start("the last recovery", partial(_of_last_recovery, host, clock), calls_program=True)
+    in_data = present.result()
+    in_data = known_members(etcd, ()) if isinstance(in_data, Unknown) else in_data
+    listed = _elsewhere([*in_data, *_of_api_server(facts, etcd), *known(recovered.result())], etcd, ())
+    peers = asked(listed)
+    # The data may be older than the present addresses, or each host may have restored a backup on its own.
+    configured = _elsewhere(known_members(etcd, ()), etcd, listed)
+    unlisted = [peer for peer in asked(configured) if peer.listens]
+    if unlisted and not any(peer.listens for peer in peers):
+        peers = unlisted
+    else:
+        peers += [peer for peer in unlisted if any(_are_twins(peer.answer, other.answer) for other in peers)]
+    # A host that is new, or whose disk was emptied, knows only some members. Those that serve know the rest.
+    serving = [peer.answer for peer in peers if isinstance(peer.answer, Answer) and peer.answer.serves]
+    reported = [Member(m.member_id, m.peer_urls, m.name, m.client_urls) for one in serving[:1] for m in one.members]
+    peers += asked(_elsewhere(reported, etcd, [*listed, *configured]))
+    return tuple(sorted(peers, key=lambda peer: peer.name))
+
+
+def _in_data(etcd: Installation, data_dir: Path, clock: Clock) -> tuple[Member, ...]:
+    """The members in the data, else in the settings. If the data has one, and the settings list it too, it may be another host."""
+    present = present_store(etcd, data_dir, clock).members
+    urls = {url for member in present for url in member.peer_urls}
+    return known_members(etcd, present) or tuple(m for m in known_members(etcd, ()) if urls & {*m.peer_urls})
+
+
+def _of_api_server(facts: Facts, etcd: Installation) -> Iterator[Member]:
+    settings = facts.api_server.settings if facts.api_server is not None else None
+    here = {"localhost", *map(host_of, etcd.client_urls)}
+    urls = settings.client_urls if isinstance(settings, Installation) else ()
+    return (Member(MemberId(0), (), url, (url,)) for url in urls if host_of(url) not in here)
+
+
+def _of_last_recovery(host: Host, clock: Clock) -> tuple[Member, ...]:
+    """A guarded manifest does not name the other members, and an emptied disk has no data about them."""
+    recovery = machine.last_recovery(host, clock)
+    plan = recovery.plan if recovery is not None and not recovery.is_rolled_back else None
+    urls = [(host_of(url), url) for url in plan.endpoints] if isinstance(plan, JoinPlan) else []
+    urls += [(other.name, other.url) for other in plan.others] if isinstance(plan, RecoverPlan) else []
+    return tuple(Member(MemberId(0), (), name, (url,)) for name, url in urls if url)
+
+
+def _elsewhere(members: Iterable[Member], etcd: Installation, without: Iterable[Member]) -> list[Member]:
+    """The `members` on other hosts, once each. Entries with the same name or the same address are the same member."""
+    own_peers = urls_of(etcd.flags, ADVERTISED) or [DEFAULT_PEER_URL]
+    seen = {etcd.name, *own_peers, *(mark for member in without for mark in _marks(member, etcd))}
+    found = []
+    for member in members:
+        marks = _marks(member, etcd)
+        if seen.isdisjoint(marks) and (member.peer_urls or _client_url(member, etcd)):
+            found.append(member)
+        seen |= marks
+    return found
+
+
+def _marks(member: Member, etcd: Installation) -> set[str]:
+    return {member.name, _client_url(member, etcd), *member.peer_urls} - {""}
+
+
+def _client_url(member: Member, etcd: Installation) -> str:
+    """The client address of another member; "" if that address leads to this host's member, or if there is none."""
+    own = [*etcd.client_urls, *urls_of(etcd.flags, "advertise-client-urls")]
+    is_local = all(is_loopback(host_of(url)) for url in own)
+    is_remote = not all(is_loopback(host_of(url)) for url in member.peer_urls)
+    url = "" if is_local and is_remote and not member.client_urls else client_url_of(member, etcd)
+    return url if url not in own else ""
+
+
+def _ask_peer(member: Member, etcd: Installation, clock: Clock) -> Peer:
+    url = _client_url(member, etcd)
+    why = "its client port accepts no connection" if url else "it serves only clients on its own host"
+    if url and accepts(url):
+        options = _hurried(ConnectionOptions.of([url], etcd.credentials))
+        (health,) = check_health(options, clock=clock)
+        if (answer := _answer(name_of(member), health, options, clock)) is not None:
+            return replace(_peer(member, etcd, ""), listens=True, answer=replace(answer, url=url))
+        why = "it accepts connections, but does not answer"
+    # Without a quorum, etcd opens only its peer port. An etcd that starts and fails in a loop opens it only for a moment.
+    open_url = next(filter(accepts, member.peer_urls or [url]), "")
+    return replace(_peer(member, etcd, why), listens=bool(open_url) and lasts(lambda: accepts(open_url), clock))
+
+
+def _peer(member: Member, etcd: Installation, why: str) -> Peer:
+    url, name = _client_url(member, etcd), name_of(member)
+    host = host_of(next(iter(member.peer_urls), url))
+    return Peer(name, host, url, False, Unknown(f"the state of {name}", why), is_unstarted=not member.name)
+
+
+def _are_twins(one: Maybe[Answer], other: Maybe[Answer]) -> bool:
+    """Whether two clusters have the same id. A host with another id was rather removed, and is now used for something else."""
+    if isinstance(one, Unknown) or isinstance(other, Unknown):
+        return False
+    return one.cluster_id == other.cluster_id and one.is_in_other_cluster_than(other)
+
+
+def _hurried(options: ConnectionOptions) -> ConnectionOptions:
+    return replace(
+        options,
+        dial_timeout_seconds=min(options.dial_timeout_seconds, DIAL_SECONDS),
+        command_timeout_seconds=min(options.command_timeout_seconds, COMMAND_SECONDS),
+        long_timeout_seconds=HASH_SECONDS,
+    )
+
+
+def _healths(options: ConnectionOptions, clock: Clock) -> tuple[EndpointHealth, ...]:
+    """The health of the endpoints. A voter that has a leader and still misses the deadline is busy, and gets a second try."""
+    healths = check_health(options, clock=clock)
+    statuses = (health.status for health in healths if health.problem is not None and health.status is not None)
+    is_busy = any(status.leader and not status.is_learner for status in statuses)
+    return check_health(options, clock=clock) if is_busy else healths
+
+
+def _answer(name: str, health: EndpointHealth, options: ConnectionOptions, clock: Clock) -> Answer | None:
+    if health.status is None:
+        return None
+    header, members = health.status.header, ()
+    answer = Answer(
+        name, name, not health.problem, header.cluster_id, header.revision, health.status.raft_index, members
+    )
+    with contextlib.suppress(BackstayError), Client(options.only(health.endpoint), clock=clock) as client:
+        return replace(answer, members=client.cluster.members(linearizable=False).members)
+    return answer  # a learner lists no members

@@ -1,0 +1,306 @@
+"""Reads a snapshot, the files of a member that does not serve, and the other data directories of this host.
+
+Database, log and raft snapshots are read separately, so that damage in one does not hide problems of the others. Then they are
+compared, as etcd does at its start.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import tempfile
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+
+from backstay import errors
+from backstay.doctor.facts import Facts, History, OtherStore, Part, RestoreSource, StoredFacts
+from backstay.errors import BackstayError, FormatError
+from backstay.errors.findings import Finding
+from backstay.formats import raft_snapshot, schema
+from backstay.formats.data_directory import (
+    DIRECTORY_MODE_WRONG,
+    DIRECTORY_NO_MEMBER,
+    DirectoryContents,
+    ListedName,
+    Listings,
+    check_directory,
+)
+from backstay.formats.raft import EntryType
+from backstay.formats.raft_snapshot import check_files
+from backstay.formats.requests import V2Request, decode_request
+from backstay.formats.startup_check import check_start
+from backstay.host import Host
+from backstay.host.control_plane import is_locked
+from backstay.host.silent_mounts import is_below
+from backstay.recover.bootstrap.survivors import LogEnd, end_of_log
+from backstay.snapshot import restore as snapshot_restore
+from backstay.snapshot.consistency import NOT_ETCD
+from backstay.snapshot.contents import Contents
+from backstay.snapshot.inspect import Inspection, inspect
+from backstay.snapshot.opened import OpenedStore, Unpacking, open_file, open_store, source_error
+from backstay.snapshot.verify import Level, judge
+from backstay.store.durable.wal_replay import copied, read_segments
+from backstay.telemetry import Progress
+from backstay.text.values import hex_id
+
+RAFT_SNAPSHOT_LIMIT = 64 << 20
+"""The greatest size of a raft snapshot in bytes. etcd 3 stores only the membership in these files, so they are small."""
+NEW_DATABASE_BYTES = 17 << 20
+"""The greatest size of a database that etcd has created and never used. etcd reserves 16 MiB, and writes almost nothing."""
+LOOKS = 3
+"""How many times to read files that look damaged while something writes to them."""
+MOST_STORES = 20
+
+_DATABASE = "member/snap/db"
+_OLD_PATHS = (b"/0/members/", b"/0/version", b"/1/")
+"""Paths in requests that have the format of etcd 3.5. Only log entries that contain such a path are decoded."""
+_USUAL_PARENTS = ("/var/lib", "/data", "/srv", "/mnt")
+_OF_RECOVERIES = (".before-recover-", ".recovered-", ".recover-")
+"""`recover` keeps old and incomplete data in directories whose names contain one of these parts. etcd must not use them."""
+
+
+def of_snapshot(path: Path, unpacking: Unpacking | None = None) -> StoredFacts:
+    """Read a snapshot file, packed or not, and compare its SHA-256.
+
+    For a file that is not a snapshot, or cannot be opened, this function raises an error and returns no findings.
+    """
+    try:
+        with open_store(path, refuse_in_use=False, unpacking=unpacking) as store:
+            return _judged(path, store, with_trailer=True)
+    except FormatError as problem:
+        return StoredFacts(path, None, problem=problem)
+
+
+def of_member(data_dir: Path, log_dir: Path | None, progress: Progress) -> StoredFacts:
+    """Read a data directory, and find out what can be restored from it. Set `log_dir` if the log is not in `data_dir`."""
+    stored = of_directory(data_dir, log_dir)
+    log = end_of_log(log_dir or data_dir / "member" / "wal")
+    source = _restorable(data_dir, log_dir, stored, progress) if stored.is_damaged else None
+    if not stored.is_damaged and stored.revision:
+        source = RestoreSource(data_dir, stored.revision)
+    return replace(stored, log=log, source=source, other_log=_other_log(data_dir, log_dir, log, stored))
+
+
+def of_directory(data_dir: Path, log_dir: Path | None = None) -> StoredFacts:
+    """Read a data directory: its file names, its database, its whole log and its raft snapshots.
+
+    Set `log_dir` if the log is not in `data_dir`. If an etcd runs but does not answer, its writes can look like damage.
+    So files that look damaged are read again, and are not reported while etcd writes to them.
+    """
+    database = data_dir / "member" / "snap" / "db"
+    for _ in range(LOOKS):
+        before = _last_write(database)
+        stored = _of_files(data_dir, log_dir or data_dir / "member" / "wal")
+        if not stored.is_damaged or _last_write(database) == before:
+            return stored
+    if not is_locked(database):  # no etcd runs at this moment, so the writes are from an etcd that fails at each start
+        return stored
+    in_use = errors.DIRECTORY_IN_USE.error(
+        f"etcd is running and writes to `{data_dir}`, so doctor cannot check the files", where=str(database)
+    )
+    return StoredFacts(database, None, problem=in_use)
+
+
+def history(data_dir: Path, log_dir: Path | None, *, whole: bool) -> History:
+    """The content that other releases refuse. Without `whole`, only the raft snapshots are read, which never change."""
+    snap = data_dir / "member" / "snap"
+    if not whole:
+        return History(v2_keys=_v2_keys(snap))
+    contents = Contents()
+    with contextlib.suppress(BackstayError, OSError), open_file(data_dir / _DATABASE) as store:
+        contents = contents_of(store)
+    learners = tuple(member.name or hex_id(member.id) for member in contents.members if member.is_learner)
+    old_entry = _old_entry(snap, log_dir or data_dir / "member" / "wal")
+    return History(contents.storage_version, contents.cluster_version, _v2_keys(snap), old_entry, learners)
+
+
+def other_stores(facts: Facts, host: Host) -> tuple[OtherStore, ...]:
+    """The data directories that no etcd uses, beside etcd's own and in the usual places; the longest history comes first."""
+    found: list[OtherStore] = []
+    for directory in _candidates(facts, host):
+        is_own = directory == facts.data_dir or any(part in directory.name for part in _OF_RECOVERIES)
+        if not is_own and len(found) < MOST_STORES and not is_locked(directory / _DATABASE):
+            with contextlib.suppress(BackstayError, OSError), open_file(directory / _DATABASE) as store:
+                contents = contents_of(store)
+                is_restored = (contents.consistent_index or 0) < store.revision
+                found.append(OtherStore(directory, store.revision, is_restored, tuple(contents.members)))
+    return tuple(sorted(found, key=lambda other: (other.is_restored, -other.revision)))
+
+
+def _candidates(facts: Facts, host: Host) -> Iterator[Path]:
+    """k3s and RKE2 always have their etcd at the same place below their data directory, so other places do not count."""
+    server = facts.server
+    beside = [facts.data_dir.parent] if facts.data_dir is not None and server is None else []
+    inside = ["."] if server is None else ["server/db/etcd", f"{server.program}/server/db/etcd"]
+    for parent in dict.fromkeys([*beside, *map(host.path, _USUAL_PARENTS)]):
+        with contextlib.suppress(OSError):
+            children = [] if is_below(parent, facts.silent_mounts) else sorted(parent.iterdir())
+            for child in (child for child in children if not is_below(child, facts.silent_mounts)):
+                yield from (child / path for path in inside if os.path.isfile(child / path / _DATABASE))
+
+
+def contents_of(store: OpenedStore) -> Contents:
+    """The members, the versions and the applied index of a store, without its keys."""
+    contents = Contents()
+    for bucket in (schema.META, schema.CLUSTER, schema.MEMBERS):
+        for key, value in store.bucket_items(bucket):
+            contents.take(bucket, key, value)
+    return contents
+
+
+def _restorable(data_dir: Path, log_dir: Path | None, stored: StoredFacts, progress: Progress) -> RestoreSource | None:
+    """The whole directory if a restore can read it; else its database or its log, whichever reaches the higher revision."""
+
+    def revision_of(directory: Path) -> int:
+        log = log_dir or data_dir / "member" / "wal"
+        with (
+            contextlib.suppress(BackstayError, OSError),
+            snapshot_restore.open_source(directory, skip_hash_check=False, wal_directory=log) as store,
+        ):
+            return snapshot_restore.examine(store, skip_hash_check=False, progress=progress).revision
+        return 0
+
+    if revision := revision_of(data_dir):
+        return RestoreSource(data_dir, revision)
+    parts = [RestoreSource(stored.path, stored.revision or 0, Part.DATABASE)]
+    with contextlib.suppress(OSError), tempfile.TemporaryDirectory() as without_database:
+        for name in ("snap", "wal"):
+            Path(without_database, "member", name).mkdir(parents=True)
+        parts.append(RestoreSource(data_dir, revision_of(Path(without_database)), Part.LOG))
+    return max((part for part in parts if part.revision), key=lambda part: part.revision, default=None)
+
+
+def _other_log(data_dir: Path, log_dir: Path | None, own: LogEnd, stored: StoredFacts) -> Path | None:
+    """Another log of this member with newer entries. --wal-dir may have named that directory earlier."""
+    used = log_dir or data_dir / "member" / "wal"
+    parents = dict.fromkeys((data_dir, data_dir.parent, used.parent))
+    ids = {own.owner.node_id, *(member.id for member in stored.members)} - {0}
+    with contextlib.suppress(OSError):
+        folders = {data_dir / "member" / "wal", *(path.parent for parent in parents for path in parent.glob("*/*.wal"))}
+        for folder in sorted(folders - {used}):
+            found = end_of_log(folder)
+            # Compare the index, and not the term: an empty new log has a later term, but begins with index 1.
+            if found.owner.node_id in ids and found.last[1] > own.last[1]:
+                return folder
+    return None
+
+
+def _last_write(path: Path) -> int | None:
+    try:
+        return path.stat().st_mtime_ns
+    except OSError:
+        return None
+
+
+def _of_files(data_dir: Path, log_dir: Path) -> StoredFacts:
+    contents = check_directory(_listings(data_dir, log_dir))
+    # Omit findings about wrong modes, because the check `permissions` reports them.
+    around = [finding for finding in contents.findings if finding.code != DIRECTORY_MODE_WRONG.code]
+    stored = _inspected(data_dir / "member" / "snap" / "db", with_trailer=False)
+    if not contents.segments and _was_never_used(stored):
+        absent = errors.SOURCE_NOT_FOUND.error(
+            "etcd has created this database, but has never started", where=str(stored.path)
+        )
+        unused = DIRECTORY_NO_MEMBER.at(str(data_dir), "etcd has created files here, but has never started")
+        return StoredFacts(stored.path, None, log_findings=(unused,), problem=absent)
+    try:
+        around += _log_findings(data_dir / "member" / "snap", log_dir, stored.inspection, contents)
+    except BackstayError as problem:
+        stored = replace(stored, problem=stored.problem or problem)
+    named = (replace(finding, subject=str(data_dir)) if finding.subject == "." else finding for finding in around)
+    return replace(stored, log_findings=tuple(named))
+
+
+def _was_never_used(stored: StoredFacts) -> bool:
+    """Whether etcd has only begun to create the database. It does so before it looks for the other members."""
+    is_small = stored.path.is_file() and stored.path.stat().st_size <= NEW_DATABASE_BYTES
+    return is_small and any(finding.code == NOT_ETCD.code for finding in stored.findings)
+
+
+def _listings(data_dir: Path, log_dir: Path) -> Listings:
+    member = data_dir / "member"
+    return Listings(_names(data_dir) or (), _names(member), _names(member / "snap"), _names(log_dir))
+
+
+def _names(directory: Path) -> list[ListedName] | None:
+    """The entries of a directory; None if it does not exist or cannot be read."""
+    try:
+        with os.scandir(directory) as entries:
+            return [ListedName(entry.name, entry.stat(follow_symlinks=False).st_size) for entry in entries]
+    except OSError:
+        return None
+
+
+def _inspected(path: Path, *, with_trailer: bool) -> StoredFacts:
+    try:
+        with open_file(path) as store:
+            return _judged(path, store, with_trailer=with_trailer)
+    except BackstayError as problem:
+        return StoredFacts(path, None, problem=problem)
+
+
+def _judged(path: Path, store: OpenedStore, *, with_trailer: bool) -> StoredFacts:
+    inspection = inspect(store, with_trailer=with_trailer)
+    checks = judge(inspection, Level.COHERENT)
+    # The database of a member has no SHA-256 at its end.
+    judged = [check for check in checks if with_trailer or check.level is not Level.AUTHENTIC]
+    return StoredFacts(path, inspection, tuple(finding for check in judged for finding in check.findings))
+
+
+def _log_findings(
+    snap: Path, log_dir: Path, inspection: Inspection | None, contents: DirectoryContents
+) -> list[Finding]:
+    """Findings about the log and the raft snapshots, and whether the database matches them. Empty without a log."""
+    if not contents.segments:
+        return []
+    index = (inspection.contents.consistent_index or 0) if inspection is not None else 0
+    # etcd reads only the log entries after its newest raft snapshot, and removes older log files.
+    taken = max((name.index for name, _ in contents.raft_snapshots), default=0)
+    try:
+        # An etcd may start now, and write to the newest segment while this function reads it.
+        log = read_segments(log_dir, min(taken, index) if index else taken, newest=copied)
+    except OSError as problem:
+        raise source_error(problem, log_dir) from problem
+    raft = [entry.name for _, entry in contents.raft_snapshots if entry.size < RAFT_SNAPSHOT_LIMIT]
+    whole, found = check_files({name: _content(snap / name) for name in raft}, log.usable_snapshots)
+    received = [snapshot_index for snapshot_index, _ in contents.received_databases]
+    return [*log.findings, *found, *check_start(index, log, whole, received)]
+
+
+def _content(path: Path) -> bytes:
+    try:
+        return path.read_bytes()
+    except OSError as problem:
+        raise source_error(problem, path) from problem
+
+
+def _v2_keys(snap: Path) -> tuple[str, ...]:
+    """The keys of the v2 API in the newest readable raft snapshot."""
+    for path in sorted(snap.glob("*.snap"), reverse=True):
+        try:
+            return raft_snapshot.custom_content(raft_snapshot.decode_file(path.read_bytes()).data)
+        except (OSError, FormatError):
+            continue
+    return ()
+
+
+def _old_entry(snap: Path, log_dir: Path) -> int:
+    """The index of the newest log entry that etcd 3.7 cannot read; 0 if there is none after the newest raft snapshot."""
+    names = (raft_snapshot.parse_name(path.name) for path in snap.glob("*.snap"))
+    taken = max((name.index for name in names if name is not None), default=0)
+    try:
+        log = read_segments(log_dir, taken, newest=copied)
+    except (BackstayError, OSError):
+        return 0
+    taken = max((snapshot.index for snapshot in log.usable_snapshots), default=taken)
+    for entry in reversed(log.entries):
+        if entry.index <= taken:
+            break
+        if entry.kind is EntryType.NORMAL and any(path in entry.data for path in _OLD_PATHS):
+            try:
+                if isinstance(decode_request(entry.data).body, V2Request):
+                    return entry.index
+            except FormatError:
+                continue
+    return 0

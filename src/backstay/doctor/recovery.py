@@ -1,0 +1,242 @@
+"""Advice for a member whose data is lost, damaged or of another cluster: where it gets its data back from.
+
+The other members come first, because they have the newest data. A backup is advised only for a cluster of one member, or when a
+person has found that the other members are lost. `recover` chooses the best source itself, and keeps the old files.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from pathlib import Path
+
+from backstay.doctor.facts import Answer, Facts, Part, Peer, RestoreSource, StoredFacts
+from backstay.doctor.repairs.steps import Move, Repair
+from backstay.doctor.rule import Advice, Decision
+from backstay.doctor.service import doctor_on, etcd_log, restart_steps
+from backstay.doctor.unknown import Unknown
+from backstay.doctor.urls import ADVERTISED, DEFAULT_PEER_URL, host_of, initial_cluster, urls_of
+from backstay.errors.suggest import OWN, Command, fragment, on_host, options, suggest
+from backstay.host.discovery import InstallationKind
+from backstay.recover.bootstrap.old_cluster import FIRST_REVISION
+from backstay.recover.bootstrap.survivors import IN_USE, Survivor, best
+from backstay.recover.distributions import distribution_of, stop_command
+from backstay.snapshot.opened.downloads import typed
+
+_RECOVERABLE = (InstallationKind.STATIC_POD, InstallationKind.SYSTEMD, InstallationKind.KUBEADM_FILES)
+_STAND_BY = suggest(OWN, "sudo backstay recover --stand-by")
+
+
+def restore(facts: Facts) -> Advice:
+    """Get this member's data back from the source that loses the least."""
+    if facts.is_of_snapshot and isinstance(facts.stored, StoredFacts):
+        look = suggest(OWN, "backstay snapshot verify {}", typed(facts.stored.path))
+        return Decision("restore another backup instead of this file", look)
+    if facts.serving_peers:
+        return join(facts, facts.serving_peers[0])
+    if facts.server is not None and facts.server.joins:
+        return join_server(facts)
+    if not facts.peers and len({name for name, _ in initial_cluster(facts.flags)}) > 1:
+        task = "if this is the only member, run `sudo backstay recover`; else start the other members, and run doctor again"
+        unknown = Unknown("whether the other members in --initial-cluster still exist", "the data lists none")
+        return Decision(task, suggest(OWN, "sudo backstay recover --look"), unknown)
+    if not facts.peers:
+        return restore_alone(facts)
+    with_data = [answer for answer in facts.peer_answers if answer.revision > FIRST_REVISION]
+    if len(with_data) < len(facts.peers) or not is_recoverable(facts):
+        return ask_the_others(facts)
+    if len(with_data) == 1:
+        return _continue_on(facts, facts.peers[0], with_data[0])
+    why = "the other members run, but have no leader yet: repeat this command until it succeeds"
+    return suggest(OWN, "sudo backstay recover --join {}", with_data[0].url, note=why)
+
+
+def join(facts: Facts, member: Answer) -> Advice:
+    """Copy all data from a member that has a quorum."""
+    if not is_recoverable(facts) and facts.server is None:
+        steps = "keep its data directory, remove its member from the cluster, add it again, and start it without data"
+        how = (
+            "as OpenShift's page `Replacing an unhealthy etcd member` says"
+            if facts.kind is InstallationKind.OPENSHIFT
+            else steps
+        )
+        look = suggest(OWN, "sudo backstay ctl member list -w table --endpoints {}", member.url)
+        return Decision(f"the other members have all data, so restore no backup; replace this member: {how}", look)
+    # A replacement host has another name and address than the member that it replaces, which the cluster still lists.
+    own = {
+        facts.installation.name if facts.installation else "",
+        *(urls_of(facts.flags, ADVERTISED) or [DEFAULT_PEER_URL]),
+    }
+    is_listed = any(own & {listed.name, *listed.peer_urls} for listed in member.members)
+    silent = [peer.name for peer in facts.peers if not peer.listens and peer.name in member.names]
+    replaces = options("--replaces", silent if not is_listed and len(silent) == 1 and facts.server is None else [])
+    why = "the other members have a quorum: this host copies all data from them, and keeps its old data aside"
+    return suggest(OWN, "sudo backstay recover --join {}{}", member.url, replaces, note=why)
+
+
+def join_server(facts: Facts) -> Command:
+    """Copy all data from the k3s or RKE2 server that this one joins. A reset would create a second cluster."""
+    host = (host_of(facts.server.joins) if facts.server is not None else "") or "HOST"
+    why = "only if no other server is left, restore this one with `sudo backstay recover --from SOURCE`"
+    return suggest(
+        OWN, "sudo backstay recover --join {}", f"https://{f'[{host}]' if ':' in host else host}:2379", note=why
+    )
+
+
+def restore_alone(facts: Facts) -> Advice:
+    """Create the cluster again on this host, from its own files or from a backup."""
+    source = _best_source(facts)
+    distribution = distribution_of(facts.discovery) if facts.discovery is not None else None
+    if (distribution is None and is_recoverable(facts)) or (distribution is not None and source is None):
+        return suggest(OWN, "sudo backstay recover{}{}", _named_backup(facts, source), _which_etcd(facts))
+    if source is not None and source.part is Part.LOG and facts.installation is not None:
+        database = source.path / "member" / "snap" / "db"
+        move = Move.aside(database, source.path / "db.before-repair")
+        steps = (move, *restart_steps(facts, facts.installation, ()))
+        if database.exists():
+            return Repair("move the damaged database aside; the log has all its data", steps)
+    is_in_use = (
+        source is not None and bool(facts.etcd_processes) and source.path.is_relative_to(facts.data_dir or "/dev")
+    )
+    if distribution is None or source is None:
+        return _restore_beside(facts, source, is_in_use=is_in_use)
+    if facts.kind is InstallationKind.OPENSHIFT and facts.newest_backup is not None:
+        source = RestoreSource(facts.newest_backup.path, 0)  # its script restores only its own backups
+    why = f"this prepares the restore of {distribution.title}, and prints its steps"
+    prepare = suggest(OWN, "sudo backstay recover --from {}", _with_options(source), note=why)
+    return fragment("{} && {}", stop_command(distribution, facts.root), prepare) if is_in_use else prepare
+
+
+def _restore_beside(facts: Facts, source: RestoreSource | None, *, is_in_use: bool) -> Advice:
+    """`recover` cannot stop and start this etcd. So write a new directory, and let a person switch to it."""
+    target = Path(f"{facts.data_dir}.restored")
+    if target.exists():
+        task = f"compare the keys in {target} with what you expect; then stop etcd, and let it use that directory"
+        return Decision(task, suggest(OWN, "sudo backstay keys {} --count", target))
+    if is_in_use:
+        return Decision(
+            "stop this etcd, which serves nobody but locks its database; then run doctor again", etcd_log(facts)
+        )
+    why = "this writes a new directory, and leaves the old one as it is"
+    if source is None and facts.repositories:
+        return suggest(OWN, "sudo backstay restore {} --to {}/", facts.repositories[0], target, note=why)
+    if source is None or source.part is Part.LOG:
+        task = "find a backup, and run doctor with --backups DIR; without one, `backstay snapshot salvage` saves what is left"
+        task = task if source is None else "the log has all data: move member/snap/db aside, and run doctor again"
+        return facts.backups if isinstance(facts.backups, Unknown) else Decision(task)
+    is_backup = facts.data_dir is not None and not source.path.is_relative_to(facts.data_dir)
+    later = options(
+        "--roll-forward", [facts.data_dir] if facts.data_dir and is_backup and facts.identity.node_id else []
+    )
+    why += "; if the log does not continue the backup, leave out --roll-forward" if later else ""
+    return suggest(
+        OWN, "sudo backstay snapshot restore {}{} --data-dir {}", _with_options(source), later, target, note=why
+    )
+
+
+def ask_the_others(facts: Facts) -> Decision:
+    """Look at the members that do not answer. Starting them loses nothing, and only a person can know that they are lost."""
+    silent = [peer for peer in facts.peers if isinstance(peer.answer, Unknown)] or list(facts.peers)
+    first = min(silent, key=lambda peer: peer.listens)
+    names = listed(peer.name for peer in silent)
+    lost = "`sudo backstay recover --stand-by` on each host that has its disk" if is_recoverable(facts) else "a restore"
+    task = f"run doctor on {names}, and start etcd there; only if most members are lost for good, continue with {lost}"
+    if first.listens:
+        task = f"etcd runs on {names}, but does not answer this host: let this host reach the client port, or run doctor there"
+    unknown = Unknown(f"the state of {names}", first.answer.why) if isinstance(first.answer, Unknown) else None
+    return Decision(task, doctor_on(first.host, facts), unknown)
+
+
+def bootstrap_from_survivors(facts: Facts) -> Command:
+    """With the lines of --seen: stop all members, and create the cluster again on the host with the newest data."""
+    chosen = best(facts.survivors)
+    again = "then run `backstay doctor` again, with --seen and the line of each other host"
+    if (running := _in_use(facts)) is not None:
+        return _on(running, facts, suggest(OWN, "sudo backstay recover --stand-by --for {}", running.name, note=again))
+    chosen = chosen or facts.survivors[0]
+    others = [survivor for survivor in facts.survivors if survivor is not chosen]
+    if (free := next((survivor for survivor in others if not survivor.stands_by), None)) is not None:
+        return _on(free, facts, suggest(OWN, "sudo backstay recover --stand-by --for {}", chosen.name, note=again))
+    gone = options(
+        "--gone", sorted({peer.name for peer in facts.peers} - {survivor.name for survivor in facts.survivors})
+    )
+    source = options("--from", [facts.data_dir] if chosen.is_whole and facts.data_dir is not None else [])
+    then = "the report ends with the command for the other hosts"
+    return _on(
+        chosen,
+        facts,
+        suggest(OWN, "sudo backstay recover{}{}{}", source, gone, options("--seen", map(str, others)), note=then),
+    )
+
+
+def describe_survivors(facts: Facts) -> str:
+    """A sentence that names the member with the newest data."""
+    if (running := _in_use(facts)) is not None:
+        return f"Most members are lost. Which member has the newest data cannot be determined while the etcd of {running.name} runs"
+    if (chosen := best(facts.survivors)) is None:
+        return "No member has intact data: only a backup can bring the cluster back"
+    whose, (term, index) = "this host" if chosen is facts.survivors[0] else chosen.name, chosen.log.last
+    return f"Of {len(facts.survivors)} members, {whose} has the newest data (its log ends with entry {index} of term {term})"
+
+
+def continue_alone(facts: Facts, gone: Iterable[str], note: str = "") -> Command:
+    """Stop this host's etcd, and let it continue with its own data, without the members that are `gone`."""
+    source = options("--from", [facts.data_dir] if facts.data_dir is not None else [])
+    return suggest(OWN, "{} && sudo backstay recover{}{}", _STAND_BY, source, options("--gone", gone), note=note)
+
+
+def is_recoverable(facts: Facts) -> bool:
+    """Whether `recover` can stop and start this etcd."""
+    return facts.installation is not None and facts.kind in _RECOVERABLE and not facts.installation.process
+
+
+def listed(names: Iterable[str]) -> str:
+    """`a, b and c`."""
+    *first, last = names
+    return f"{', '.join(first)} and {last}" if first else last
+
+
+def _continue_on(facts: Facts, peer: Peer, answer: Answer) -> Command:
+    """One of two members is no majority. So the member with the data continues alone, and then this host joins it."""
+    stand_by = suggest(OWN, "sudo backstay recover --stand-by --for {}", peer.name)
+    gone = options("--gone", [name for name in answer.names if name != peer.name])
+    why = f"{peer.name} has all data, and works alone after this; then run the last command of its report on this host"
+    there = on_host(peer.host, suggest(OWN, "{} && sudo backstay recover{}", stand_by, gone))
+    return fragment("{} && {}", stand_by, there, note=why)
+
+
+def _best_source(facts: Facts) -> RestoreSource | None:
+    """The member's own files, unless the newest backup has a higher revision."""
+    own, backup = facts.stored.source if isinstance(facts.stored, StoredFacts) else None, facts.newest_backup
+    if backup is None or (own is not None and (backup.revision or 0) <= own.revision):
+        return own
+    return RestoreSource(backup.path, backup.revision or 0)
+
+
+def _named_backup(facts: Facts, source: RestoreSource | None) -> Command:
+    """The options for a backup in a directory of --backups. The member's log has the writes since then."""
+    if source is None or not any(source.path.is_relative_to(directory) for directory in facts.named_backups):
+        return Command("")
+    return fragment(" --from {}{}", source.path, Command(" --roll-forward" if facts.identity.node_id else ""))
+
+
+def _with_options(source: RestoreSource) -> Command:
+    return fragment("{}{}", source.path, Command(" --skip-hash-check" if source.part is Part.DATABASE else ""))
+
+
+def _which_etcd(facts: Facts) -> Command:
+    """The options that select one of two etcds, and that give up a cluster without a key. If it has keys, `recover` asks."""
+    found = [etcd for etcd in facts.discovery.found if etcd.data_dir is not None] if facts.discovery is not None else []
+    which = options("--data-dir", [facts.data_dir] if len(found) > 1 and facts.data_dir is not None else [])
+    is_empty = facts.serves and facts.revision == FIRST_REVISION
+    return fragment(
+        "{}{}", which, options("--cluster-name", [facts.installation.name] if is_empty and facts.installation else [])
+    )
+
+
+def _on(survivor: Survivor, facts: Facts, command: Command) -> Command:
+    host = next((peer.host for peer in facts.peers if peer.name == survivor.name and facts.server), survivor.name)
+    return command if survivor is facts.survivors[0] else on_host(host, command)
+
+
+def _in_use(facts: Facts) -> Survivor | None:
+    return next((survivor for survivor in facts.survivors if survivor.data == IN_USE), None)

@@ -1,0 +1,90 @@
+"""Records a repair on disk, so that another process can finish or undo it. docs/formats/repair-journal.md has the format.
+
+The lines have the form of a recovery's journal, and both share one lock. The directory is another one, because released versions
+of `recover` refuse a journal whose task they do not know.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from backstay.doctor.repairs.steps import Repair, step_from_json, step_to_json
+from backstay.durable import Disk, LocalDisk
+from backstay.errors import BackstayError
+from backstay.host import Host
+from backstay.recover import journal_lines
+from backstay.recover.journal_lines import Journal
+from backstay.runtime.clock import Clock
+
+DIRECTORY = "/var/lib/backstay/repair"
+FORMAT = 1
+
+
+class KnownKeys(NamedTuple):
+    """The keys before a repair: their number, and a digest of their names and revisions, at `revision`."""
+
+    revision: int
+    keys: int
+    digest: str
+
+
+class RepairJournal(Journal):
+    """The journal of one repair. `served` is whether etcd served before it."""
+
+    def __init__(self, path: Path, lines: list[dict[str, Any]], disk: Disk, clock: Clock) -> None:
+        super().__init__(path, lines, disk, clock)
+        plan = lines[0]["plan"]
+        if plan["format"] != FORMAT:
+            raise ValueError(f"it has the format {plan['format']}")
+        self.repair = Repair(plan["title"], tuple(map(step_from_json, plan["steps"])), plan["is_safe"])
+        self.served: bool = plan["served"]
+        self.known_keys = KnownKeys(*plan["known_keys"]) if plan["known_keys"] else None
+
+    @property
+    def is_open(self) -> bool:
+        """Whether the repair, or its undo, was interrupted."""
+        return not self.has("rolled-back") and (self.has("rolling-back") or not self.has("finished"))
+
+    def has_step(self, kind: str, step: int | str) -> bool:
+        """Whether there is a line of this kind about the step with this number or name."""
+        return any(line["kind"] == kind and line.get("step") == str(step) for line in self._lines)
+
+
+def create(
+    directory: Path, repair: Repair, served: bool, keys: KnownKeys | None, disk: Disk, clock: Clock
+) -> RepairJournal:
+    """Begin the journal of a repair in a new folder of `directory`."""
+    number = max((int(path.parent.name.partition("-")[0]) for path in journal_lines.paths(directory)), default=0) + 1
+    plan = {
+        "format": FORMAT,
+        "title": repair.title,
+        "steps": list(map(step_to_json, repair.steps)),
+        "is_safe": repair.is_safe,
+        "served": served,
+        "known_keys": keys,
+    }
+    return RepairJournal.create(directory / f"{number:04}-{clock.now():%Y%m%dT%H%M%SZ}", disk, clock, plan=plan)
+
+
+def newest(host: Host, disk: Disk, clock: Clock) -> RepairJournal | None:
+    """The newest repair that was not undone. Raises `FORMAT_INVALID` and `OSError`."""
+    return next((journal for journal in _journals(host, disk, clock) if not journal.has("rolled-back")), None)
+
+
+def open_title(host: Host, clock: Clock) -> str:
+    """The title of an interrupted repair; "" if there is none, or if the journals cannot be read."""
+    with contextlib.suppress(BackstayError, OSError):
+        if (journal := newest(host, LocalDisk(), clock)) is not None and journal.is_open:
+            return journal.repair.title
+    return ""
+
+
+def _journals(host: Host, disk: Disk, clock: Clock) -> Iterator[RepairJournal]:
+    for path in journal_lines.paths(host.path(DIRECTORY), newest_first=True):
+        try:
+            yield RepairJournal(path, journal_lines.read(path), disk, clock)
+        except (ValueError, KeyError, TypeError, IndexError) as problem:
+            raise journal_lines.unreadable(path, problem) from problem

@@ -1,0 +1,160 @@
+"""Advice about the program that runs etcd on this host: the kubelet, a unit or docker. The subjects build theirs from it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from pathlib import Path
+
+from backstay.doctor.facts import Facts
+from backstay.doctor.logs import Log
+from backstay.doctor.repairs.settings import Changes, Draft
+from backstay.doctor.repairs.steps import Repair, RestartContainer, RestartPod, RestartUnit, Step, WriteFile
+from backstay.doctor.rule import Advice, Decision
+from backstay.doctor.unknown import Unknown
+from backstay.errors.findings import Finding
+from backstay.errors.suggest import OWN, READ_ONLY, ROUTINE, Command, arguments, fragment, on_host, suggest
+from backstay.host import UnitState
+from backstay.host.bootstrap_guard_manifest import EXISTING, STATE
+from backstay.host.control_plane import ETCD, KUBELET
+from backstay.host.discovery import Installation, InstallationKind
+from backstay.host.service_commands import ServiceManager, control, restart_changed, show_log
+
+DOCTOR = suggest(OWN, "sudo backstay doctor")
+
+
+def repair(
+    facts: Facts,
+    proof: Finding,
+    title: str,
+    *steps: Step,
+    settings: Changes | None = None,
+    edit: Callable[[Draft], bool] = lambda draft: True,
+    keys_from: Path | None = None,
+) -> Advice:
+    """Change etcd's `settings`, `edit` its files, run `steps`, and restart etcd. If an edit is impossible, a person must make it.
+
+    An etcd that has lost its data would start as a new, empty cluster. So it also gets the flag that forbids that, unless the
+    repair gives it the data in `keys_from`.
+    """
+    if isinstance(facts.stored, Unknown):
+        return facts.stored
+    etcd = facts.installation
+    if etcd is None:
+        return by_hand(facts, proof)
+    would_bootstrap = facts.has_no_data and not facts.is_new and etcd.member_count == 1 and keys_from is None
+    draft = Draft(facts.root, etcd)
+    is_possible = edit(draft) and (not settings or draft.change(settings))
+    is_possible = is_possible and (not would_bootstrap or draft.change({STATE: EXISTING}))
+    steps = (*steps, *draft.steps)
+    loses_data = bool(etcd.container and draft.steps) and "data-dir" in etcd.unmounted  # compose replaces the container
+    if not is_possible or not steps or loses_data:
+        return by_hand(facts, proof)
+    return Repair(title, (*steps, *restart_steps(facts, etcd, steps)), keys_from=keys_from)
+
+
+def restart_steps(facts: Facts, etcd: Installation, changes: tuple[Step, ...]) -> tuple[Step, ...]:
+    """The step that restarts etcd after the `changes`; none if somebody has started it by hand."""
+    if facts.server is not None:
+        return (RestartUnit(facts.server.unit),)
+    is_changed = any(isinstance(step, WriteFile) and step.path == etcd.found_in for step in changes)
+    if etcd.manifest is not None:
+        return (RestartPod(ETCD, etcd.manifest, is_changed, (etcd.flags.get("data-dir", ""), str(etcd.data_dir))),)
+    if etcd.container:
+        return (RestartContainer(etcd.container, str(etcd.found_in) if is_changed else ""),)
+    return () if etcd.process else (RestartUnit(unit_of(facts)),)
+
+
+def by_hand(facts: Facts, proof: Finding) -> Decision:
+    """The remedy of a finding, with a command that shows the files with etcd's settings."""
+    etcd = facts.installation
+    if etcd is not None and etcd.container and etcd.found_in.suffix == ".json":
+        look = suggest(
+            READ_ONLY, "sudo docker inspect --format {} {}", "{{.Path}} {{.Args}} {{.Mounts}}", etcd.container
+        )
+        risk = "; its data is inside the container, and is lost with it" if "data-dir" in etcd.unmounted else ""
+        return Decision(f"{proof.remedy}; docker needs a new container for that{risk}", look)
+    sources = (etcd.sources or (etcd.found_in,)) if etcd is not None else ()
+    return Decision(proof.remedy, suggest(READ_ONLY, "sudo cat -n {}", arguments(sources)) if sources else "")
+
+
+def start_etcd(facts: Facts) -> Advice:
+    """Start the service that runs etcd. If the service runs or has failed, its log says why etcd does not."""
+    etcd, name = facts.installation, KUBELET if facts.is_pod else unit_of(facts)
+    if etcd is not None and etcd.container:
+        return suggest(ROUTINE, "sudo docker start {}", etcd.container, note=f"if it ends again: {etcd_log(facts)}")
+    if facts.is_pod and facts.kubelet_runs:
+        if isinstance(facts.log, Log) and not facts.log.last_error:
+            return restart(facts)
+        return Decision("correct what the log shows", etcd_log(facts) if facts.lines else kubelet_log(facts))
+    if facts.server is not None and facts.kind is InstallationKind.RKE2 and facts.kubelet_runs:
+        log = facts.server.directory.parent / "agent/logs/kubelet.log"
+        return Decision(
+            "find out why RKE2's kubelet has not started etcd", suggest(READ_ONLY, "sudo tail -n 50 {}", log)
+        )
+    if has_no_service(facts):
+        look = suggest(READ_ONLY, "sudo grep -rlsw etcd /etc --include={} --include={}", "*.service", "*.sh")
+        return Decision("find what has started etcd until now, or install etcd with a systemd unit", look)
+    if isinstance(facts.units, Unknown):
+        return facts.units
+    if facts.units.get(name) in (UnitState.CHANGING, UnitState.FAILED, *([] if facts.is_pod else [UnitState.ACTIVE])):
+        return Decision("correct what the log shows", kubelet_log(facts) if facts.is_pod else etcd_log(facts))
+    start = control(facts.services, "start", _kubelet(facts) if facts.is_pod else name.removesuffix(".service"))
+    if etcd is not None and not etcd.is_enabled and facts.services is ServiceManager.SYSTEMD:
+        enable = suggest(ROUTINE, "sudo systemctl enable {}", name)
+        return fragment("{}", start, note=f"systemd does not start it at boot; to change this: {enable}")
+    return start
+
+
+def restart(facts: Facts) -> Advice:
+    """Start an etcd whose problem is solved. The kubelet waits up to five minutes before it starts a failed container again."""
+    if facts.is_pod and facts.kubelet_runs:
+        return fragment("{}", control(facts.services, "restart", _kubelet(facts)), note="running pods continue to run")
+    if facts.kind is InstallationKind.SYSTEMD or facts.server is not None:
+        has_majority = 2 * sum(peer.listens for peer in facts.peers) >= len(facts.peers)
+        return restart_changed(facts.services, unit_of(facts), waits=has_majority)
+    return start_etcd(facts)
+
+
+def doctor_on(host: str, facts: Facts) -> Command:
+    """Run doctor on another host."""
+    if not host or "ssh" in facts.missing_programs:
+        return fragment("{}", DOCTOR, note=f"on {host or 'that host'}")
+    return on_host(host, DOCTOR)
+
+
+def etcd_log(facts: Facts) -> Command:
+    """Show the end of etcd's log."""
+    if facts.installation is not None and facts.installation.container:
+        return suggest(READ_ONLY, "sudo docker logs --tail 50 {}", facts.installation.container)
+    if isinstance(facts.log, Log) and facts.log.place.startswith("/"):
+        return suggest(READ_ONLY, "sudo tail -n 30 {}", facts.log.place)
+    return pod_log(facts, ETCD) if facts.is_pod else show_log(facts.services, unit_of(facts))
+
+
+def pod_log(facts: Facts, container: str) -> Command:
+    """Show the end of a static pod's log, or the kubelet's journal if the host has no crictl."""
+    if "crictl" in facts.missing_programs:
+        return kubelet_log(facts)
+    return suggest(READ_ONLY, "sudo crictl logs --tail 30 $(sudo crictl ps -a --name {} -q | head -1)", container)
+
+
+def kubelet_log(facts: Facts) -> Command:
+    """Show the end of the log of the kubelet, or of the server that contains it."""
+    return show_log(facts.services, facts.server.unit if facts.server is not None else _kubelet(facts))
+
+
+def unit_of(facts: Facts) -> str:
+    """The service that runs etcd."""
+    if facts.server is not None:
+        return facts.server.unit
+    return (facts.installation.unit if facts.installation is not None else "") or "etcd.service"
+
+
+def has_no_service(facts: Facts) -> bool:
+    """Whether this host uses systemd and has a settings file of etcd, but no unit that starts etcd."""
+    return facts.kind is InstallationKind.SETTINGS_FILE and facts.services is ServiceManager.SYSTEMD
+
+
+def _kubelet(facts: Facts) -> str:
+    is_okd = facts.discovery is not None and "/etc/origin/" in str(facts.discovery.manifests)
+    return "origin-node" if is_okd else KUBELET.removesuffix(".service")

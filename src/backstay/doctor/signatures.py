@@ -1,0 +1,335 @@
+"""The messages in the logs of etcd 3.4 to 3.7, systemd, the kubelet, k3s and RKE2 that prove a finding. Pure.
+
+`doctor` searches logs for them, `backstay explain` a pasted text, and the pages in docs/guide/failures/ list them. Case, quotes and
+log levels do not count, because etcd writes some reasons as warnings; ` ... ` stands for any text. The first row that matches
+counts. So problems of the host come first: etcd reports them with general words, such as `failed to open database`.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from functools import cache
+
+from backstay.doctor.facts import Facts, StoredFacts
+from backstay.doctor.logs import BEGINS, Log, message_of
+from backstay.doctor.subjects import data, disk, kubelet, members, network, process, releases, settings, tls
+from backstay.errors.findings import Finding, FindingKind, Severity, declare
+from backstay.formats.data_directory import DIRECTORY_PROXY
+from backstay.formats.startup_check import DATABASE_BEHIND_SNAPSHOT
+from backstay.formats.wal.reader import LOG_DAMAGED
+from backstay.host.silent_mounts import WITH_SERVER
+
+SERVER_REFUSES = declare(
+    "server-refuses",
+    Severity.ERROR,
+    "k3s or RKE2 ends at each start. Its log names the reason: a setting, its token, its files, or the members of its cluster.",
+    "run `sudo backstay doctor` on this host, which says what to do about this reason",
+)
+
+_QUOTES = re.compile(r"""\\[nt]|[\\"'`´“”‘’«»]""")
+_OF_PEERS = ("rafthttp", "peer", "cluster response")
+_STEP = re.compile(
+    "^Starting |^Started |^Stopping |Main process exited|Control process exited|start operation timed out"
+)
+"""systemd's messages about the steps of a unit."""
+
+
+def _always(facts: Facts) -> bool:
+    return True
+
+
+@dataclass(frozen=True, slots=True)
+class Signature:
+    """A line that `says` one of these phrases `proves` a finding. A `remedy` replaces that of the finding.
+
+    `beside`    one of these words must be in the line too
+    `applies`   whether the message has this meaning on this host; if not, later rows may match
+    `holds`     whether the problem still exists
+    `ended_by`  phrases of a later line that show that the problem is over
+    """
+
+    proves: FindingKind
+    says: tuple[str, ...]
+    remedy: str = ""
+    beside: tuple[str, ...] = ()
+    applies: Callable[[Facts], object] = _always
+    holds: Callable[[Facts], object] = _always
+    ended_by: tuple[str, ...] = ()
+    is_about_runtime: bool = False
+
+    @property
+    def is_general(self) -> bool:
+        """Whether the message has this meaning on every host."""
+        return self.applies is _always
+
+    @property
+    def is_about_network(self) -> bool:
+        """Whether the message says why members do not connect."""
+        return bool(self.beside) or self.proves in (
+            network.NAME_UNRESOLVED,
+            network.PROXY_BETWEEN_MEMBERS,
+            tls.CERTIFICATE_NAMES,
+        )
+
+    def is_ended_by(self, later_lines: Iterable[str]) -> bool:
+        """Whether one of the `later_lines` shows that the problem is over."""
+        return bool(self.ended_by) and any(says(self.ended_by, normalized(line)) for line in later_lines)
+
+    def finding(self, place: str, line: str) -> Finding:
+        """The finding that `line` proves."""
+        return self.proves.at(place, message_of(line), remedy=self.remedy)
+
+
+def match(table: Iterable[Signature], line: str, facts: Facts) -> Signature | None:
+    """The first row of `table` that explains `line` on this host."""
+    text = normalized(line)
+    found = (row for row in table if says(row.says, text) and (not row.beside or says(row.beside, text)))
+    return next((row for row in found if row.applies(facts)), None)
+
+
+def says(phrases: tuple[str, ...], text: str) -> bool:
+    """Whether a normalized `text` has one of the `phrases`."""
+    return _pattern(phrases).search(text) is not None
+
+
+def normalized(text: str) -> str:
+    """`text` in lower case, without quotes and escapes."""
+    return " ".join(_QUOTES.sub(lambda found: " " if found[0][1:] else "", text).lower().split())
+
+
+@cache
+def _pattern(phrases: tuple[str, ...]) -> re.Pattern[str]:
+    return re.compile(
+        "|".join(".*".join(re.escape(part.lower()) for part in phrase.split(" ... ")) for phrase in phrases)
+    )
+
+
+def _is_shared(facts: Facts) -> bool:
+    return any(WITH_SERVER.match(found.file_system) for found in facts.disks)
+
+
+def _is_btrfs_with_space(facts: Facts) -> bool:
+    return any(found.file_system == "btrfs" for found in facts.disks) and not disk.is_full(facts)
+
+
+def _is_read_only(facts: Facts) -> bool:
+    return not facts.disks or any(found.is_read_only for found in facts.disks)
+
+
+def _is_data_open(facts: Facts) -> bool:
+    return all(private.mode & 0o077 for private in facts.private_paths if private.path == facts.data_dir)
+
+
+def _is_early(facts: Facts) -> bool:
+    return any(found.not_before is not None and facts.now < found.not_before for found in facts.certificates)
+
+
+def _has_proxy(facts: Facts) -> bool:
+    found = facts.stored.log_findings if isinstance(facts.stored, StoredFacts) else ()
+    return any(finding.code == DIRECTORY_PROXY.code for finding in found)
+
+
+def _steps(facts: Facts) -> list[str]:
+    return [found[0] for line in facts.lines if (found := _STEP.search(line) or BEGINS.search(line))]
+
+
+def _has_served(facts: Facts) -> bool:
+    return isinstance(facts.log, Log) and facts.log.has_served
+
+
+def _has_failed_at_start(facts: Facts) -> bool:
+    """Whether a command has failed before etcd's newest start, or after etcd was ready, but before systemd called it started.
+
+    systemd reports a failed ExecStop= in the same words. A command that waits for an etcd without a leader is no cause either.
+    """
+    steps = _steps(facts)
+    while steps[-1:] == ["Starting "]:  # systemd tries again
+        steps.pop()
+    is_unstarted = _has_served(facts) and any(line.startswith("Failed to start") for line in facts.lines)
+    return steps[-2:] == ["Starting ", "Control process exited"] or (
+        steps[:1] == ["Control process exited"] and is_unstarted
+    )
+
+
+def _was_ready_in_vain(facts: Facts) -> bool:
+    is_notify = facts.installation is not None and facts.installation.service_type == "notify"
+    return is_notify and _has_served(facts) and _steps(facts)[:1] == ["start operation timed out"]
+
+
+_UNSUITABLE = (
+    "bad file descriptor",
+    "invalid argument",
+    "no such device",
+    "operation not supported",
+    "function not implemented",
+)
+_RESOLVED = ("resolved URL Host", "netutil: resolving ...  to ")
+_CGROUPS = ("find memory cgroup", "host using cgroup v1")
+
+OF_ETCD = (
+    # The host
+    Signature(disk.FILE_SYSTEM_UNSUITABLE, ("flocked by another process", "file already locked"), applies=_is_shared),
+    Signature(disk.FILE_SYSTEM_UNSUITABLE, ("no locks available", "errno 524", "sync / ... : invalid argument")),
+    Signature(disk.FILE_SYSTEM_UNSUITABLE, _UNSUITABLE, beside=(" wal", "wal:", "open database")),
+    Signature(disk.LOG_DIRECTORY_MOUNTED, ("unlinkat ... : device or resource busy", "rename ... : device or resource busy")),
+    Signature(disk.LOG_DIRECTORY_MOUNTED, ("mkdir ... .tmp: permission denied", "mkdir ... .tmp: read-only"),
+        applies=lambda facts: "wal-dir" in facts.flags),
+    Signature(disk.SPACE_REFUSED, ("disk quota exceeded",), applies=lambda facts: not disk.is_full(facts)),
+    Signature(disk.SPACE_REFUSED, ("no space left on device",), applies=_is_btrfs_with_space),
+    Signature(disk.DISK_FULL, ("no space left on device", "disk quota exceeded"), holds=disk.is_full),
+    Signature(disk.WRITE_FORBIDDEN, ("read-only file system",),
+        applies=lambda facts: facts.forbids_writing and not _is_read_only(facts)),
+    Signature(disk.DISK_READ_ONLY, ("read-only file system",), holds=_is_read_only),
+    Signature(disk.DISK_FAILING, ("structure needs cleaning", ": bad message", "input/output error", "stale ... file handle"),
+        holds=lambda facts: facts.disk_error),
+    Signature(disk.MODE_REFUSED, ("exist without desired file permission",), holds=_is_data_open),
+    Signature(process.DATABASE_LOCKED, ("flocked by another process",), holds=lambda facts: facts.lock),
+    Signature(process.DATABASE_LOCKED, ("file already locked",)),
+    Signature(process.MEMORY_REFUSED, ("cannot allocate memory",)),
+    Signature(process.OUT_OF_MEMORY, ("killed by the OOM killer", "result oom-kill", "fatal error: ... out of memory")),
+    Signature(process.THREADS_REFUSED, ("failed to create new OS thread", "pthread_create failed", "fatal error: newosproc")),
+    Signature(process.FEW_FILES, ("file descriptor limit", ": too many open files")),
+    Signature(process.PROCESSOR_UNSUPPORTED, ("on unsupported platform", "on unsupported architecture")),
+    Signature(process.PROGRAM_INCOMPATIBLE, ("GLIBC_ ... not found", "Fatal glibc error", "while loading shared libraries",
+        "exec format error", "cannot execute binary")),
+    Signature(kubelet.CGROUPS_UNSUITABLE, _CGROUPS),
+    # The unit or the container
+    Signature(process.PROGRAM_UNUSABLE, ("Failed at step ... spawning", "Failed to load environment files",
+        "Failed to set up mount namespacing", "exec / ... : permission denied")),
+    Signature(process.CONTAINER_UNUSABLE, ("exec: ... : executable file not found", "exec: ... : stat ")),
+    Signature(process.NOTICE_IGNORED, ("reception only permitted for main PID",)),
+    Signature(process.NOTICE_IGNORED, ("start operation timed out",), applies=_was_ready_in_vain),
+    Signature(process.UNIT_COMMAND_FAILED, ("Control process exited",), applies=_has_failed_at_start),
+    Signature(process.DEPENDENCY_FAILED, ("Dependency failed for", "failed with result dependency"),
+        ended_by=("starting an etcd server", "etcd Version:")),
+    Signature(settings.FLAG_INVALID, ("bind: permission denied",),
+        "choose a port above 1023, or let etcd's user bind lower ones"),
+    Signature(disk.CLOSED_TO_ETCD, ("/ ... : permission denied", ": operation not permitted"),
+        holds=lambda facts: facts.installation is None or "data-dir" not in facts.installation.unmounted),
+    # The settings and the network
+    Signature(settings.FLAG_UNKNOWN, ("flag provided but not defined", "is not a valid flag")),
+    Signature(settings.FLAG_SET_TWICE, ("conflicting environment variable",)),
+    Signature(settings.SETTINGS_UNREADABLE, ("error converting YAML", "error unmarshaling JSON", "yaml: line",
+        "yaml: unmarshal")),
+    Signature(settings.DISCOVERY_FAILED, ("discovery token was already used", "in SRV records", "error querying DNS SRV",
+        "discovery: ", "discovery service", "discovery cluster")),
+    Signature(tls.CERTIFICATE_NAMES, ("does not match any of DNSNames",)),
+    Signature(tls.CERTIFICATE_NAMES, ("x509: cannot validate certificate", "certificate relies on legacy",
+        "x509: certificate is ... valid for"), beside=_OF_PEERS),
+    Signature(tls.CERTIFICATE_ISSUER, ("certificate signed by unknown authority",), beside=_OF_PEERS),
+    Signature(tls.CERTIFICATE_USAGE, ("incompatible key usage",), beside=_OF_PEERS),
+    Signature(tls.CERTIFICATE_REFUSED, ("remote error: tls:",), beside=_OF_PEERS),
+    Signature(network.PROXY_BETWEEN_MEMBERS, ("proxyconnect tcp", "failed to do connect handshake, response")),
+    Signature(network.PROXY_BETWEEN_MEMBERS, ("invalid character <",), beside=_OF_PEERS),
+    Signature(network.NAME_UNRESOLVED, ("failed to resolve ... to match --initial-cluster", "failed to resolve URL",
+        "could not resolve host", "failed resolving host", "resolved urls: ... //127.0.1.1:", "listen tcp ... : lookup "),
+        ended_by=_RESOLVED),
+    Signature(network.NAME_UNRESOLVED, ("lookup ... : no such host", "lookup ... : server misbehaving",
+        "lookup ... : Temporary failure"), beside=_OF_PEERS, ended_by=_RESOLVED),
+    Signature(network.PEER_SCHEME, ("peer endpoint ... first record does not look like a TLS handshake",)),
+    Signature(network.PEER_SCHEME, ("server gave HTTP response to HTTPS client", "malformed HTTP response"), beside=_OF_PEERS),
+    Signature(network.PORT_TAKEN, ("address already in use", "port is already allocated"), holds=network.is_port_taken),
+    Signature(network.ADDRESS_NOT_HERE, ("cannot assign requested address",), holds=network.is_address_absent),
+    Signature(settings.OWN_NAME_MISSING, ("couldnt find local name", "but missing from"),
+        holds=lambda facts: facts.has_no_data),
+    Signature(settings.FLAG_INVALID, ("invalid value", "failed to verify flags", "expected IP in URL", "must be provided",
+        "unexpected TLS cipher suite", "invalid auth options", "is required when", "URL address must", "URL scheme must",
+        "must be in the format", "mutually exclusive", "should be at least as", "unexpected clusterState",
+        "multiple discovery or bootstrap flags", "is greater than max", "unknown auto-compaction-mode", "unsupported log level",
+        "unrecognized log level", "error setting up initial cluster", "--initial-cluster must include")),
+    Signature(tls.CERTIFICATE_KEY, ("private key does not match",)),
+    Signature(tls.CERTIFICATE_UNREADABLE, ("failed to find any PEM data", "failed to parse any PEM",
+        "failed to parse private key")),
+    Signature(tls.CERTIFICATE_UNREADABLE, (".crt: no such file", ".key: no such file", ".pem: no such file",
+        ".cert: no such file")),
+    Signature(tls.CERTIFICATE_NOT_YET_VALID, ("not yet valid: current time ... is before",), holds=_is_early),
+    Signature(tls.CERTIFICATE_EXPIRED, ("x509: ... expired",)),
+    # The release, the members and the data
+    Signature(releases.V2_CONTENT, ("disallowed custom content in v2store", "illegal v2store content")),
+    Signature(releases.LOG_TOO_OLD, ("unmarshal should never fail",)),
+    Signature(releases.DATA_NEWER, ("version 3. ... is not supported", "invalid downgrade", "cannot downgrade storage",
+        "cluster cannot be downgraded", "panic: not implemented")),
+    Signature(releases.LEARNERS_KEPT, ("too many learner members",)),
+    Signature(releases.RELEASE_APART, ("incompatible with current running cluster", "version is too low")),
+    Signature(DATABASE_BEHIND_SNAPSHOT, ("failed to recover v3 backend", "failed to find database snapshot file",
+        "database snapshot file path error", "does not match with snapshot", "snapshot file doesnt exist")),
+    Signature(members.MEMBER_LIST_DAMAGED, ("member unknown", "attributes of unknown member", "nodeToMember",
+        "removed all voters", "unexpected removal of unknown", "find local ID in cluster members")),
+    Signature(members.MEMBER_WENT_BACK, ("tocommit ... is out of range",)),
+    Signature(members.MEMBER_WENT_BACK, ("state.commit ... is out of range",), applies=lambda facts: facts.peers),
+    Signature(members.ALREADY_MEMBER, ("has already been bootstrapped", "error validating peerURLs")),
+    Signature(members.NOBODY_TO_JOIN, ("cannot fetch cluster info", "could not retrieve cluster information"),
+        holds=lambda facts: facts.has_no_data),
+    Signature(members.MEMBER_REMOVED, ("data-dir used by this member must be removed", "permanently removed from")),
+    Signature(members.CLUSTER_MISMATCH, ("cluster ID mismatch", "cluster-id-mismatch")),
+    Signature(members.MEMBER_DIFFERS, ("found data inconsistency with peers",)),
+    Signature(DIRECTORY_PROXY, ("both member and proxy",), holds=_has_proxy),
+    Signature(LOG_DAMAGED, ("crc mismatch", "max entry size limit exceeded", "failed to open WAL", "failed to read WAL",
+        "wal: file not found", "wal: snapshot not found", "conflicting metadata")),
+    Signature(data.DATABASE_DAMAGED, ("failed to open database", "invalid database", "invalid freelist", "assertion failed",
+        "unexpected page", "unexpected fault", "failed to recover store from backend", "freepages: ", "panic: ... page ... :")),
+)  # fmt: skip
+
+ABOUT_FILES = (
+    *(settings.FLAG_INVALID, settings.FLAG_SET_TWICE, settings.FLAG_UNKNOWN, settings.SETTINGS_UNREADABLE),
+    *(settings.DISCOVERY_FAILED, settings.OWN_NAME_MISSING, network.PROXY_BETWEEN_MEMBERS, network.PEER_SCHEME),
+    *(tls.CERTIFICATE_EXPIRED, tls.CERTIFICATE_KEY, tls.CERTIFICATE_UNREADABLE),
+    *(disk.CLOSED_TO_ETCD, disk.WRITE_FORBIDDEN, disk.LOG_DIRECTORY_MOUNTED, LOG_DAMAGED),
+    *(process.FEW_FILES, process.THREADS_REFUSED, process.PROGRAM_UNUSABLE, process.PROGRAM_INCOMPATIBLE),
+    *(process.NOTICE_IGNORED, process.UNIT_COMMAND_FAILED, process.PROCESSOR_UNSUPPORTED),
+)
+"""If somebody has changed etcd's settings, certificates, program or owners since, an older message proves none of these."""
+
+_FAILS = kubelet.KUBELET_FAILS
+OF_KUBELET = (
+    Signature(_FAILS, ("running with swap on is not supported",),
+        "turn swap off, also in /etc/fstab; then restart the kubelet"),
+    Signature(_FAILS, ("failed to load kubelet config file",), "`sudo kubeadm init phase kubelet-start` writes the file again"),
+    Signature(_FAILS, ("is different from docker cgroup driver",), "write docker's driver into `cgroupDriver:` of the kubelet"),
+    Signature(_FAILS, ("not run on a host using cgroup v1",),
+        "boot with cgroup v2, or set `failCgroupV1: false` for the kubelet"),
+    Signature(_FAILS, ("cgroup subsystem not mounted: [cpu",), "install kubelet 1.19 or later, which supports cgroup v2"),
+    Signature(kubelet.CGROUPS_UNSUITABLE, ("cgroup subsystem not mounted: [memory", "find memory cgroup")),
+    Signature(_FAILS, ("unknown service runtime.v1 ... RuntimeService", "CRI v1 runtime API is not implemented"),
+        "take `cri` out of `disabled_plugins` in containerd's settings, or install a newer containerd", is_about_runtime=True),
+    Signature(_FAILS, (".sock: connect: no such file", ".sock: connect: connection refused",
+        "Cannot connect to the Docker daemon", "runtime is not running"),
+        "start the container runtime; if it ends again, its journal says why", is_about_runtime=True),
+    Signature(_FAILS, ("unknown flag: --",), "delete the flag from /var/lib/kubelet/kubeadm-flags.env or /etc/default/kubelet"),
+    Signature(_FAILS, ("client certificate ... expired", "unable to load bootstrap kubeconfig"),
+        "move the old kubelet.conf aside, and let `sudo kubeadm init phase kubeconfig kubelet` write a new one"),
+    Signature(_FAILS, ("inotify_init ... too many open files", "fsnotify watcher: too many open",
+        "inotify_add_watch ... no space"), "raise fs.inotify.max_user_instances and fs.inotify.max_user_watches with sysctl"),
+    Signature(_FAILS, ("invalid kernel flag:",), "set the kernel's value with sysctl, as protectKernelDefaults requires"),
+    Signature(_FAILS, ("listen tcp ... :102 ... address already in use",), "end the second kubelet that uses this port"),
+    Signature(_FAILS, ("k8s_POD_etcd ... is already in use by", "failed to reserve sandbox name ... etcd"),
+        "restart the container runtime, or delete etcd's old pod in it; etcd's data is on the host and stays"),
+    Signature(_FAILS, ("eviction manager: ... etcd- ... evicted", "eviction manager: ... evicted ... etcd-",
+        "failed to admit pod ... etcd-"), "free disk space or memory on this host; then restart the kubelet"),
+    Signature(kubelet.IMAGE_MISSING, ("ImagePullBackOff", "ErrImagePull", "ErrImageNeverPull", "failed to pull ... image",
+        "failed pulling image"), beside=("etcd",), is_about_runtime=True),
+)  # fmt: skip
+
+OF_SERVERS = (
+    Signature(kubelet.CGROUPS_UNSUITABLE, _CGROUPS),
+    Signature(SERVER_REFUSES, ("invalid kernel parameter value", "unknown user etcd"),
+        "create the user etcd, and set the values of the kernel that RKE2's CIS profile needs"),
+    Signature(SERVER_REFUSES, ("remove the cluster-reset flag",),
+        "delete --cluster-reset from the server's settings, and restart it"),
+    Signature(SERVER_REFUSES, ("duplicate node name",),
+        "if another host has this name, set `node-name:` here; if it was this host, run `sudo backstay recover --join URL`"),
+    Signature(SERVER_REFUSES, ("TOKEN is required to join a cluster",),
+        "`sudo backstay recover --join URL` gives the server its token"),
+    Signature(SERVER_REFUSES, ("different token", "token CA hash does not match", "failed to normalize ... token"),
+        "set `token:` to the token of the cluster, from `server/token` of a server that works, or from the time of the backup"),
+    Signature(SERVER_REFUSES, ("newer than datastore",),
+        "move the files that the message names aside, and restart the server, which writes them again from etcd's data"),
+    Signature(SERVER_REFUSES, ("configuration value mismatch",),
+        "write the same values into the settings as on the other servers"),
+    Signature(SERVER_REFUSES, ("unhealthy cluster", "not enough started members", "too many learner members"),
+        "run doctor on the other servers: the cluster accepts no new member while another one does not run"),
+)  # fmt: skip
+
+ALL = (*OF_ETCD, *OF_KUBELET, *OF_SERVERS)

@@ -1,0 +1,100 @@
+"""The backups on this host: the age and the state of the newest one, and where they are kept."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from datetime import timedelta
+
+from backstay.doctor.facts import Facts
+from backstay.doctor.rule import check
+from backstay.doctor.unknown import Unknown
+from backstay.errors.findings import Finding, Severity, declare
+
+OLD = timedelta(hours=26)
+"""The newest backup is old after this time: a daily backup is then two hours late."""
+
+NO_BACKUP = declare(
+    "no-backup",
+    Severity.WARNING,
+    "No backup of etcd was found on this host. Without a backup, lost data cannot be restored.",
+    "save a backup now with `sudo backstay snapshot save FILE`; if you have backups in another directory, run doctor "
+    "with --backups DIR",
+)
+BACKUP_OLD = declare(
+    "backup-old",
+    Severity.WARNING,
+    "The newest backup is more than a day old. If etcd's data is lost, everything written after this backup is lost too.",
+    "save a backup now with `sudo backstay snapshot save FILE`; if a scheduled job makes the backups, find out why "
+    "it has stopped",
+)
+BACKUP_INVALID = declare(
+    "backup-invalid",
+    Severity.ERROR,
+    "The newest backup cannot be restored, because its file is damaged or incomplete.",
+    "save a new backup now with `sudo backstay snapshot save FILE`; to see what is wrong with the damaged backup, "
+    "run `backstay snapshot verify BACKUP`",
+)
+BACKUP_AHEAD = declare(
+    "backup-ahead",
+    Severity.WARNING,
+    "The newest backup has a higher revision than the running etcd. If the backup is of this cluster, etcd has lost its "
+    "data and started again with an empty disk: Kubernetes looks healthy, but its objects are gone.",
+    "list the missing objects with `backstay kube lost --from FILE`, where FILE is the backup; if they are from this "
+    "cluster, restore the backup with `sudo backstay recover --from FILE`",
+)
+ON_DATA_DISK = declare(
+    "backups-on-data-disk",
+    Severity.NOTE,
+    "The backups are on the same file system as etcd's data. If backups fill this file system, etcd stops; if the disk "
+    "fails, both the data and the backups are lost.",
+    "move the backups to another file system, and keep a copy on another machine",
+)
+PLAIN = declare(
+    "backups-plain",
+    Severity.NOTE,
+    "Backups on this host are not encrypted. Whoever can read these files can read every Secret that the cluster had "
+    "when they were saved.",
+    "save encrypted backups with `backstay snapshot rotate DIR --keep 30d --encrypt-to KEY`, where KEY is a public "
+    "SSH key or a public key of the program `age`; then delete the unencrypted files",
+)
+
+
+@check("backups", "age and state of the newest backup")
+def backups(facts: Facts) -> Iterator[Finding]:
+    """`backstay status` opens the repositories, so this check does not judge their age."""
+    if facts.installation is None or isinstance(facts.backups, Unknown):
+        return
+    for found in (found for found in facts.backups if found.files):
+        if (
+            facts.data_disk is not None
+            and found.disk is not None
+            and facts.data_disk.mount_point == found.disk.mount_point
+        ):
+            yield ON_DATA_DISK.at(
+                str(found.directory),
+                f"on the same file system ({found.disk.mount_point}) as etcd's data in {facts.data_dir}",
+            )
+        if plain := [file for file in found.files if file.path.suffix == ".db"]:
+            yield PLAIN.at(
+                str(found.directory),
+                f"files without encryption: {len(plain)} of {len(found.files)}, for example {plain[0].path.name}",
+            )
+    own, newest = facts.own_backups, facts.newest_backup
+    if not own and not facts.repositories:
+        others = (
+            f"only backups of other clusters were found, for example {file.path} (cluster {file.cluster})"
+            for found in facts.backups
+            for file in found.files
+        )
+        yield NO_BACKUP.at("this host", next(others, "no backup in the usual directories"))
+    if own and own[-1].problem:
+        yield BACKUP_INVALID.at(str(own[-1].path), own[-1].problem)
+    if newest is None:
+        return
+    if facts.earlier is None and facts.revision is not None and (newest.revision or 0) > facts.revision:
+        yield BACKUP_AHEAD.at(
+            str(newest.path),
+            f"the backup is at revision {newest.revision}, but etcd is only at revision {facts.revision}",
+        )
+    if (age := facts.now - newest.modified) > OLD and not facts.repositories:
+        yield BACKUP_OLD.at(str(newest.path), f"the newest backup was saved {age // timedelta(hours=1)} hours ago")

@@ -1,0 +1,303 @@
+"""The member's own data: whether its database and log are intact, and whether etcd's settings name their directories."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+
+from backstay import errors
+from backstay.doctor import recovery, service
+from backstay.doctor.facts import Facts, OtherStore, StoredFacts
+from backstay.doctor.repairs.settings import Draft, whole_path
+from backstay.doctor.repairs.steps import CopyFromContainer, Move, Repair, RestartUnit, WriteFile, text_of
+from backstay.doctor.rule import Advice, Decision, check, rule
+from backstay.doctor.subjects import disk
+from backstay.doctor.subjects.installation import CHECK_NOT_RUN
+from backstay.doctor.unknown import known
+from backstay.doctor.urls import ADVERTISED, DEFAULT_PEER_URL, urls_of
+from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.suggest import OWN, suggest
+from backstay.formats import data_directory, startup_check
+from backstay.formats.data_directory import DIRECTORY_NO_MEMBER, DIRECTORY_PROXY
+from backstay.formats.wal import reader
+from backstay.host.bootstrap_guard_manifest import is_guarded
+from backstay.host.discovery import HostFiles, Installation, InstallationKind
+from backstay.recover.bootstrap.old_cluster import FIRST_REVISION, FRESH_SHARE
+from backstay.recover.bootstrap.survivors import NO_LOG
+from backstay.snapshot.consistency import ALARM_INSIDE, VALUES_SEALED
+from backstay.snapshot.opened.downloads import shown
+
+DATABASE_DAMAGED = declare(
+    "database-damaged",
+    Severity.ERROR,
+    "A database of etcd is damaged: etcd panics when it reads the file, or would serve wrong data.",
+    "do not delete the data directory, because its log has the newest writes; `sudo backstay doctor` names the source that "
+    "loses the least: another member, the member's own files, or a backup",
+)
+LOG_EMPTY = declare(
+    "log-empty",
+    Severity.ERROR,
+    "etcd was interrupted at its first start, after it had created its write-ahead log, but before it wrote the list of members. "
+    "Now it ignores --initial-cluster, and never elects a leader. It has never stored a key.",
+    "move `member` out of the data directory, and restart etcd; `sudo backstay doctor --fix` does both",
+)
+DATA_ELSEWHERE = declare(
+    "data-elsewhere",
+    Severity.ERROR,
+    "etcd's settings name a data directory that is missing or nearly empty, but another directory on this host has data. Often "
+    "somebody has moved the data without changing --data-dir, or has changed --data-dir without moving the data.",
+    "compare the keys of both directories; if the other one has the data that you need, write its path into --data-dir (and "
+    "into the volume mount); the keys in etcd's present directory are then no longer served",
+)
+DATA_UNMOUNTED = declare(
+    "data-unmounted",
+    Severity.ERROR,
+    "etcd's data exists only inside its container, because the manifest mounts no directory of the host at --data-dir. "
+    "If the container is deleted, all data is lost.",
+    "while etcd runs, save its data with `sudo backstay snapshot save FILE`; then correct --data-dir or its volume mount "
+    "in the manifest, and restore the data with `sudo backstay recover --from FILE`",
+)
+LOG_ELSEWHERE = declare(
+    "log-elsewhere",
+    Severity.ERROR,
+    "etcd does not answer clients, because its settings name an old write-ahead log. The newest log of this member is in "
+    "another directory.",
+    "set --wal-dir to the directory with the newest log in etcd's manifest or unit; do not restore a backup, because "
+    "nothing is lost",
+)
+
+DAMAGE = (
+    DATABASE_DAMAGED,
+    data_directory.DIRECTORY_DATABASE_LOST,
+    data_directory.DIRECTORY_NO_LOG,
+    reader.LOG_SEGMENT_MISSING,
+    reader.LOG_DAMAGED,
+    reader.LOG_GAP,
+    reader.LOG_METADATA_MISMATCH,
+    reader.LOG_METADATA_MISSING,
+    reader.LOG_ENDS_EARLY,
+)
+
+_STOP_FIRST = "to check the files, stop etcd, then run `sudo backstay doctor` again"
+
+
+@check("database", "database and log of a member that does not serve")
+def database(facts: Facts) -> Iterator[Finding]:
+    """One finding for all damage of the database, and the findings about the log."""
+    stored = facts.stored
+    if not isinstance(stored, StoredFacts):
+        return
+    where = shown(stored.path)
+    problem, remedy = stored.problem, errors.FORMAT_INVALID.next_step if facts.is_of_snapshot else ""
+    if isinstance(problem, errors.SourceUnreadable | errors.DirectoryInUse):
+        stop = _STOP_FIRST if isinstance(problem, errors.DirectoryInUse) else ""
+        yield CHECK_NOT_RUN.at("database and log", str(problem), remedy=stop)
+    elif problem is not None and not isinstance(problem, errors.SourceNotFound):
+        yield DATABASE_DAMAGED.at(where, str(problem), remedy=remedy)
+    if damage := [finding for finding in stored.findings if finding.severity is Severity.ERROR]:
+        more = f", and {len(damage) - 1} more" if len(damage) > 1 else ""
+        evidence = f"{damage[0].code}: {damage[0].sentence}{more}"
+        yield DATABASE_DAMAGED.at(where, evidence, offset=damage[0].offset, remedy=remedy)
+    else:  # warnings about a damaged database only follow from the damage; `snapshot verify` lists them
+        relevant = (
+            found for found in stored.findings if found.severity is Severity.WARNING or found.code == VALUES_SEALED.code
+        )
+        yield from (found for found in relevant if found.code != ALARM_INSIDE.code)
+    yield from (found for found in stored.log_findings if found.code != DIRECTORY_NO_MEMBER.code or not facts.is_new)
+    is_blank = facts.identity.node_id and stored.log.last == NO_LOG.last and stored.revision in (0, FIRST_REVISION)
+    if is_blank and facts.installation is not None and not is_guarded(facts.flags) and not facts.serving_peers:
+        yield LOG_EMPTY.at(str(facts.data_dir), "the write-ahead log has no entry")
+
+
+@check("directories", "the directories that etcd uses")
+def directories(facts: Facts) -> Iterator[Finding]:
+    """Compare the directories in etcd's flags with those on the disk."""
+    etcd = facts.installation
+    # A container that does not run has a reason of its own, which comes first.
+    if etcd is not None and (facts.etcd_processes or etcd.kind is not InstallationKind.CONTAINER):
+        for name in {"data-dir", "wal-dir"}.intersection(etcd.unmounted):
+            origin = f"--{name}={etcd.flags[name]}" if name in etcd.flags else f"the default of --{name}"
+            yield DATA_UNMOUNTED.at(str(etcd.found_in), f"no directory of the host is mounted at {origin}")
+    if (other := _store_with_the_data(facts)) is not None:
+        here = f"is at revision {facts.revision}" if facts.revision else "has no data"
+        evidence = f"this directory {here}, but {other.directory} is at revision {other.revision}"
+        found = DATA_ELSEWHERE.at(str(facts.data_dir or (facts.server and facts.server.directory)), evidence)
+        yield (
+            replace(found, severity=Severity.WARNING) if facts.serves else found
+        )  # a cluster that serves is not broken
+    if isinstance(facts.stored, StoredFacts) and facts.stored.other_log is not None:
+        yield LOG_ELSEWHERE.at(
+            str(facts.stored.other_log), "this write-ahead log has newer entries than the log that etcd uses"
+        )
+
+
+def _store_with_the_data(facts: Facts) -> OtherStore | None:
+    """Another directory whose history is far longer than etcd's own. The raised revision of a restore is no history.
+
+    A restored directory counts only if etcd has no data at all, and nothing else has any. Members that serve have the newest data.
+    """
+    is_empty_server = facts.server is not None and facts.installation is None and not facts.server_runs
+    revision = 0 if is_empty_server else facts.revision
+    if (
+        revision is None
+        or (facts.installation is None and not is_empty_server)
+        or (facts.serves and facts.data_dir is None)
+    ):
+        return None
+    is_last_copy = not facts.serves and revision <= FIRST_REVISION and not facts.own_backups and not facts.repositories
+    for other in known(facts.other_stores):
+        is_listed = any(member.id in answer.ids for member in other.members for answer in facts.serving_peers)
+        is_longer = revision <= FIRST_REVISION < other.revision or revision < FRESH_SHARE * other.revision
+        if (
+            is_longer
+            and (is_last_copy or not other.is_restored)
+            and (not facts.serving_peers or (is_listed and not facts.serves))
+        ):
+            return other
+    return None
+
+
+@rule(
+    "disk-full-and-database-damaged",
+    disk.DISK_FULL,
+    needs=(DATABASE_DAMAGED,),
+    explains=DAMAGE,
+    summary=lambda facts: "The disk under etcd's data is full, and that has damaged the database",
+)
+def full_and_damaged(facts: Facts, proof: Finding) -> Advice:
+    """Free space comes first, because a recovery needs it."""
+    task = "free space on this disk, but keep etcd's data directory; then run doctor again, which names the way back"
+    return Decision(task, disk.largest_directories(facts))
+
+
+@rule(
+    "database-damaged",
+    *DAMAGE,
+    summary=lambda facts: (
+        "The snapshot is damaged" if facts.is_of_snapshot else "The data of this member is damaged or missing"
+    ),
+)
+def damaged(facts: Facts, proof: Finding) -> Advice:
+    """Get the data back."""
+    return recovery.restore(facts)
+
+
+@rule(
+    "database-behind",
+    startup_check.DATABASE_BEHIND_SNAPSHOT,
+    explains=DAMAGE,
+    summary=lambda facts: "etcd panics at each start, because its database is older than its log, as after a power cut",
+)
+def behind(facts: Facts, proof: Finding) -> Advice:
+    """The log may still have all that the database lacks."""
+    return recovery.restore(facts)
+
+
+@rule("database-damaged", DIRECTORY_PROXY)
+def proxy_beside_member(facts: Facts, proof: Finding) -> Advice:
+    """Move the leftovers of etcd 2 to a name that etcd ignores. The data directory may be a file system of its own."""
+    assert facts.data_dir is not None
+    move = Move.aside(facts.data_dir / "proxy", facts.data_dir / "proxy.before-repair")
+    return service.repair(facts, proof, "move the leftovers of etcd 2 aside", move)
+
+
+@rule("database-damaged", LOG_EMPTY)
+def log_empty(facts: Facts, proof: Finding) -> Advice:
+    """Let etcd begin again. If any data is known, that comes back instead."""
+    if facts.own_backups or facts.repositories or facts.installation is None or facts.data_dir is None:
+        return recovery.restore(facts)
+    left = filter(None, (facts.data_dir / "member", facts.installation.wal_dir))
+    moves = (Move.aside(path, Path(f"{path}.before-repair")) for path in left)
+    return service.repair(facts, proof, "move aside what the interrupted first start has left", *moves)
+
+
+@rule("wrong-directory", LOG_ELSEWHERE, explains=DAMAGE)
+def log_elsewhere(facts: Facts, proof: Finding) -> Advice:
+    """Let etcd use the newest log of this member, if its container can see that directory."""
+    assert isinstance(facts.stored, StoredFacts) and facts.stored.other_log is not None
+    log = facts.stored.other_log
+
+    def edit(draft: Draft) -> bool:
+        return (
+            draft.change({"wal-dir": draft.host_path(log)})
+            and "wal-dir" not in draft.etcd.unmounted
+            and draft.etcd.wal_dir == log
+        )
+
+    return service.repair(facts, proof, f"use the write-ahead log in {log}", edit=edit)
+
+
+@rule("wrong-directory", DATA_ELSEWHERE, explains=(*DAMAGE, DATA_UNMOUNTED, DIRECTORY_NO_MEMBER))
+def elsewhere(facts: Facts, proof: Finding) -> Advice:
+    """Let etcd use the other directory, but only if that hides no key, and if no newer copy is known."""
+    other, etcd = _store_with_the_data(facts), facts.installation
+    assert other is not None
+    marks = {etcd.name, *(urls_of(etcd.flags, ADVERTISED) or [DEFAULT_PEER_URL])} if etcd is not None else set()
+    is_own = facts.server is not None or any(marks & {member.name, *member.peer_urls} for member in other.members)
+    is_newest = all((backup.revision or 0) <= other.revision for backup in facts.own_backups)
+    is_only = sum(not store.is_restored for store in known(facts.other_stores)) <= 1
+    if (facts.revision or 0) > FIRST_REVISION or not (is_own and is_newest and is_only):
+        return Decision(proof.remedy, suggest(OWN, "sudo backstay keys {} --count", other.directory))
+    title = f"use the data in {other.directory}"
+    if facts.server is not None:
+        return _point_server_to(other.directory, facts, title) or service.by_hand(facts, proof)
+    return service.repair(
+        facts, proof, title, edit=lambda draft: _point_to(other.directory, draft), keys_from=other.directory
+    )
+
+
+@rule("wrong-directory", DATA_UNMOUNTED)
+def data_unmounted(facts: Facts, proof: Finding) -> Advice:
+    """Save the data while it exists. Any change of the settings would replace the container."""
+    if facts.serves and facts.newest_backup is None:
+        return suggest(
+            OWN, "sudo backstay snapshot save /var/lib/backstay/snapshots/", note="do this before the container ends"
+        )
+    return service.by_hand(facts, proof)
+
+
+def rescue(facts: Facts) -> Repair | None:
+    """Copy the data out of a container that has run and no longer starts; None if the data is on the host, or was copied."""
+    etcd = facts.installation
+    if etcd is None or not etcd.container or "data-dir" not in etcd.unmounted or facts.etcd_processes:
+        return None
+    target = HostFiles(facts.root).path(f"/var/lib/{etcd.container}-data")
+    inside = str(Path("/", etcd.flags.get("data-dir") or f"{etcd.name}.etcd"))
+    copy = CopyFromContainer(etcd.container, inside, target)
+    return None if target.exists() else Repair("copy etcd's only data out of its container", (copy,))
+
+
+def _point_to(directory: Path, draft: Draft) -> bool:
+    """Change the flag or the volume of the host, whichever has the wrong path."""
+
+    def is_right(etcd: Installation) -> bool:
+        return etcd.data_dir == directory and "data-dir" not in etcd.unmounted
+
+    etcd, right = draft.etcd, draft.host_path(directory)
+    wrong = [etcd.flags.get("data-dir", ""), draft.host_path(etcd.data_dir or draft.root)]
+    if any(
+        draft.substitute(f"write {right}", whole_path(path), right.replace("\\", r"\\"), is_right)
+        for path in wrong
+        if path
+    ):
+        return True
+    return draft.change({"data-dir": right}) and is_right(draft.etcd)
+
+
+def _point_server_to(directory: Path, facts: Facts, title: str) -> Repair | None:
+    """The --data-dir of k3s and RKE2 is three directories above etcd's."""
+    server, files = facts.server, HostFiles(facts.root)
+    assert server is not None
+    wrong, right = files.host_path(server.directory.parent), files.host_path(directory.parents[2])
+    if (path := server.told_in or server.configuration) is None:
+        return None
+    text = text_of(path) or ""
+    text = (
+        re.sub(whole_path(wrong), lambda _: right, text)
+        if server.told_in
+        else f"{text.rstrip()}\ndata-dir: {json.dumps(right)}\n".lstrip()
+    )
+    return Repair(title, (WriteFile.of(f"write {right}", path, text), RestartUnit(server.unit)), keys_from=directory)

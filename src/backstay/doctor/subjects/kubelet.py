@@ -1,0 +1,188 @@
+"""What the kubelet needs to run etcd as a static pod: one valid manifest, a container runtime, and the images."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+
+from backstay.doctor import recovery, service
+from backstay.doctor.facts import Facts
+from backstay.doctor.repairs.settings import Draft
+from backstay.doctor.repairs.steps import Move, Repair, RestartPod, WriteFile, text_of
+from backstay.doctor.rule import Advice, Decision, check, manual, rule
+from backstay.doctor.subjects.process import ETCD_NOT_RUNNING
+from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.suggest import READ_ONLY, ROUTINE, fragment, suggest
+from backstay.host.bootstrap_guard_manifest import EXISTING, STATE
+from backstay.host.control_plane import ETCD
+from backstay.host.discovery import HostFiles, Installation, InstallationKind
+from backstay.host.discovery.pod_manifest import EMPTY
+from backstay.host.discovery.static_pod import read_etcd
+from backstay.host.images import ImageState
+from backstay.host.service_commands import control
+
+MANIFEST_COPY = declare(
+    "manifest-copy",
+    Severity.WARNING,
+    "The kubelet's manifest directory contains a copy of a manifest. The kubelet runs every file in this directory, even "
+    "one that ends in `.bak`, so it may start the pod with the old settings of the copy.",
+    "move the copy out of the kubelet's manifest directory",
+)
+MANIFEST_MISSING = declare(
+    "manifest-missing",
+    Severity.ERROR,
+    "The kubelet does not start etcd, because etcd's manifest is missing from the kubelet's manifest directory, or is "
+    "not valid. Often somebody has moved the manifest away to stop etcd, or made a mistake while editing it.",
+    "move the manifest back or correct it; or write a new one with `sudo kubeadm init phase etcd local`, which does not "
+    "change etcd's data",
+)
+KUBELET_FAILS = declare(
+    "kubelet-fails",
+    Severity.ERROR,
+    "The kubelet, which starts etcd on this host, ends at once or cannot start containers.",
+    "correct the problem that the kubelet's log names, then run `sudo systemctl restart kubelet`",
+)
+IMAGE_MISSING = declare(
+    "image-missing",
+    Severity.ERROR,
+    "The kubelet cannot start a pod of the control plane, because this host lacks an image that the pod needs. A pod that still "
+    "runs will not come back after its next restart. The kubelet deletes unused images when their disk is nearly full.",
+    "download the image, or import it from another host; if its name is wrong, correct the manifest",
+)
+POD_NOT_STARTED = declare(
+    "pod-not-started",
+    Severity.ERROR,
+    "The kubelet runs and etcd's manifest exists, but the kubelet has never started etcd's container.",
+    "read `journalctl -u kubelet`: the image of etcd may be missing, or the container runtime may not run",
+)
+ENDED_FROM_OUTSIDE = declare(
+    "ended-from-outside",
+    Severity.ERROR,
+    "Another program ends etcd within minutes of each start. Usually it is the kubelet after a failed probe, systemd "
+    "after its start timeout, or the container runtime because of a wrong cgroup driver.",
+    "read `journalctl -u kubelet`, or the journal of etcd's unit, to see what ends etcd; if a large database starts "
+    "slowly, allow more time in the startup probe or in TimeoutStartSec=",
+)
+CGROUPS_UNSUITABLE = declare(
+    "cgroups-unsuitable",
+    Severity.ERROR,
+    "The Kubernetes server that contains etcd ends at once, because this host's kernel does not offer the cgroups that it needs.",
+    "add the missing cgroup to the kernel's command line, or boot with cgroup v2; then restart the host",
+)
+
+_RUNTIMES = {
+    "containerd.sock": "containerd",
+    "crio.sock": "crio",
+    "cri-dockerd.sock": "cri-docker",
+    "Docker daemon": "docker",
+}
+"""The service to restart, by a word in the error about a runtime that does not answer."""
+
+
+@check("manifests", "manifests that the kubelet runs")
+def manifests(facts: Facts) -> Iterator[Finding]:
+    """Report copies of manifests, and a missing one."""
+    if (found := facts.discovery) is None:
+        return
+    for copy in found.copies():
+        yield MANIFEST_COPY.at(str(copy.path), f"the kubelet also runs this file, as the pod {copy.name}")
+    if facts.kind is InstallationKind.KUBEADM_FILES and not facts.unreadable and not facts.serves:
+        moved = f"a manifest of etcd is at {facts.moved_manifest}" if facts.moved_manifest else "no other one was found"
+        if (unread := found.unread_manifest) is not None:
+            yield MANIFEST_MISSING.at(unread.subject, f"{unread.evidence}; {moved}")
+        else:
+            yield MANIFEST_MISSING.at(str(found.manifests / "etcd.yaml"), f"the file does not exist; {moved}")
+
+
+def runtime_findings(facts: Facts) -> Iterator[Finding]:
+    """What the container runtime says now. It is asked even if etcd serves, because a running container needs no image."""
+    if isinstance(state := facts.images, ImageState):
+        for image in state.missing:
+            yield IMAGE_MISSING.at(
+                str(image), f"{state.runtime or 'the runtime'} does not have it; needed by {', '.join(image.needed_by)}"
+            )
+        if state.answers is False and not facts.serves:
+            yield KUBELET_FAILS.at("the container runtime", f"{state.endpoint}: connect: {state.why}")
+
+
+@rule("manifest-missing", MANIFEST_MISSING, needs=(ETCD_NOT_RUNNING,))
+def manifest_missing(facts: Facts, proof: Finding) -> Advice:
+    """Put a copy of the moved manifest back, or let kubeadm write one. The kubelet starts etcd at once, with or without data."""
+    assert facts.discovery is not None
+    unread, target = facts.discovery.unread_manifest, facts.discovery.manifests / "etcd.yaml"
+    if unread is not None and unread.evidence != EMPTY:
+        return Decision(
+            "correct the error in the manifest; then the kubelet starts etcd",
+            suggest(READ_ONLY, "sudo cat -nT {}", unread.subject),
+        )
+    if (moved := facts.moved_manifest) is None:
+        if facts.revision:
+            return suggest(
+                ROUTINE, "sudo kubeadm init phase etcd local", note="this writes the manifest, and leaves the data"
+            )
+        return recovery.restore(facts)
+
+    def read(files: HostFiles) -> Installation:
+        return read_etcd(files, files.host_path(moved), InstallationKind.STATIC_POD)
+
+    draft = Draft(facts.root, read(HostFiles(facts.root)), read)
+    has_data = draft.etcd.data_dir is not None and os.path.isdir(draft.etcd.data_dir / "member")
+    if draft.etcd.data_dir != facts.data_dir and facts.revision:
+        return Decision(
+            f"the moved manifest does not use {facts.data_dir}: decide which is right",
+            suggest(READ_ONLY, "sudo cat {}", moved),
+        )
+    if not has_data and not draft.change({STATE: EXISTING}):
+        return recovery.restore(facts)
+    text = draft.steps[0].after if draft.steps else text_of(moved) or ""
+    return Repair(
+        "put etcd's manifest back",
+        (WriteFile.of(f"write a copy of {moved}", target, text, 0o600), RestartPod(ETCD, target, True)),
+    )
+
+
+def _move_copies(facts: Facts, proof: Finding) -> Advice:
+    assert facts.discovery is not None
+    moves = tuple(Move.aside(copy.path, copy.path.parent.parent / copy.path.name) for copy in facts.discovery.copies())
+    return Repair("move the copies out of the kubelet's directory", moves)
+
+
+copy_in_the_way = rule("manifest-copy", MANIFEST_COPY, needs=(ETCD_NOT_RUNNING,))(_move_copies)
+manifest_copy = rule("manifest-copy", MANIFEST_COPY)(_move_copies)
+
+
+@rule("kubelet-fails", KUBELET_FAILS, explains=(POD_NOT_STARTED,))
+def fails(facts: Facts, proof: Finding) -> Advice:
+    """Restart a runtime that does not answer. The kubelet's own settings are not backstay's to change."""
+    is_down = "connect" in proof.evidence.lower()
+    if runtime := next((name for word, name in _RUNTIMES.items() if is_down and word in proof.evidence), ""):
+        return fragment(
+            "{}", control(facts.services, "restart", runtime), note="if it ends again, its journal says why"
+        )
+    return Decision(proof.remedy, service.kubelet_log(facts))
+
+
+@rule("image-missing", IMAGE_MISSING, explains=(POD_NOT_STARTED,))
+def image_missing(facts: Facts, proof: Finding) -> Advice:
+    """Download the image. If that fails, the error shows why the kubelet cannot."""
+    if isinstance(state := facts.images, ImageState) and state.missing:
+        full = "; free space on its disk first, or the kubelet deletes it again" if state.is_collecting else ""
+        return fragment(
+            "{}",
+            state.pull_command(state.missing[0]),
+            note=f"without a registry, import the image from another host{full}",
+        )
+    return Decision(proof.remedy, service.kubelet_log(facts))
+
+
+@rule("ended-from-outside", ENDED_FROM_OUTSIDE)
+def ended_from_outside(facts: Facts, proof: Finding) -> Advice:
+    """Show the journal of the program that ends etcd."""
+    if facts.has_other_cgroup_driver:
+        task = "containerd and the kubelet use different cgroup drivers: set `SystemdCgroup = true`, and restart containerd"
+        return Decision(task, suggest(READ_ONLY, "sudo grep -n SystemdCgroup /etc/containerd/config.toml"))
+    return Decision(proof.remedy, service.kubelet_log(facts) if facts.is_pod else service.etcd_log(facts))
+
+
+pod_not_started = manual("etcd-not-running", POD_NOT_STARTED, look=service.kubelet_log)
+no_cgroups = manual("kubelet-fails", CGROUPS_UNSUITABLE, look=lambda facts: suggest(READ_ONLY, "cat /proc/cmdline"))

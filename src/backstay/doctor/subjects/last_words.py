@@ -1,0 +1,171 @@
+"""What the logs of etcd, the kubelet, k3s and RKE2 say about a failure. `signatures` has the messages.
+
+A line is only a trace. It counts while the present state of the host agrees with it, and not after a later start has gone further.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from datetime import timedelta
+
+from backstay.doctor import recovery, service, signatures
+from backstay.doctor.facts import Facts
+from backstay.doctor.logs import BEGINS, KLOG, LONGEST, Log, fatal_text, is_error, message_of
+from backstay.doctor.rule import Advice, Decision, check, manual, rule
+from backstay.doctor.signatures import SERVER_REFUSES, Signature
+from backstay.doctor.subjects import disk, kubelet, members, process, quorum, tls
+from backstay.errors.findings import Finding, Severity, declare
+from backstay.host.images import ImageState
+
+RECENT = timedelta(minutes=10)
+"""The kubelet repeats an error at least every five minutes while it lasts."""
+SETTLED = timedelta(minutes=2)
+"""k3s and RKE2 write `is up and running` before they join etcd, so only an older line of this kind proves that they work."""
+FEWEST_REPEATS = 3
+"""One or two elections or slow writes are normal after a start."""
+FEWEST_KILLS = 2
+"""If a signal has ended etcd only once, somebody may have stopped it. With a wrong cgroup driver, even once is a problem."""
+
+LAST_ERROR = declare(
+    "etcd-last-error",
+    Severity.NOTE,
+    "The log of etcd ends with an error that doctor does not know.",
+    "read the lines before the error in etcd's log; `backstay explain MESSAGE` may explain the error",
+)
+SERVER_FAILED = declare(
+    "server-failed",
+    Severity.ERROR,
+    "k3s or RKE2 ends soon after its start, for a reason that doctor does not know.",
+    "read the lines before this message in the journal of the server",
+)
+
+_ONLY_EFFECTS = (members.NOBODY_TO_JOIN, tls.CERTIFICATE_REFUSED)
+"""Their reason may be in an earlier line about the network."""
+_CLOCK_STEP = timedelta(seconds=1)
+_DIFFERENT = re.compile(r"critical configuration mismatched: ([\w -]+)", re.IGNORECASE)
+_NEWEST = 200
+
+
+@check("last-words", "etcd's own log")
+def etcd_log(facts: Facts) -> Iterator[Finding]:
+    """Report the newest line that gives a known reason; if there is none, a pattern of many lines, or the newest error."""
+    if not isinstance(log := facts.log, Log):
+        return
+    ended = (
+        f"a signal has ended etcd {'once' if log.killed == 1 else f'{log.killed} times'} within minutes of its start"
+    )
+    is_ended = log.killed >= (1 if facts.has_other_cgroup_driver else FEWEST_KILLS)
+    is_cut_off = facts.live is not None and facts.live.cut_off
+    if (
+        facts.serves and not is_cut_off
+    ):  # with a wrong cgroup driver, etcd serves for some minutes before the next signal
+        yield from [kubelet.ENDED_FROM_OUTSIDE.at(log.place, ended)] if is_ended else []
+        return
+    if (reason := _newest_reason(log, facts)) is not None:
+        yield reason
+        return
+    slow = [line for line in log.lines[-_NEWEST:] if "slow fdatasync" in line]
+    if len(slow) >= FEWEST_REPEATS and facts.etcd_processes and all(peer.listens for peer in facts.peers):
+        yield disk.SYNC_CRITICAL.at(log.place, f"{len(slow)} slow writes, the last one: {slow[-1][:LONGEST]}")
+    is_trying = facts.etcd_processes or (log.killed and not all(peer.listens for peer in facts.peers))
+    if (
+        is_trying
+        and not facts.serves
+        and sum("is starting a new election" in line for line in log.lines) >= FEWEST_REPEATS
+    ):
+        yield quorum.NO_QUORUM.at(log.place, "this member tries again and again to elect a leader")
+    elif is_ended and any("code=exited, status=137" in line for line in log.lines):
+        yield process.OUT_OF_MEMORY.at(log.place, ended.replace("a signal", "SIGKILL"))
+    elif is_ended:
+        yield kubelet.ENDED_FROM_OUTSIDE.at(log.place, ended)
+    elif log.last_error:
+        yield LAST_ERROR.at(log.place, log.last_error)
+
+
+@check("kubelet", "the kubelet that starts etcd, and its images")
+def kubelet_log(facts: Facts) -> Iterator[Finding]:
+    """Ask the runtime. If etcd's pod does not run, also search the kubelet's recent errors."""
+    yield from kubelet.runtime_findings(facts)
+    if facts.serves or facts.etcd_processes or not facts.is_pod:
+        return
+    log = facts.kubelet_log
+    lines = zip(log.lines, log.times, strict=True) if isinstance(log, Log) else ()
+    recent = [line for line, time in lines if time is None or facts.now - time < RECENT]
+    errors = [
+        line for line in reversed(recent) if (level := KLOG.search(line)) is None or level[1] != "I" or "evict" in line
+    ]
+    is_runtime_up = isinstance(facts.images, ImageState) and facts.images.answers
+    for line in errors:
+        signature = signatures.match(signatures.OF_KUBELET, line, facts)
+        if signature is not None and not (is_runtime_up and signature.is_about_runtime):
+            yield signature.finding("the kubelet", line)
+            break
+    if facts.has_no_container and facts.kubelet_runs:
+        error = next(
+            (f"; the kubelet's last error about it: {message_of(line)}" for line in errors if "etcd" in line), ""
+        )
+        yield kubelet.POD_NOT_STARTED.at(
+            str(facts.installation), f"other pods have logs on this host, but etcd's pod has none{error}"
+        )
+
+
+@check("servers", "the last messages of k3s and RKE2")
+def server_log(facts: Facts) -> Iterator[Finding]:
+    """Report the message with which the server has ended, unless it has worked since."""
+    log, server = facts.server_log, facts.server
+    if not isinstance(log, Log) or server is None or facts.serves or (facts.server_runs and not server.has_etcd):
+        return
+    for line, time in zip(reversed(log.lines), reversed(log.times), strict=True):
+        if message := fatal_text(line):
+            differ = dict.fromkeys(found[1].strip() for earlier in log.lines for found in _DIFFERENT.finditer(earlier))
+            message += f": {', '.join(differ)}" if differ and "value mismatch" in message else ""
+            signature = signatures.match(signatures.OF_SERVERS, message, facts)
+            yield signature.finding(log.place, message) if signature else SERVER_FAILED.at(log.place, message[:LONGEST])
+            return
+        if " is up and running" in line and time is not None and facts.now - time > SETTLED:
+            return
+
+
+def _newest_reason(log: Log, facts: Facts) -> Finding | None:
+    effect, has_error, has_restarted = None, False, False
+    for number in reversed(range(len(log.lines))):
+        line = log.lines[number]
+        signature = signatures.match(signatures.OF_ETCD, line, facts)
+        if signature is None or signature.is_ended_by(log.lines[number + 1 :]):
+            has_error |= is_error(line)
+            if BEGINS.search(line):
+                if has_error or effect is not None or _runs_steadily(facts):
+                    break  # this start has gone further than those before it
+                has_restarted = True
+        elif not _still_holds(signature, log, number, facts):
+            if effect is None and not has_restarted and not facts.etcd_processes:
+                return process.SOLVED.at(log.place, log.quote(number))
+        elif signature.proves in _ONLY_EFFECTS:
+            effect = (
+                effect if effect and signature.proves is members.NOBODY_TO_JOIN else signature.finding(log.place, line)
+            )
+        elif effect is None or signature.is_about_network:
+            return signature.finding(log.place, line)
+    return effect
+
+
+def _still_holds(signature: Signature, log: Log, number: int, facts: Facts) -> bool:
+    written = log.times[number]
+    is_older = written is not None and facts.changed is not None and facts.changed > written + _CLOCK_STEP
+    return bool(signature.holds(facts)) and not (is_older and signature.proves in signatures.ABOUT_FILES)
+
+
+def _runs_steadily(facts: Facts) -> bool:
+    return any((found.started_seconds_ago or 0) > SETTLED.total_seconds() for found in facts.etcd_processes)
+
+
+@rule("server-not-running", SERVER_REFUSES)
+def server_refuses(facts: Facts, proof: Finding) -> Advice:
+    """The signature has the remedy. `recover --join` gives a server the token that it lacks."""
+    if "is required to join" in proof.evidence:
+        return recovery.join_server(facts)
+    return Decision(proof.remedy, service.kubelet_log(facts))
+
+
+server_failed = manual("server-not-running", SERVER_FAILED, look=service.kubelet_log)

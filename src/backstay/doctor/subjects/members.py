@@ -1,0 +1,436 @@
+"""Membership: whether all hosts form one cluster, whether this member belongs to it, and whether its list of members is right."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from itertools import combinations
+
+from backstay.doctor import recovery, service
+from backstay.doctor.facts import Answer, EarlierHistory, Facts, StoredFacts
+from backstay.doctor.repairs.steps import Promote, RemoveLearner, Repair, SetPeerUrls
+from backstay.doctor.rule import Advice, Decision, check, rule
+from backstay.doctor.unknown import Unknown
+from backstay.doctor.urls import ADVERTISED, DEFAULT_PEER_URL, host_of, initial_cluster, is_loopback, urls_of
+from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.suggest import OWN, fragment, split_note, suggest
+from backstay.etcd.messages.results import Member
+from backstay.formats.data_directory import DIRECTORY_NO_MEMBER
+from backstay.host.bootstrap_guard_manifest import EXISTING, MEMBERS, STATE, is_guarded
+from backstay.recover.bootstrap.old_cluster import FIRST_REVISION
+from backstay.text.values import hex_id
+
+TWO_CLUSTERS = declare(
+    "two-clusters",
+    Severity.ERROR,
+    "The control-plane hosts form separate etcd clusters: after a recovery, some hosts still run on the old data, or each "
+    "host has restored a backup without --initial-cluster. An "
+    "API server that has the addresses of both clusters writes some objects to one cluster and some to the other.",
+    "on each host with the old data, run `sudo backstay recover --stand-by`, then `sudo backstay recover --join URL`, "
+    "where URL is the client address of a member of the recovered cluster",
+)
+CLUSTER_EMPTIED = declare(
+    "cluster-emptied",
+    Severity.ERROR,
+    "etcd has created a new, empty cluster, because its disk was emptied: Kubernetes looks healthy, but all its objects "
+    "are gone. A backup of the old cluster has far more data.",
+    "if another control-plane host still has its etcd data, run `sudo backstay recover` on that host; otherwise run it here",
+)
+MEMBER_REMOVED = declare(
+    "member-removed",
+    Severity.ERROR,
+    "etcd ends soon after each start, because the running cluster no longer lists this member. Somebody has removed the "
+    "member, or has recovered the cluster without it.",
+    "let this host join the cluster again: `sudo backstay recover --join URL`, where URL is the client address of a "
+    "running member; the old data is moved to another directory",
+)
+MANIFEST_UNSEALED = declare(
+    "manifest-unsealed",
+    Severity.WARNING,
+    "If this host loses its etcd data, its etcd creates a new, empty cluster beside the running one, and its API "
+    "server shows a Kubernetes without objects. The flag --initial-cluster-state=existing prevents this, but kubeadm "
+    "writes manifests without it, also at each upgrade.",
+    f"add --{STATE}={EXISTING} to etcd's flags in the manifest or unit, and again after each `kubeadm upgrade`",
+)
+CLUSTER_MISMATCH = declare(
+    "cluster-mismatch",
+    Severity.ERROR,
+    "The other members refuse this member, because its data belongs to another cluster (`cluster ID mismatch`). This "
+    "happens if only one member was restored from a backup.",
+    "let this host join the cluster of the others: `sudo backstay recover --join URL`, where URL is the client address "
+    "of a running member; the old data is moved to another directory",
+)
+MEMBER_WENT_BACK = declare(
+    "member-went-back",
+    Severity.ERROR,
+    "etcd panics, because its data is older than the other members expect. Often the disk was reset to an earlier "
+    "state, for example by restoring a snapshot of the virtual machine.",
+    "let this host join the cluster again: `sudo backstay recover --join URL`, where URL is the client address of a "
+    "running member; nothing is lost, because the other members have all data",
+)
+MEMBER_BEHIND = declare(
+    "member-behind",
+    Severity.WARNING,
+    "etcd does not keep running on this host, while the other members continue. So the data of this member is out of date.",
+    "read the log of etcd on this host; if its data is damaged, copy the data of the other members: `sudo backstay "
+    "recover --join URL`, where URL is the client address of a running member",
+)
+MEMBER_DIFFERS = declare(
+    "member-differs",
+    Severity.ERROR,
+    "etcd does not start, because it has compared its data with the other members and found a difference (initial "
+    "corruption check).",
+    "let this host join the cluster again: `sudo backstay recover --join URL`, where URL is the client address of a "
+    "running member; the old data is moved to another directory",
+)
+ALREADY_MEMBER = declare(
+    "already-member",
+    Severity.ERROR,
+    "etcd has no data and cannot join its cluster. Either the cluster still lists this host from before its data was lost, or "
+    "--initial-cluster does not list the same members as the cluster.",
+    "let this host join the cluster again: `sudo backstay recover --join URL`, where URL is the client address of a "
+    "running member; nothing is lost, because the other members have all data",
+)
+NOBODY_TO_JOIN = declare(
+    "nobody-to-join",
+    Severity.ERROR,
+    "etcd has no data and is configured to join a cluster, but no member of this cluster answers.",
+    "start the other members first; if their data is lost too, restore a backup with `sudo backstay recover --from BACKUP`",
+)
+BEGUN_APART = declare(
+    "begun-apart",
+    Severity.ERROR,
+    "No member has data yet, and the members belong to different clusters, because --initial-cluster or "
+    "--initial-cluster-token was not the same on all hosts.",
+    "write the same --initial-cluster and --initial-cluster-token on all hosts; then start each etcd again with a new, empty "
+    "data directory",
+)
+LEARNER = declare(
+    "learner",
+    Severity.NOTE,
+    "A member is a learner: it copies the data, but does not vote and does not count for the quorum.",
+    "when the learner has copied all data, run `sudo backstay doctor --fix` on its host, which makes it a voting member",
+)
+LEARNER_WAITS = declare(
+    "learner-waits",
+    Severity.ERROR,
+    "This member refuses reads and writes, because it is a learner: it has joined the cluster, but nobody has made it a "
+    "voting member.",
+    "make it a voting member, as `sudo backstay doctor --fix` does",
+)
+LEARNER_NOT_STARTED = declare(
+    "learner-not-started",
+    Severity.WARNING,
+    "No host can join the cluster, because etcd allows only one learner, and the present one has never started. Often a join was "
+    "interrupted.",
+    "start etcd on the host of this learner, or remove the learner with `sudo backstay doctor --fix`",
+)
+MEMBERS_DIFFER_FROM_MANIFEST = declare(
+    "members-differ-from-manifest",
+    Severity.WARNING,
+    "--initial-cluster in etcd's manifest or unit lists other members than the cluster has. etcd uses this list only if "
+    "it has lost its data.",
+    "correct --initial-cluster in etcd's manifest or unit; this is not urgent",
+)
+EVEN_MEMBERS = declare(
+    "even-members",
+    Severity.NOTE,
+    "The cluster has an even number of voting members. The last member adds no safety: a cluster of 4 survives the "
+    "loss of only one member, just like a cluster of 3.",
+    "add or remove one member, so that the number is odd",
+)
+MEMBER_DOUBLED = declare(
+    "member-doubled",
+    Severity.WARNING,
+    "The cluster lists two members with the same name or the same peer address. Often one of them is left over from a host that "
+    "was replaced, or has come back with the upgrade to etcd 3.6. The cluster survives the failure of fewer members, and new "
+    "members may not be able to join.",
+    "`backstay ctl endpoint status --cluster -w table` shows the IDs of the members that run; remove the member whose ID is "
+    "missing there; if both members run, give one of them another --name",
+)
+MEMBER_LIST_DAMAGED = declare(
+    "member-list-damaged",
+    Severity.ERROR,
+    "etcd panics at each start, because the list of members in its data contradicts its log. This can happen after a restore or a "
+    "reset of the cluster, and through defects of etcd 3.5. The keys and values are not affected.",
+    "if another member runs, copy its data: `sudo backstay recover --join URL`, where URL is its client address; otherwise "
+    "`sudo backstay recover --from DIR`, where DIR is the data directory, keeps all data and writes a new list of members",
+)
+PEER_URL_DEFAULT = declare(
+    "peer-url-default",
+    Severity.WARNING,
+    "The cluster lists this member with the peer URL http://localhost:2380, so members on other hosts cannot connect to it. "
+    "Usually somebody has restored a backup without --initial-cluster. If that was done on several hosts, each of them now runs "
+    "a separate cluster.",
+    "correct the address with `sudo backstay doctor --fix`, then run doctor on the other hosts",
+)
+SERVER_ADDRESS_OLD = declare(
+    "server-address-old",
+    Severity.ERROR,
+    "k3s or RKE2 does not start Kubernetes, because this host has a new address, and etcd's list of members has the old one "
+    "(`this server is a not a member of the etcd cluster`).",
+    "write the new address into the list, as `sudo backstay doctor --fix` does; the server continues within seconds",
+)
+
+_OTHER_CLUSTER = re.compile(r"cluster[- ]ID[- ]mismatch", re.IGNORECASE)
+_LISTED = re.compile(r"PeerURLs:\[([^\]]*)\][^}]*\} Attributes:\{Name:(\S*) ClientURLs:")
+"""A member in etcd's message `error validating peerURLs`: its addresses, and its name, which is empty until it has started."""
+
+
+@check("clusters", "one cluster, also after a disk is emptied")
+def clusters(facts: Facts) -> Iterator[Finding]:
+    """Compare the answers of all hosts, and judge what etcd's flags do on an empty disk."""
+    own, etcd = facts.own_answer, facts.installation
+    answers = [*(facts.live.answers if facts.live is not None else ()), *facts.peer_answers]
+    if apart := next((pair for pair in combinations(answers, 2) if pair[0].is_in_other_cluster_than(pair[1])), ()):
+        yield TWO_CLUSTERS.at("the members", "; ".join(map(_described, apart)))
+    elif own is not None and isinstance(earlier := facts.earlier, EarlierHistory):
+        where = earlier.source or f"a backup in {facts.repositories[0]}"
+        evidence = (
+            f"the cluster is at revision {own.revision}, but {where} is at revision {earlier.revision} ({earlier.why})"
+        )
+        yield CLUSTER_EMPTIED.at(f"cluster {hex_id(own.cluster_id)}", evidence)
+    member, cluster = facts.identity.node_id, facts.identity.cluster_id
+    same = [answer for answer in facts.serving_peers if answer.cluster_id == cluster and answer.members]
+    if member and same and all(member not in answer.ids for answer in same):
+        yield MEMBER_REMOVED.at(
+            f"member {hex_id(member)}", f"{same[0].name} lists only {recovery.listed(same[0].names)}"
+        )
+    has_several = len(initial_cluster(facts.flags)) > 1 or (own is not None and len(own.members) > 1)
+    if etcd is not None and has_several and MEMBERS in etcd.flags and not is_guarded(etcd.flags):
+        state = etcd.flags.get(STATE, "not set, which means new")
+        yield MANIFEST_UNSEALED.at(str(etcd.found_in), f"--{STATE} is {state}")
+
+
+@check("standing", "this member beside the others")
+def standing(facts: Facts) -> Iterator[Finding]:
+    """Compare this member with those that serve. A learner on another host is that host's concern."""
+    statuses = facts.live.statuses if facts.live is not None else []
+    for health, status in (pair for pair in statuses if pair[1].is_learner):
+        is_asked = facts.options is None or health.endpoint in facts.options.endpoints
+        kind = LEARNER_WAITS if is_asked and health.problem is not None and status.leader else LEARNER
+        yield kind.at(f"member {health.endpoint}", f"the learner has the ID {hex_id(status.header.member_id)}")
+    if not facts.serving_peers or not isinstance(stored := facts.stored, StoredFacts):
+        return
+    newest, where = max(facts.serving_peers, key=lambda answer: answer.revision), str(facts.data_dir)
+    cluster, revision = facts.identity.cluster_id, stored.revision
+    if cluster and all(answer.cluster_id != cluster for answer in facts.serving_peers):
+        yield CLUSTER_MISMATCH.at(
+            where,
+            f"the data is of cluster {hex_id(cluster)}, but {newest.name} is in cluster {hex_id(newest.cluster_id)}",
+        )
+    elif (
+        cluster
+        and revision
+        and revision > FIRST_REVISION
+        and stored.log.last[1] <= len(stored.members)
+        and not newest.is_restored
+    ):
+        ends = f"its log ends with entry {stored.log.last[1]}, and that of {newest.name} with {newest.raft_index}"
+        yield MEMBER_WENT_BACK.at(where, f"the data was restored on this host alone: {ends}")
+    elif revision is not None and revision < newest.revision:
+        yield MEMBER_BEHIND.at(
+            where, f"the data is at revision {revision}, but {newest.name} is at revision {newest.revision}"
+        )
+
+
+@check("peers", "the addresses of the members")
+def peers(facts: Facts) -> Iterator[Finding]:
+    """Compare the address of this member in the cluster with its settings."""
+    if (found := _outdated_address(facts)) is not None:
+        old, new = ",".join(found.before), ",".join(found.after)
+        kind = SERVER_ADDRESS_OLD if facts.server is not None else PEER_URL_DEFAULT
+        yield kind.at(f"member {hex_id(found.member)}", f"the cluster lists it at {old}, but its settings have {new}")
+    revisions = [facts.revision, *(answer.revision for answer in facts.peer_answers)]
+    are_all_blank = len(revisions) > len(facts.peers) > 0 and all(
+        revision in (0, FIRST_REVISION) for revision in revisions
+    )
+    if are_all_blank and not facts.serving_peers and any(map(_OTHER_CLUSTER.search, facts.lines)):
+        yield BEGUN_APART.at(
+            str(facts.data_dir), "this member gets messages of another cluster, and no member has a key"
+        )
+
+
+@check("member-list", "the cluster's list of members")
+def member_list(facts: Facts) -> Iterator[Finding]:
+    """Compare the members with each other, and with --initial-cluster."""
+    members = facts.live.members if facts.live is not None else ()
+    for one, other in combinations(members, 2):
+        if same := sorted(({one.name, *one.peer_urls} & {other.name, *other.peer_urls}) - {""}):
+            yield MEMBER_DOUBLED.at(
+                "the cluster", f"the members {hex_id(one.member_id)} and {hex_id(other.member_id)} both have {same[0]}"
+            )
+    for learner in _unstarted_learners(facts):
+        yield LEARNER_NOT_STARTED.at(
+            f"member {hex_id(learner.member_id)}", f"added for {', '.join(learner.peer_urls)}, but never started"
+        )
+    if members and (voters := sum(not member.is_learner for member in members)) % 2 == 0:
+        yield EVEN_MEMBERS.at("the cluster", f"{voters} voting members")
+    # kubeadm lists only the members that existed when this one joined.
+    present = {url for member in members for url in member.peer_urls}
+    if members and (gone := sorted({url for _, url in initial_cluster(facts.flags)} - present)):
+        evidence = f"--initial-cluster has {', '.join(gone)}; the cluster has {', '.join(sorted(present))}"
+        yield MEMBERS_DIFFER_FROM_MANIFEST.at("the cluster", evidence)
+
+
+def _described(answer: Answer) -> str:
+    names = recovery.listed(sorted(answer.names))
+    return f"{answer.name} is in cluster {hex_id(answer.cluster_id)} with {names}, at revision {answer.revision}"
+
+
+def _unstarted_learners(facts: Facts) -> list[Member]:
+    return [member for member in facts.live.members if member.is_learner and not member.name] if facts.live else []
+
+
+def _outdated_address(facts: Facts) -> SetPeerUrls | None:
+    """The correction for a k3s or RKE2 server with a new address, or for a member that was restored without its flags."""
+    if facts.live is None or not facts.serves or facts.installation is None or facts.installation.data_dir is None:
+        return None
+    own_id = facts.live.statuses[0][1].header.member_id
+    own = next((member for member in facts.live.members if member.member_id == own_id), None)
+    told = urls_of(facts.flags, ADVERTISED)
+    if own is not None and facts.server is not None:
+        told = [url for url in told or urls_of(facts.flags, "listen-peer-urls") if not is_loopback(host_of(url))][:1]
+        is_outdated = bool(told) and host_of(told[0]) not in map(host_of, own.peer_urls)
+    else:
+        is_outdated = own is not None and own.peer_urls == (DEFAULT_PEER_URL,) and told not in ([], [DEFAULT_PEER_URL])
+    return SetPeerUrls(own_id, own.peer_urls, tuple(told)) if own is not None and is_outdated else None
+
+
+@rule("two-clusters", TWO_CLUSTERS)
+def two_clusters(facts: Facts, proof: Finding) -> Advice:
+    """Both clusters may have keys that the other lacks, and a higher revision is not more data. Only an empty one joins unasked."""
+    own = facts.own_answer
+    strangers = [answer for answer in facts.serving_peers if own is not None and answer.is_in_other_cluster_than(own)]
+    if own is None or not strangers or facts.installation is None:
+        return Decision(proof.remedy, suggest(OWN, "sudo backstay ctl endpoint status -w table"))
+    other = max(strangers, key=lambda answer: (len(answer.members), answer.revision))
+    join = suggest(OWN, "sudo backstay recover --join {} --cluster-name {}", other.url, facts.installation.name)
+    if own.revision <= FIRST_REVISION < other.revision:
+        return fragment("{}", join, note="the cluster of this host has never had a key")
+    task = (
+        f"decide which cluster stays; the keys that only the other one has are lost. To give up this host's: `{join}`. "
+        f"To give up that of {other.name}, run doctor there"
+    )
+    return Decision(task, suggest(OWN, "sudo backstay keys live --count --endpoints {}", other.url))
+
+
+@rule("cluster-emptied", CLUSTER_EMPTIED)
+def emptied(facts: Facts, proof: Finding) -> Advice:
+    """Bring back the data from before the disk was emptied. Other members may have newer data than the backup."""
+    if facts.peers:
+        return recovery.ask_the_others(facts)
+    return recovery.restore_alone(facts)
+
+
+@rule("member-removed", MEMBER_REMOVED)
+def removed(facts: Facts, proof: Finding) -> Advice:
+    """Join again."""
+    return _join_or_ask(facts, proof)
+
+
+@rule("data-apart", CLUSTER_MISMATCH, MEMBER_WENT_BACK, MEMBER_DIFFERS, explains=(MEMBER_BEHIND,))
+def apart(facts: Facts, proof: Finding) -> Advice:
+    """Copy the data of the majority. If somebody has restored a backup here on purpose, that is not what they want."""
+    advice = _join_or_ask(facts, proof)
+    if isinstance(advice, str) and proof.code == CLUSTER_MISMATCH.code and (facts.revision or 0) > FIRST_REVISION:
+        whole = suggest(OWN, "sudo backstay recover --from {}", facts.data_dir or "DIR")
+        why = (
+            f"this keeps the data of this host aside; if the whole cluster shall go back to that data instead: {whole}"
+        )
+        return fragment("{}", split_note(advice)[0], note=why)
+    return advice
+
+
+def _join_or_ask(facts: Facts, proof: Finding) -> Advice:
+    """The log says that other members exist, so this host never restores a backup on its own."""
+    if facts.serving_peers or facts.peers or (facts.server is not None and facts.server.joins):
+        return recovery.restore(facts)
+    return Decision(
+        proof.remedy, service.etcd_log(facts), Unknown("the other members", "no file of this host names them")
+    )
+
+
+def _describe_no_data(facts: Facts) -> str:
+    if any("error validating peerURLs" in line for line in facts.lines):
+        return "etcd has no data and cannot join: --initial-cluster does not list the same members as the cluster"
+    return "This member has no data"
+
+
+def _get_data(facts: Facts, proof: Finding) -> Advice:
+    """Correct --initial-cluster if the cluster waits for this host's first start. Otherwise copy or restore the data."""
+    if right := _list_of_the_cluster(facts):
+        return service.repair(
+            facts, proof, "write the cluster's list of members into --initial-cluster", settings={MEMBERS: right}
+        )
+    if facts.is_new and proof.code == NOBODY_TO_JOIN.code:
+        task = f"start the members that have data; if no member of this cluster has ever run, set --{STATE}=new on each host"
+        return service.by_hand(facts, proof)._replace(task=task)
+    return _join_or_ask(facts, proof) if proof.code == ALREADY_MEMBER.code else recovery.restore(facts)
+
+
+no_data = rule(
+    "database-damaged", DIRECTORY_NO_MEMBER, summary=_describe_no_data, explains=(ALREADY_MEMBER, NOBODY_TO_JOIN)
+)(_get_data)
+cannot_join = rule("data-apart", ALREADY_MEMBER, NOBODY_TO_JOIN)(_get_data)
+begun_apart = rule("data-apart", BEGUN_APART, explains=(CLUSTER_MISMATCH,))(service.by_hand)
+
+
+def _list_of_the_cluster(facts: Facts) -> str:
+    """The right --initial-cluster for a host that was added and has never started; "" for other hosts.
+
+    etcd compares only the addresses. The names are labels, but each must be there once, and this member's must be its --name.
+    """
+    reason = next((line for line in reversed(facts.lines) if "error validating peerURLs" in line), "")
+    listed, own = _LISTED.findall(reason), {*urls_of(facts.flags, ADVERTISED)} or {DEFAULT_PEER_URL}
+    if facts.installation is None or not any(not name and own & {*urls.split()} for urls, name in listed):
+        return ""
+    taken, parts = {facts.installation.name}, []
+    for number, (urls, name) in enumerate(listed, start=1):
+        label = name.strip('"')
+        if own & {*urls.split()}:
+            label = facts.installation.name
+        elif not label or label in taken:
+            label = f"{label or 'member'}-{number}"
+        taken.add(label)
+        parts += [f"{label}={url}" for url in urls.split()]
+    return ",".join(parts) if ",".join(parts) != facts.flags.get(MEMBERS) else ""
+
+
+@rule("database-damaged", MEMBER_LIST_DAMAGED)
+def list_damaged(facts: Facts, proof: Finding) -> Advice:
+    """A recovery writes a new list of members."""
+    return recovery.restore(facts)
+
+
+@rule("learner-waits", LEARNER_WAITS)
+def learner_waits(facts: Facts, proof: Finding) -> Advice:
+    """Let a voter promote this learner."""
+    assert facts.live is not None
+    learner = next(status.header.member_id for _, status in facts.live.statuses if status.is_learner)
+    if not facts.serving_peers:
+        return (
+            recovery.ask_the_others(facts)
+            if facts.peers
+            else Decision("run doctor with --fix on the host of the learner")
+        )
+    return Repair("make this learner a voting member", (Promote(learner, facts.serving_peers[0].url),))
+
+
+@rule("learner-waits", LEARNER_NOT_STARTED)
+def learner_not_started(facts: Facts, proof: Finding) -> Advice:
+    """Remove the learner, which has no data and no vote."""
+    steps = tuple(RemoveLearner(learner.member_id, learner.peer_urls) for learner in _unstarted_learners(facts))
+    return Repair("remove the learner, unless its host is joining right now", steps)
+
+
+def _correct_address(facts: Facts, proof: Finding) -> Advice:
+    step = _outdated_address(facts)
+    assert step is not None
+    return Repair("correct this member's address in the cluster", (step,))
+
+
+old_server_address = rule("server-address-old", SERVER_ADDRESS_OLD)(_correct_address)
+default_address = rule("server-address-old", PEER_URL_DEFAULT, explains=(MEMBERS_DIFFER_FROM_MANIFEST,))(
+    _correct_address
+)

@@ -1,0 +1,339 @@
+"""Addresses and ports: whether etcd can listen, whether the members reach each other, and who else can reach etcd."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from ipaddress import ip_address
+
+from backstay.doctor import flag_values, recovery, service
+from backstay.doctor.facts import Facts, StoredFacts
+from backstay.doctor.logs import message_of
+from backstay.doctor.probes.machine import data_dir_of
+from backstay.doctor.repairs.steps import Move, Step, StopUnit
+from backstay.doctor.rule import Advice, Decision, check, manual, rule
+from backstay.doctor.urls import (
+    ADVERTISED,
+    DEFAULT_PEER_URL,
+    EVERYWHERE,
+    LISTEN_FLAGS,
+    host_of,
+    initial_cluster,
+    is_address,
+    is_loopback,
+    listening,
+    own_address,
+    port_of,
+    urls_of,
+    with_host,
+)
+from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.suggest import READ_ONLY, Command, suggest
+from backstay.host.discovery import HostFiles, InstallationKind, systemd_unit
+from backstay.https.proxies import UnsupportedProxy, proxy_for
+
+PORT_TAKEN = declare(
+    "port-taken",
+    Severity.ERROR,
+    "Another program uses a port that etcd needs, so etcd cannot start.",
+    "find the program that uses the port with `sudo ss -tanp`, and stop it; then start etcd",
+)
+ADDRESS_NOT_HERE = declare(
+    "address-not-here",
+    Severity.ERROR,
+    "etcd cannot start, because its settings tell it to listen on an IP address that this host does not have. Often the "
+    "host has moved to another network.",
+    "give this host its old IP address again, unless another host has it now; or write the new address into etcd's settings and"
+    " certificates",
+)
+NAME_UNRESOLVED = declare(
+    "name-unresolved",
+    Severity.ERROR,
+    "etcd cannot use a host name, because DNS and /etc/hosts have no address for this name, or a wrong one.",
+    "correct the name in DNS, or add a line with its address to /etc/hosts on each host; then restart etcd",
+)
+PROXY_BETWEEN_MEMBERS = declare(
+    "proxy-between-members",
+    Severity.ERROR,
+    "etcd connects to the other members through a proxy, because its environment has HTTP_PROXY or HTTPS_PROXY.",
+    "remove these variables from etcd's unit or manifest, or add the addresses of all members to NO_PROXY; then restart etcd",
+)
+PEERS_BLOCKED = declare(
+    "peers-blocked",
+    Severity.ERROR,
+    "Members of etcd run, but do not reach each other's peer port (usually 2380). Often a firewall allows only the client "
+    "port.",
+    "allow the TCP ports 2379 and 2380 between all members, in the firewall of each host and in the security groups of the cloud",
+)
+PEER_PORT_LOCAL = declare(
+    "peer-port-local",
+    Severity.ERROR,
+    "The other members cannot reach this member, because --listen-peer-urls has only an address of the loopback interface.",
+    "write the IP address of this host into --listen-peer-urls; then restart etcd",
+)
+PEER_SCHEME = declare(
+    "peer-scheme",
+    Severity.ERROR,
+    "The members of etcd cannot talk to each other, because some use http and others use https.",
+    "use the scheme that the cluster's list of members has, on all hosts, in --listen-peer-urls and "
+    "--initial-advertise-peer-urls",
+)
+OPEN_CLIENT_PORT = declare(
+    "open-client-port",
+    Severity.ERROR,
+    "etcd's client port can be reached from other hosts and requires no client certificate: anybody on the network can "
+    "read and write everything.",
+    "set --client-cert-auth and --trusted-ca-file in etcd's manifest or unit; until then, block the port in the firewall",
+)
+NO_CLIENT_CERTIFICATE = declare(
+    "no-client-certificate",
+    Severity.WARNING,
+    "etcd requires no client certificate: every user of this host can read and write everything.",
+    "set --client-cert-auth and --trusted-ca-file in etcd's manifest or unit",
+)
+OTHER_CLIENTS = declare(
+    "other-clients",
+    Severity.NOTE,
+    "Programs other than the API server and etcd are connected to etcd's client port.",
+    "check that each of these programs needs etcd: network plugins and monitoring may connect, applications must not",
+)
+
+_LISTEN = "listen-peer-urls"
+_EXPECTED_CLIENTS = frozenset({"kube-apiserver", "etcd", "etcdctl", "backstay", "k3s", "rke2", "k3s-server"})
+_PROXIES = "HTTP_PROXY HTTPS_PROXY ALL_PROXY http_proxy https_proxy all_proxy"
+_REFUSED = re.compile(r"listen tcp (?:\[([^]]+)\]|([\d.]+)):\d+: bind: cannot assign requested address")
+_BLOCKED = re.compile(
+    r"dial tcp \S+: (?:i/o timeout|(?:connect: |getsockopt: )?(?:no route to host|connection timed out))"
+)
+_NAME = re.compile(r"lookup ([\w.-]+)|resolv(?:e|ing) host ([\w.-]+)|https?://([\d.-]*[a-z][\w.-]*)")
+_NEWEST = 200
+
+
+@check("addresses", "the addresses and ports that etcd listens on")
+def addresses(facts: Facts) -> Iterator[Finding]:
+    """Check every address on which etcd would listen, for clients, for other members and for metrics."""
+    etcd = facts.installation
+    if etcd is None or etcd.data_dir is None or facts.serves:
+        return
+    for name, host in _absent_addresses(facts):
+        here = ", ".join(sorted(address for address in facts.addresses if not is_loopback(address))) or "none"
+        yield ADDRESS_NOT_HERE.at(
+            str(etcd.found_in), f"--{name} has {host}, but the addresses of this host are: {here}"
+        )
+    names = {process.pid: process.name for process in facts.processes}
+    for _, host, port in listening(etcd.flags) if not facts.etcd_processes else ():
+        for other in facts.listeners:
+            is_same = other.port == port and (host in (*EVERYWHERE, other.address) or other.address in EVERYWHERE)
+            if is_same and other.pid is not None and other.pid in names:
+                who = "a second etcd with the PID" if other.pid in facts.strangers else "process"
+                yield PORT_TAKEN.at(f"{other.address}:{port}", f"{who} {other.pid} ({names[other.pid]}) uses this port")
+
+
+@check("connections", "connections between the members")
+def connections(facts: Facts) -> Iterator[Finding]:
+    """Examine the settings and the log of an etcd that does not serve, or that has lost the others."""
+    etcd = facts.installation
+    if etcd is None or etcd.data_dir is None:
+        return
+    blocked = next((message_of(line) for line in reversed(facts.lines[-_NEWEST:]) if _BLOCKED.search(line)), "")
+    for health in facts.live.cut_off if facts.live is not None else ():
+        why = "it has no leader, but other members have one"
+        yield PEERS_BLOCKED.at(f"member {health.endpoint}", f"{why}: {blocked}" if blocked else why)
+    if facts.serves:
+        return
+    own = urls_of(etcd.flags, ADVERTISED)
+    others = [url for name, url in initial_cluster(etcd.flags) if name != etcd.name and url not in own]
+    others = [url for url in others if not is_loopback(host_of(url))]
+    told = urls_of(etcd.flags, _LISTEN) or [DEFAULT_PEER_URL]
+    if others and all(is_loopback(host_of(url)) for url in told):
+        yield PEER_PORT_LOCAL.at(str(etcd.found_in), f"--{_LISTEN} is {','.join(told)}")
+    for process in facts.etcd_processes:
+        if found := next((url for url in others if _has_proxy(url, process.variables)), ""):
+            yield PROXY_BETWEEN_MEMBERS.at(f"process {process.pid}", f"its environment has a proxy for {found}")
+    if blocked and facts.etcd_processes and facts.peers and all(peer.listens for peer in facts.peers):
+        yield PEERS_BLOCKED.at(str(etcd), blocked)
+    if listed := _listed_with_other_scheme(facts):
+        yield PEER_SCHEME.at(
+            str(etcd.found_in), f"--{_LISTEN} is {','.join(told)}, but the other members connect to {listed}"
+        )
+
+
+@check("exposure", "who can reach etcd, and who does")
+def exposure(facts: Facts) -> Iterator[Finding]:
+    """If etcd requires no certificate, anybody who reaches it controls the cluster."""
+    etcd = facts.installation
+    if etcd is None or not etcd.flags or etcd.kind is InstallationKind.EXTERNAL:
+        return
+    port, own = port_of(etcd.endpoint), {None, *(process.pid for process in facts.etcd_processes)}
+    if etcd.flags.get("client-cert-auth", "").lower() not in ("true", "1") and "trusted-ca-file" not in etcd.flags:
+        sockets = (listener for listener in facts.listeners if listener.port == port and listener.pid in own)
+        if beyond := [listener.address for listener in sockets if not listener.is_loopback]:
+            yield OPEN_CLIENT_PORT.at(
+                str(etcd), f"listens on {', '.join(beyond)} port {port}, without client certificates"
+            )
+        else:
+            yield NO_CLIENT_CERTIFICATE.at(str(etcd), "--client-cert-auth is not set")
+    connected = {connection.pid for connection in facts.connections}
+    if others := {process.name for process in facts.processes if process.pid in connected} - _EXPECTED_CLIENTS:
+        yield OTHER_CLIENTS.at(f"port {port}", f"connected programs: {', '.join(sorted(others))}")
+
+
+def is_port_taken(facts: Facts) -> bool:
+    """Whether a program other than etcd listens on one of etcd's ports, or uses it for an outgoing connection."""
+    own, ports = {process.pid for process in facts.etcd_processes}, {port for _, _, port in listening(facts.flags)}
+    others = {None, *(process.pid for process in facts.processes)} - own
+    is_connected = not own and any(connection.local_port in ports for connection in facts.connections)
+    return is_connected or any(listener.port in ports and listener.pid in others for listener in facts.listeners)
+
+
+def is_address_absent(facts: Facts) -> bool:
+    """Whether this host may still lack the address that etcd's log names. The network of a container is unknown."""
+    etcd = facts.installation
+    if not facts.addresses or (etcd is not None and etcd.image and etcd.manifest is None):
+        return True
+    refused = next((found[1] or found[2] for line in reversed(facts.lines) if (found := _REFUSED.search(line))), "")
+    is_told = any(refused in value for value in facts.flags.values()) or not refused
+    return bool(_absent_addresses(facts)) or (
+        refused not in facts.addresses and (is_loopback(refused) or (not is_told and _uses_names(facts)))
+    )
+
+
+def _uses_names(facts: Facts) -> bool:
+    return any(
+        not is_address(host_of(url))
+        for name in LISTEN_FLAGS[:2]
+        for url in urls_of(facts.flags, name) or [DEFAULT_PEER_URL]
+    )
+
+
+def _absent_addresses(facts: Facts) -> list[tuple[str, str]]:
+    """The listen flags with an address that this host does not have."""
+    hosts = ((name, host) for name, host, _ in listening(facts.flags) if is_address(host) and facts.addresses)
+    return [
+        (name, host)
+        for name, host in hosts
+        if not is_loopback(host) and host.partition("%")[0] not in {*facts.addresses, *EVERYWHERE}
+    ]
+
+
+def _listed_with_other_scheme(facts: Facts) -> str:
+    """The peer URL of this member in its data, if that differs from the advertised one only in its scheme."""
+    members = facts.stored.members if isinstance(facts.stored, StoredFacts) else ()
+    listed = [url for member in members if member.id == facts.identity.node_id for url in member.peer_urls]
+    places = {url.partition("://")[2] for url in urls_of(facts.flags, ADVERTISED)}
+    schemes = {url.partition("://")[0] for url in urls_of(facts.flags, _LISTEN)}
+    differs = (url for url in listed if url.partition("://")[2] in places and url.partition("://")[0] not in schemes)
+    return next(differs, "") if len(members) > 1 and schemes else ""
+
+
+def _has_proxy(url: str, variables: Mapping[str, str]) -> bool:
+    try:
+        return proxy_for(url, variables) is not None
+    except UnsupportedProxy:
+        return True
+
+
+@rule("port-taken", PORT_TAKEN)
+def port_taken(facts: Facts, proof: Finding) -> Advice:
+    """Stop the unit of a second etcd, and keep it from starting at boot. Only a person knows whether another program is needed."""
+    holders = {listener.pid for listener in facts.listeners} & facts.strangers
+    directories = {data_dir_of(process) for process in facts.processes if process.pid in holders}
+    for second in facts.discovery.found if facts.discovery is not None else ():
+        if second.unit and directories & {second.flags.get("data-dir"), str(second.data_dir)}:
+            units = HostFiles(facts.root).path(systemd_unit.DIRECTORIES[0])
+            links = (
+                Move.aside(link, link.with_name(f".{link.name}.disabled"))
+                for link in units.glob(f"*.wants/{second.unit}")
+            )
+            steps: tuple[Step, ...] = (StopUnit(second.unit), *links)
+            return service.repair(facts, proof, f"stop the second etcd; its data stays in {second.data_dir}", *steps)
+    port = re.search(r":(\d{2,5})\b", proof.sentence)
+    task = "stop the program that uses the port, or give it another port; then start etcd"
+    return Decision(task, suggest(READ_ONLY, "sudo ss -tanp {}", f"sport = :{port[1] if port else 2379}"))
+
+
+@rule("settings-wrong", ADDRESS_NOT_HERE)
+def address_not_here(facts: Facts, proof: Finding) -> Advice:
+    """Listen where etcd is advertised. If the host has moved, certificates and other members have the old address too."""
+    absent = _absent_addresses(facts)
+    if facts.server is not None and facts.serving_peers:
+        return recovery.join(facts, facts.serving_peers[0])
+    changes = _of_copied_settings(facts, absent[0][1]) if absent else {}
+    for name, host in absent if not changes else ():
+        own = own_address(facts.flags, facts.addresses)
+        is_translated = _is_public(host) and not any(
+            _is_public(address) for address in facts.addresses if ":" not in address
+        )
+        here = flag_values.advertised_here(facts.flags, name, facts.addresses) or (own if is_translated else "")
+        changes |= {name: with_host(facts.flags[name], host, here)} if here else {}
+    if not changes:
+        return Decision(proof.remedy, suggest(READ_ONLY, "ip -brief address"))
+    return service.repair(facts, proof, "let etcd listen at an address of this host", settings=changes)
+
+
+def _of_copied_settings(facts: Facts, wrong: str) -> dict[str, str]:
+    """The right settings if they were copied from another member, which has the address `wrong` in --initial-cluster."""
+    listed = {host_of(url): name for name, url in initial_cluster(facts.flags)}
+    here = next((host for host in listed if host in facts.addresses and not is_loopback(host)), "")
+    members = facts.stored.members if isinstance(facts.stored, StoredFacts) else ()
+    is_own = any(m.id == facts.identity.node_id and wrong in map(host_of, m.peer_urls) for m in members)
+    if not here or wrong not in listed or is_own:  # if it is this member's own address, the hosts have swapped theirs
+        return {}
+    names = (name for name in (*LISTEN_FLAGS, "advertise-client-urls", ADVERTISED) if name in facts.flags)
+    return {"name": listed[here], **{name: with_host(facts.flags[name], wrong, here) for name in names}}
+
+
+def _is_public(address: str) -> bool:
+    return ip_address(address.partition("%")[0]).is_global
+
+
+@rule("settings-wrong", PEER_PORT_LOCAL)
+def peer_port_local(facts: Facts, proof: Finding) -> Advice:
+    """Listen at the address that the other members connect to."""
+    told, here = (
+        facts.flags.get(_LISTEN, DEFAULT_PEER_URL),
+        flag_values.advertised_here(facts.flags, _LISTEN, facts.addresses),
+    )
+    if not here or is_loopback(here):
+        return service.by_hand(facts, proof)
+    return service.repair(
+        facts,
+        proof,
+        "listen for the other members",
+        settings={_LISTEN: with_host(told, host_of(told.split(",")[0]), here)},
+    )
+
+
+@rule("settings-wrong", PEER_SCHEME)
+def peer_scheme(facts: Facts, proof: Finding) -> Advice:
+    """Follow the cluster's list of members if it has https. Whether to give up TLS is a person's decision."""
+    if not _listed_with_other_scheme(facts).startswith("https:") or "peer-cert-file" not in facts.flags:
+        return service.by_hand(facts, proof)
+    changes = {name: facts.flags[name].replace("http://", "https://") for name in (_LISTEN, ADVERTISED)}
+    return service.repair(facts, proof, "use https between the members, as the cluster does", settings=changes)
+
+
+@rule("settings-wrong", PROXY_BETWEEN_MEMBERS)
+def proxy(facts: Facts, proof: Finding) -> Advice:
+    """Let a plain etcd connect directly. k3s and RKE2 need the proxy for images."""
+    if facts.installation is None or facts.installation.image:
+        return service.by_hand(facts, proof)
+    unset = f"UnsetEnvironment={_PROXIES}"
+    return service.repair(
+        facts, proof, "run etcd without a proxy", edit=lambda draft: draft.add_drop_in("proxy", unset)
+    )
+
+
+@rule("settings-wrong", NAME_UNRESOLVED)
+def name_unresolved(facts: Facts, proof: Finding) -> Advice:
+    """Show the address that this host has for the name."""
+    found = _NAME.search(proof.evidence)
+    name = str(found[found.lastindex or 0]) if found is not None else Command("NAME")
+    return Decision(proof.remedy, suggest(READ_ONLY, "getent hosts {}", name))
+
+
+blocked = manual(
+    "member-unreachable",
+    PEERS_BLOCKED,
+    look=lambda facts: suggest(READ_ONLY, "sudo iptables -S | grep -e DROP -e REJECT -e 23"),
+)

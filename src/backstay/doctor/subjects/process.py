@@ -1,0 +1,316 @@
+"""etcd's process: whether it runs and answers, and what the machine or its unit denies it."""
+
+from __future__ import annotations
+
+import stat
+from collections.abc import Callable, Iterator
+from dataclasses import replace
+
+from backstay import errors
+from backstay.doctor import service
+from backstay.doctor.facts import Facts
+from backstay.doctor.logs import BEGINS, Log
+from backstay.doctor.repairs.steps import Repair, Resume, SetAccess
+from backstay.doctor.rule import Advice, Decision, Rule, check, manual, rule
+from backstay.doctor.subjects import data
+from backstay.doctor.unknown import Unknown
+from backstay.doctor.urls import port_of
+from backstay.errors.findings import Finding, FindingKind, Severity, declare
+from backstay.errors.suggest import READ_ONLY, Command, suggest
+from backstay.host import UnitState
+
+FEWEST_FILES = 150
+"""etcd reserves this number of files for itself."""
+SUPPORTED = ("x86_64", "amd64", "aarch64", "arm64", "ppc64le", "s390x")
+REFUSALS = (
+    errors.EndpointTls,
+    errors.AuthenticationFailed,
+    errors.PermissionDenied,
+    errors.CredentialsInvalid,
+    errors.CredentialsUnreadable,
+)
+
+ETCD_NOT_RUNNING = declare(
+    "etcd-not-running",
+    Severity.ERROR,
+    "etcd is installed on this host, but does not run.",
+    "first repair what the other findings report; then start etcd (static pod: `sudo systemctl restart kubelet`; "
+    "systemd: `sudo systemctl start etcd`)",
+)
+ETCD_NOT_LISTENING = declare(
+    "etcd-not-listening",
+    Severity.ERROR,
+    "etcd runs, but does not answer clients yet: it is still starting, or waits for the other members.",
+    "wait a minute; if etcd still does not answer, read the end of its log",
+)
+PROCESS_STOPPED = declare(
+    "process-stopped",
+    Severity.ERROR,
+    "A signal has suspended the process of etcd: the process still exists, but does nothing.",
+    "resume the process with the signal CONT, as `sudo backstay doctor --fix` does",
+)
+CREDENTIALS_REFUSED = declare(
+    "credentials-refused",
+    Severity.ERROR,
+    "etcd answers, but the TLS handshake or the login fails with the credentials that doctor uses.",
+    "run `sudo backstay doctor`, because only root can read etcd's certificates; or name other credentials with "
+    "--cacert, --cert and --key, or with --user",
+)
+PROCESSOR_UNSUPPORTED = declare(
+    "processor-unsupported",
+    Severity.ERROR,
+    "etcd does not start on this type of processor unless the environment variable ETCD_UNSUPPORTED_ARCH allows it.",
+    "in etcd's manifest or unit, set ETCD_UNSUPPORTED_ARCH to the name of the processor in etcd's log, such as `arm`",
+)
+FEW_FILES = declare(
+    "few-files",
+    Severity.ERROR,
+    "etcd does not start, because its limit of open files is 150 or less.",
+    "set LimitNOFILE=65536 in etcd's unit, run `sudo systemctl daemon-reload`, then start etcd",
+)
+DATABASE_LOCKED = declare(
+    "database-locked",
+    Severity.ERROR,
+    "Another process has locked etcd's database, and etcd waits until that process ends.",
+    "end the process that has locked the database; often it is a second etcd, or a tool that reads the database",
+)
+PROGRAM_UNUSABLE = declare(
+    "program-unusable",
+    Severity.ERROR,
+    "systemd cannot run the program in etcd's unit: the program, its working directory or its user does not exist, or the "
+    "program is built for another processor.",
+    "create what is missing, or correct ExecStart=, WorkingDirectory= or User= in etcd's unit; then start etcd",
+)
+CONTAINER_UNUSABLE = declare(
+    "container-unusable",
+    Severity.ERROR,
+    "docker has created etcd's container, but cannot start it. Often the command after the name of the image begins with a flag, "
+    "and not with `etcd`.",
+    "correct what docker's error names",
+)
+OUT_OF_MEMORY = declare(
+    "out-of-memory",
+    Severity.ERROR,
+    "The kernel kills etcd, because etcd needs more memory than this host has, or than its systemd unit or container "
+    "may use.",
+    "give etcd more memory: raise MemoryMax= in its systemd unit or the memory limit of its container, or stop other "
+    "programs on this host",
+)
+SERVICE_TYPE_WRONG = declare(
+    "service-type-wrong",
+    Severity.ERROR,
+    "systemd stops etcd after the start timeout, because the Type= in etcd's unit is wrong: systemd waits until the "
+    "program forks or ends, and etcd does neither.",
+    "set Type=notify in etcd's unit, run `sudo systemctl daemon-reload`, then start etcd",
+)
+MEMORY_REFUSED = declare(
+    "memory-refused",
+    Severity.ERROR,
+    "The kernel refuses to map etcd's database into memory. etcd reserves 10 GiB of addresses for it, but uses few of them.",
+    "set vm.overcommit_memory to 0 with sysctl, and remove LimitAS= from etcd's unit; then start etcd",
+)
+THREADS_REFUSED = declare(
+    "threads-refused",
+    Severity.ERROR,
+    "etcd cannot create threads, because the limit of its unit, its user or its container is too low, or because an old container "
+    "runtime forbids the system call.",
+    "set TasksMax=infinity in etcd's unit; for a container, raise its limit of processes, or update docker and libseccomp",
+)
+PROGRAM_INCOMPATIBLE = declare(
+    "program-incompatible",
+    Severity.ERROR,
+    "The program of etcd does not run on this host: it is built for another processor, or it needs another C library.",
+    "install etcd's official release for the processor of this host, which needs no C library; in a virtual machine, the CPU type "
+    "`host` may help",
+)
+DEPENDENCY_FAILED = declare(
+    "dependency-failed",
+    Severity.ERROR,
+    "systemd has not started etcd, because another unit that etcd's unit needs has failed, such as the mount of a disk.",
+    "`systemctl list-units --failed` shows the other unit: repair and start it, then start etcd",
+)
+NOTICE_IGNORED = declare(
+    "notice-ignored",
+    Severity.ERROR,
+    "systemd ends etcd after the start timeout. etcd has reported that it is ready, but systemd ignores this, because a shell or "
+    "another program has started etcd.",
+    "set NotifyAccess=all in etcd's unit, run `sudo systemctl daemon-reload`, then start etcd",
+)
+UNIT_COMMAND_FAILED = declare(
+    "unit-command-failed",
+    Severity.ERROR,
+    "systemd does not start etcd, or ends it again, because another command of its unit fails (ExecStartPre=, ExecStartPost=).",
+    "`systemctl status UNIT` shows the command and its message: repair what it needs, or correct the unit; then start etcd",
+)
+SOLVED = declare(
+    "last-failure-solved",
+    Severity.NOTE,
+    "etcd has ended because of a problem that no longer exists, and has not started since.",
+    "start etcd; if it ends again, run `sudo backstay doctor` again",
+)
+
+
+@check("processes", "processes, ports and answers")
+def processes(facts: Facts) -> Iterator[Finding]:
+    """Check whether etcd runs on this host, listens on its client port, and answers."""
+    healths = facts.live.healths if facts.live is not None else ()
+    refusals = [(health, health.problem) for health in healths if isinstance(health.problem, REFUSALS)]
+    for health, problem in refusals:
+        yield CREDENTIALS_REFUSED.at(f"member {health.endpoint}", problem.why or problem.what)
+    etcd, own = facts.installation, facts.etcd_processes
+    if etcd is None or etcd.data_dir is None:
+        return
+    for process in (process for process in own if process.is_stopped):
+        yield PROCESS_STOPPED.at(str(etcd), f"process {process.pid} is suspended (state T)")
+    port, pids = port_of(etcd.endpoint), {None, *(process.pid for process in facts.processes)} - facts.strangers
+    listens = any(listener.port == port and listener.pid in pids for listener in facts.listeners)
+    is_silent = bool(healths) and facts.own_answer is None and not refusals
+    if not own and not listens and not (facts.serves and not port):
+        yield ETCD_NOT_RUNNING.at(str(etcd), f"no process of etcd runs, and no program listens on port {port}")
+    elif own and (is_silent or not (listens or facts.serves)):
+        why = "it does not answer yet" if listens else f"does not listen on port {port}"
+        found = ETCD_NOT_LISTENING.at(str(etcd), f"process {own[0].pid} runs, but {why}")
+        # Unless the log shows a start that has not finished, a firewall may only keep doctor from a healthy etcd.
+        is_proven = not listens or any(map(BEGINS.search, facts.lines))
+        yield found if is_proven else replace(found, severity=Severity.WARNING)
+
+
+@check("machine", "program, processor, file descriptors and locks")
+def machine(facts: Facts) -> Iterator[Finding]:
+    """Findings about an etcd that does not serve."""
+    etcd = facts.installation
+    if etcd is None or facts.serves:
+        return
+    if etcd.start_problem:
+        yield CONTAINER_UNUSABLE.at(f"container {etcd.container}", etcd.start_problem)
+    elif facts.program_problem:
+        yield PROGRAM_UNUSABLE.at(str(etcd.program or etcd.found_in), facts.program_problem)
+    if facts.machine and facts.machine not in SUPPORTED and "unsupported-arch" not in etcd.flags:
+        yield PROCESSOR_UNSUPPORTED.at("this host", f"the processor is of type {facts.machine}")
+    if etcd.service_type in ("forking", "oneshot", "dbus"):
+        yield SERVICE_TYPE_WRONG.at(str(etcd.found_in), f"Type={etcd.service_type}")
+    if (limit := etcd.open_files.partition(":")[0]).isdigit() and int(limit) <= FEWEST_FILES:
+        yield FEW_FILES.at(str(etcd.found_in), f"LimitNOFILE={etcd.open_files}")
+    for holder in (process for process in facts.processes if facts.lock and process.pid == facts.lock.pid):
+        if holder not in facts.etcd_processes or (facts.lock and facts.lock.waiting):
+            who = f"process {holder.pid} ({holder.name}) has locked this file"
+            yield DATABASE_LOCKED.at(f"{facts.data_dir}/member/snap/db", who)
+
+
+def may_be_starting(facts: Facts, proof: Finding) -> bool:
+    """Whether something is about to start etcd or the API server, so that it makes sense to wait."""
+    if proof.code == ETCD_NOT_LISTENING.code:
+        return proof.severity is Severity.ERROR or facts.log is None
+    if proof.code == ETCD_NOT_RUNNING.code and isinstance(facts.log, Log) and facts.log.last_error:
+        return False
+    is_changing = not isinstance(facts.units, Unknown) and UnitState.CHANGING in facts.units.values()
+    return (
+        is_changing
+        or (facts.is_pod and facts.kubelet_runs)
+        or bool(facts.api_server and facts.api_server.is_running and facts.serves)
+    )
+
+
+def _why_down(facts: Facts) -> str:
+    """No rule knows the reason. etcd's last error may help a person."""
+    if facts.is_pod and not facts.kubelet_runs:
+        return "etcd does not run, because only the kubelet starts it, and the kubelet does not run"
+    if service.has_no_service(facts):
+        return "etcd does not run, and no unit or manifest that starts it was found"
+    if not isinstance(facts.log, Log):
+        return f"etcd does not run. Its log {'was not found' if facts.log is None else 'is unreadable'}, so the reason is unknown"
+    if error := facts.log.last_error:
+        return f"etcd does not run, and doctor does not know the reason. Its last error: {error}"
+    return "etcd does not run. Its log has no error, so it was probably stopped"
+
+
+@rule("etcd-not-running", ETCD_NOT_RUNNING, summary=_why_down)
+def not_running(facts: Facts, proof: Finding) -> Advice:
+    """Start etcd, but not on data that doctor could not check."""
+    return facts.stored if isinstance(facts.stored, Unknown) else service.start_etcd(facts)
+
+
+@rule("etcd-not-running", SOLVED, needs=(ETCD_NOT_RUNNING,))
+def solved(facts: Facts, proof: Finding) -> Advice:
+    """Start etcd again."""
+    return facts.stored if isinstance(facts.stored, Unknown) else service.restart(facts)
+
+
+@rule("etcd-not-running", ETCD_NOT_LISTENING, summary=lambda facts: "etcd runs, but does not answer doctor")
+def not_listening(facts: Facts, proof: Finding) -> Advice:
+    """It may be starting, or wait for the other members."""
+    unknown = Unknown("whether it serves other clients", "a firewall may block doctor")
+    return Decision(proof.remedy, service.etcd_log(facts), unknown if proof.severity is not Severity.ERROR else None)
+
+
+@rule("process-stopped", PROCESS_STOPPED)
+def suspended(facts: Facts, proof: Finding) -> Advice:
+    """Resume the process."""
+    return Repair("resume etcd", tuple(Resume(process.pid) for process in facts.etcd_processes if process.is_stopped))
+
+
+@rule("settings-wrong", PROGRAM_UNUSABLE)
+def program_unusable(facts: Facts, proof: Finding) -> Advice:
+    """Make the program executable. A missing user, directory or program needs a person."""
+    program = facts.installation.program if facts.installation is not None else None
+    if program is None or facts.program_problem != "it is not executable":
+        return service.by_hand(facts, proof)
+    mode = stat.S_IMODE(program.stat().st_mode)
+    return service.repair(facts, proof, "make etcd's program executable", SetAccess.mode(program, mode, mode | 0o111))
+
+
+@rule("settings-wrong", CONTAINER_UNUSABLE)
+def container_unusable(facts: Facts, proof: Finding) -> Advice:
+    """A person will have to replace the container, so its data comes out first."""
+    return data.rescue(facts) or service.by_hand(facts, proof)
+
+
+def _unit_setting(kind: FindingKind, lines: Callable[[Facts], tuple[str, ...]]) -> Rule:
+    """A rule whose repair is a drop-in for etcd's unit. It does not reach a program in a container."""
+
+    def advise(facts: Facts, proof: Finding) -> Advice:
+        if facts.installation is None or (facts.installation.image and kind is not NOTICE_IGNORED):
+            return service.by_hand(facts, proof)
+        title = f"set {' and '.join(lines(facts))} for etcd's unit"
+        return service.repair(facts, proof, title, edit=lambda draft: draft.add_drop_in(kind.code, *lines(facts)))
+
+    return Rule("settings-wrong", (kind,), advise)
+
+
+def _accept_notice(facts: Facts) -> tuple[str, ...]:
+    """docker does not pass etcd's message on, so a unit with docker must not wait for it."""
+    return ("Type=simple",) if facts.installation is not None and facts.installation.image else ("NotifyAccess=all",)
+
+
+def _architecture(facts: Facts) -> tuple[str, ...]:
+    """etcd compares the variable with Go's name for the processor."""
+    name = "arm" if facts.machine.startswith("arm") else "386" if facts.machine.endswith("86") else facts.machine
+    return (f"Environment=ETCD_UNSUPPORTED_ARCH={name}",)
+
+
+def _lock_holders(facts: Facts) -> Command:
+    if facts.lock is not None:
+        return suggest(READ_ONLY, "ps -fww -p {}", facts.lock.pid)
+    return suggest(READ_ONLY, "sudo fuser -v {}/member/snap/db", facts.data_dir or ".")
+
+
+few_files = _unit_setting(FEW_FILES, lambda facts: ("LimitNOFILE=65536",))
+few_threads = _unit_setting(THREADS_REFUSED, lambda facts: ("TasksMax=infinity", "LimitNPROC=infinity"))
+wrong_service_type = _unit_setting(SERVICE_TYPE_WRONG, lambda facts: ("Type=notify",))
+notice_ignored = _unit_setting(NOTICE_IGNORED, _accept_notice)
+unsupported_processor = _unit_setting(PROCESSOR_UNSUPPORTED, _architecture)
+incompatible_program = Rule("settings-wrong", (PROGRAM_INCOMPATIBLE,), service.by_hand)
+locked = manual("database-locked", DATABASE_LOCKED, look=_lock_holders)
+out_of_memory = manual("out-of-memory", OUT_OF_MEMORY, look=lambda facts: suggest(READ_ONLY, "free -m"))
+memory_refused = manual(
+    "out-of-memory", MEMORY_REFUSED, look=lambda facts: suggest(READ_ONLY, "cat /proc/sys/vm/overcommit_memory")
+)
+dependency_failed = manual(
+    "etcd-not-running", DEPENDENCY_FAILED, look=lambda facts: suggest(READ_ONLY, "systemctl list-units --failed")
+)
+command_failed = manual(
+    "etcd-not-running",
+    UNIT_COMMAND_FAILED,
+    look=lambda facts: suggest(READ_ONLY, "sudo systemctl status --no-pager --full {}", service.unit_of(facts)),
+)
+credentials_refused = manual("no-access", CREDENTIALS_REFUSED, look=lambda facts: service.DOCTOR)

@@ -1,0 +1,266 @@
+"""The quorum: whether the members answer, have a leader, keep up, and hold the same data."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator
+from dataclasses import replace
+
+from backstay.doctor import recovery, service
+from backstay.doctor.facts import Facts, Peer, StoredFacts
+from backstay.doctor.logs import Log
+from backstay.doctor.recovery import listed
+from backstay.doctor.rule import Advice, Decision, check, manual, rule
+from backstay.doctor.subjects.process import REFUSALS
+from backstay.doctor.unknown import Unknown
+from backstay.doctor.urls import ADVERTISED, DEFAULT_PEER_URL, host_of, initial_cluster, is_loopback, urls_of
+from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.suggest import OWN, READ_ONLY, suggest
+from backstay.etcd.connection_options import Endpoint
+from backstay.text.plural import plural
+from backstay.text.values import hex_id
+
+LAG_LIMIT = 5000
+
+MEMBER_UNREACHABLE = declare(
+    "member-unreachable",
+    Severity.ERROR,
+    "A member of etcd does not answer at its client address.",
+    "run `sudo backstay doctor` on the host of this member; if etcd runs on that host, check the network and the "
+    "firewall between the hosts",
+)
+NO_QUORUM = declare(
+    "no-quorum",
+    Severity.ERROR,
+    "etcd runs, but cannot read or write, because it has no leader. To elect a leader, more than half of all members "
+    "must run and reach each other.",
+    "start the other members first; only if their data is lost for good, recover the cluster with `sudo backstay "
+    "recover --from SOURCE`, where SOURCE is the data directory of this member or a backup",
+)
+NO_LEADER = declare(
+    "no-leader",
+    Severity.ERROR,
+    "A member of etcd has no leader, so it accepts no writes.",
+    "start the members that are down, until more than half of all members run; if enough run, check that they reach each "
+    "other's peer port (usually 2380)",
+)
+MEMBER_LAGS = declare(
+    "member-lags",
+    Severity.WARNING,
+    "A member applies writes much later than the others. Usually its disk or its network is slow.",
+    "run `sudo backstay doctor --probe` on the host of this member, which measures its disk",
+)
+MEMBER_SLOW = declare(
+    "member-slow",
+    Severity.ERROR,
+    "etcd has a leader and a majority, but does not answer a read in time. Usually its disk or its processor is overloaded.",
+    "look for the load on this host and on that of the leader; `sudo backstay doctor --probe` measures the disk",
+)
+MEMBER_NOT_STARTED = declare(
+    "member-not-started",
+    Severity.WARNING,
+    "A member was added to the cluster, but its etcd has never started. It counts for the quorum, so the cluster "
+    "survives the failure of fewer members.",
+    "start etcd on the host of this member, without data and with --initial-cluster-state=existing; or remove the member from "
+    "the cluster",
+)
+MEMBERS_MOVED = declare(
+    "members-moved",
+    Severity.ERROR,
+    "etcd waits for members at addresses that its settings do not name. Either all hosts have got new addresses, or the data is "
+    "left over from an earlier installation.",
+    "if the data is needed, run `sudo backstay recover --stand-by` on each host, and follow the line that it prints; if the "
+    "data is left over, give etcd an empty data directory on each host",
+)
+HASHES_DIFFER = declare(
+    "hashes-differ",
+    Severity.ERROR,
+    "The members hold different data: at the same revision, their hashes (HashKV) differ.",
+    "do not compact, defragment or restart etcd; save a snapshot of every member; then run `sudo backstay recover --join URL` "
+    "on the host whose hash differs from the others",
+)
+ALARM_CORRUPT = declare(
+    "alarm-corrupt",
+    Severity.ERROR,
+    "etcd refuses writes, because its members hold different data (alarm CORRUPT).",
+    "save a snapshot of every member; then run `sudo backstay recover --join URL` on the host whose hash differs from the "
+    "others, and disarm the alarm",
+)
+
+
+@check("members", "answers, leader and lag of the members")
+def members(facts: Facts) -> Iterator[Finding]:
+    """Check what the members have answered."""
+    live, silent = facts.live, [peer for peer in facts.peers if not peer.listens]
+    statuses = live.statuses if live is not None else []
+    for health in live.healths if live is not None else ():
+        problem, status, subject = health.problem, health.status, f"member {health.endpoint}"
+        if (
+            problem is None
+            or isinstance(problem, REFUSALS)
+            or (status is not None and status.is_learner and status.leader)
+        ):
+            continue
+        has_majority = live is not None and 2 * len(statuses) > len(live.healths)
+        kind = MEMBER_UNREACHABLE if status is None else MEMBER_SLOW if status.leader and has_majority else NO_QUORUM
+        found = kind.at(subject, problem.why or problem.what)
+        yield replace(found, severity=Severity.WARNING) if status is None and _runs(health.endpoint, facts) else found
+    for peer in silent:  # the members of k0s serve only their own hosts
+        if facts.serves and not peer.url and not peer.is_unstarted:
+            yield MEMBER_UNREACHABLE.at(f"member {peer.name}", f"its peer port on {peer.host} accepts no connection")
+    if facts.etcd_processes and not statuses and 2 * len(silent) > len(facts.peers):
+        yield NO_QUORUM.at(str(facts.installation), f"etcd waits for {listed(peer.name for peer in silent)}")
+    highest = max((status.raft_applied_index for _, status in statuses), default=0)
+    for health, status in statuses:
+        if not status.leader:
+            yield NO_LEADER.at(f"member {health.endpoint}", "this member reports that it has no leader")
+        if (lag := highest - status.raft_applied_index) > LAG_LIMIT:
+            yield MEMBER_LAGS.at(f"member {health.endpoint}", f"{lag} log entries behind the newest member")
+    for name, host in _unstarted(facts).items():
+        yield MEMBER_NOT_STARTED.at(f"member {name}", f"added for {host}, but never started")
+    yield from _moved(facts)
+
+
+@check("hashes", "HashKV between members")
+def hashes(facts: Facts) -> Iterator[Finding]:
+    """Compare only hashes of the same cluster, the same revision and the same compact revision."""
+    answers = facts.live.answers if facts.live is not None else ()
+    if isinstance(facts.hashes, Unknown) or any(answer.is_in_other_cluster_than(answers[0]) for answer in answers):
+        return
+    groups: dict[tuple[int, int], dict[int, list[str]]] = defaultdict(lambda: defaultdict(list))
+    for endpoint, hashed in facts.hashes.items():
+        groups[hashed.revision, hashed.compact_revision][hashed.hash].append(endpoint)
+    for (revision, _), group in groups.items():
+        if len(group) > 1:
+            evidence = "; ".join(f"hash {value} from {', '.join(endpoints)}" for value, endpoints in group.items())
+            yield HASHES_DIFFER.at(f"revision {revision}", evidence)
+
+
+def _runs(endpoint: Endpoint, facts: Facts) -> bool:
+    """Whether the member at `endpoint` is known to run. Then its silence proves only that doctor cannot reach it."""
+    is_own = facts.installation is not None and endpoint in map(Endpoint.parse, facts.installation.client_urls)
+    peers = (peer for peer in facts.peers if peer.url and Endpoint.parse(peer.url) == endpoint)
+    return bool(facts.etcd_processes) if is_own else any(peer.listens for peer in peers)
+
+
+def _unstarted(facts: Facts) -> dict[str, str]:
+    """The host of each voter that has never started, by its id. After a restart without a quorum, etcd lists no members."""
+    if facts.live is not None and facts.live.members:
+        new = (member for member in facts.live.members if not member.name and not member.is_learner)
+        return {hex_id(member.member_id): host_of(member.peer_urls[0]) for member in new}
+    return {peer.name: peer.host for peer in facts.peers if peer.is_unstarted}
+
+
+def _moved(facts: Facts) -> Iterator[Finding]:
+    stored = facts.stored.members if isinstance(facts.stored, StoredFacts) else ()
+    others = {host_of(url) for member in stored if member.id != facts.identity.node_id for url in member.peer_urls}
+    named = {host_of(url) for _, url in initial_cluster(facts.flags)} - {
+        *map(host_of, urls_of(facts.flags, ADVERTISED))
+    }
+    is_member = len(stored) > 1 and any(member.id == facts.identity.node_id for member in stored)
+    if is_member and named and named.isdisjoint(others) and not any(peer.listens for peer in facts.peers):
+        evidence = (
+            f"the data has members at {listed(sorted(others))}, but --initial-cluster names {listed(sorted(named))}"
+        )
+        yield MEMBERS_MOVED.at(str(facts.data_dir), evidence)
+
+
+def _describe(facts: Facts) -> str:
+    """Which members run, which do not answer, and since when there is no leader."""
+    healths = facts.live.healths if facts.live is not None else ()
+    running = [str(health.endpoint) for health in healths if health.status is not None]
+    silent = [str(health.endpoint) for health in healths if health.status is None]
+    if facts.peers:
+        running = ["this member", *(_with_host(peer) for peer in facts.peers if peer.listens)]
+        silent = [_with_host(peer) for peer in facts.peers if not peer.listens]
+    total, since = len(running) + len(silent), _leaderless_since(facts)
+    if total < 2:
+        return f"The cluster has no quorum{since}: too few members are alive"
+    if 2 * len(running) > total:
+        return f"{len(running)} of {total} members run, but have no leader{since}: they may be overloaded, or not reach each other"
+    answers = f"{listed(running)} {plural(len(running), 'runs', 'run')}, " if running else ""
+    needs = f"It needs {total // 2 + 1} of its {total} members"
+    return f"The cluster has no quorum{since}. {needs}: {answers}{listed(silent)} {plural(len(silent), 'does', 'do')} not answer"
+
+
+def _with_host(peer: Peer) -> str:
+    return peer.name if peer.host in ("", peer.name) else f"{peer.name} ({peer.host})"
+
+
+def _leaderless_since(facts: Facts) -> str:
+    since = None
+    for line, time in zip(facts.lines, facts.log.times if isinstance(facts.log, Log) else (), strict=True):
+        if " elected leader " in line:
+            since = None
+        elif "is starting a new election" in line or "lost leader" in line:
+            since = since or time
+    return f", since {since:%Y-%m-%d %H:%M} UTC or earlier" if since is not None else ""
+
+
+@rule("quorum-lost", NO_QUORUM, NO_LEADER, summary=_describe)
+def lost(facts: Facts, proof: Finding) -> Advice:
+    """Start the members that do not answer, which loses no data."""
+    if any(not peer.listens for peer in facts.peers) and 2 * sum(peer.listens for peer in facts.peers) < len(
+        facts.peers
+    ):
+        return recovery.ask_the_others(facts)._replace(unknown=None)  # the summary names them
+    return _look_at_silent_member(facts) or Decision(
+        "wait a minute, in case the members are electing a leader; else the log names those that do not answer",
+        service.etcd_log(facts),
+    )
+
+
+@rule(
+    "quorum-lost",
+    MEMBER_NOT_STARTED,
+    needs=(NO_QUORUM,),
+    summary=lambda facts: f"{_describe(facts)}. A member was added, but its etcd has never started",
+)
+def added_member_is_missing(facts: Facts, proof: Finding) -> Advice:
+    """Starting the new member brings the quorum back. That cannot work if the cluster lists this member at localhost."""
+    new = _unstarted(facts)
+    host, is_alone = next(iter(new.values())), all(peer.name in new for peer in facts.peers)
+    task = f"start etcd on {host} for the first time, with --initial-cluster-state=existing and an empty data directory"
+    if not is_alone or not recovery.is_recoverable(facts):
+        return Decision(f"{task}; or start the other members again", service.doctor_on(host, facts))
+    stored = facts.stored.members if isinstance(facts.stored, StoredFacts) else ()
+    if any(member.peer_urls == (DEFAULT_PEER_URL,) for member in stored if member.name) and not is_loopback(host):
+        why = (
+            f"the new member can never connect, because the cluster lists this one at {DEFAULT_PEER_URL}; all keys stay"
+        )
+        return recovery.continue_alone(facts, new, note=why)
+    return Decision(
+        f"{task}; or go on without it: `{recovery.continue_alone(facts, new)}`", service.doctor_on(host, facts)
+    )
+
+
+@rule("member-unreachable", MEMBER_UNREACHABLE)
+def unreachable(facts: Facts, proof: Finding) -> Advice:
+    """Whether the member runs can only be seen on its own host."""
+    return _look_at_silent_member(facts) or Decision(
+        "no program answers on the port that doctor has tried: find the port of etcd",
+        suggest(READ_ONLY, "sudo ss -ltnp"),
+    )
+
+
+def _look_at_silent_member(facts: Facts) -> Decision | None:
+    healths = facts.live.healths if facts.live is not None else ()
+    hosts = [health.endpoint.host for health in healths if health.status is None]
+    hosts = [host for host in hosts if host not in ("127.0.0.1", "localhost", "::1", *facts.addresses)]
+    if hosts and all(any(peer.host == host and peer.listens for peer in facts.peers) for host in hosts):
+        task = f"etcd runs on {listed(hosts)}, but does not answer this host: run doctor there, or open its client port"
+        return Decision(task, service.doctor_on(hosts[0], facts))
+    if not (hosts := hosts or [peer.host for peer in facts.peers if not peer.listens]):
+        return None
+    task = f"run doctor on {listed(hosts)}, and start etcd there; replace a lost host with `sudo backstay recover --join URL`"
+    return Decision(task, service.doctor_on(hosts[0], facts))
+
+
+@rule("members-diverged", HASHES_DIFFER, ALARM_CORRUPT, summary=lambda facts: "The members hold different data")
+def diverged(facts: Facts, proof: Finding) -> Advice:
+    """Only a person can decide which data is right."""
+    return Decision(proof.remedy, suggest(OWN, "sudo backstay ctl endpoint hashkv --cluster -w table"))
+
+
+slow = manual("deadline-exceeded", MEMBER_SLOW, look=lambda facts: suggest(READ_ONLY, "top -b -n 1 | head -15"))
+moved = manual("quorum-lost", MEMBERS_MOVED, look=lambda facts: suggest(OWN, "sudo backstay recover --look"))

@@ -1,0 +1,190 @@
+"""The size of the database: its quota and alarms, empty space, compaction, and values that are too large."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from datetime import timedelta
+
+from backstay.doctor.facts import Facts, StoredFacts
+from backstay.doctor.repairs.steps import Compact, Defragment, Repair
+from backstay.doctor.rule import Advice, Decision, check, rule
+from backstay.doctor.subjects.quorum import ALARM_CORRUPT
+from backstay.doctor.unknown import Unknown, known
+from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.suggest import OWN, suggest
+from backstay.formats.schema import AlarmType
+from backstay.store.quota import quota_in
+from backstay.text.values import hex_id, size_text
+
+LOW_SHARE = 0.80
+CRITICAL_SHARE = 0.95
+FRAGMENTED_SHARE = 0.45
+FRAGMENTED_MIN_BYTES = 100 << 20
+LARGEST_SENSIBLE_QUOTA = 8 << 30
+STALLED_REVISIONS = 500_000
+FORECAST_DAYS = 14
+FORECAST_MIN_DAYS = 0.5
+CRITICAL_VALUE_BYTES = 1_400_000
+
+QUOTA_EXCEEDED = declare(
+    "quota-exceeded",
+    Severity.ERROR,
+    "The database has reached its quota: etcd refuses every write until somebody frees space and disarms the alarm.",
+    "run `sudo backstay doctor --fix`, which compacts and defragments the database, then disarms the alarm; `backstay "
+    "keys live --sizes` shows what fills the database",
+)
+QUOTA_LOW = declare(
+    "quota-low",
+    Severity.WARNING,
+    "The database is close to its quota. When it reaches the quota, etcd refuses every write.",
+    "free space with `sudo backstay defragment --compact`, or raise --quota-backend-bytes; `backstay keys live --sizes` "
+    "shows what fills the database",
+)
+FRAGMENTED = declare(
+    "fragmented",
+    Severity.WARNING,
+    "Much of the database file is empty, and the empty space counts towards the quota too.",
+    "free the empty space with `sudo backstay defragment`, which defragments one member after the other",
+)
+QUOTA_LARGE = declare(
+    "quota-large",
+    Severity.NOTE,
+    "The quota of the database is above 8 GiB, the highest value that etcd's documentation recommends. With a larger "
+    "database, starts and recoveries can take too long.",
+    "set --quota-backend-bytes to 8 GiB or less, or test how long a restart and a recovery take",
+)
+QUOTA_FORECAST = declare(
+    "quota-forecast",
+    Severity.WARNING,
+    "The database grows so fast that it will reach its quota within two weeks. Then etcd refuses every write.",
+    "run `backstay keys FILE --sizes` on an old and a new backup to see what grows; then free space with `sudo backstay "
+    "defragment --compact`, or raise --quota-backend-bytes",
+)
+COMPACTION_STALLED = declare(
+    "compaction-stalled",
+    Severity.WARNING,
+    "Nobody has compacted etcd for a long time, so the database grows with every write. Normally, the API server "
+    "compacts etcd every five minutes.",
+    "check that an API server runs and reaches this etcd; to compact now, run `sudo backstay defragment --compact`",
+)
+ALARM_NOSPACE = declare(
+    "alarm-nospace",
+    Severity.ERROR,
+    "etcd refuses writes, because its database has reached the quota and the alarm NOSPACE is active. The alarm stays "
+    "active until somebody disarms it, even if there is free space again.",
+    "run `sudo backstay doctor --fix`, which compacts and defragments the database, then disarms the alarm",
+)
+ALARM_UNKNOWN = declare(
+    "alarm-unknown",
+    Severity.WARNING,
+    "etcd has raised an alarm that this release of backstay does not know.",
+    "search the release notes of your etcd release for this alarm",
+)
+KEY_LARGE = declare(
+    "key-large",
+    Severity.WARNING,
+    "A value in etcd is larger than 512 KiB. It slows down every request that lists objects of the same type, and "
+    "etcd refuses writes of more than 1.5 MiB.",
+    "look at the value with `backstay get FILE KEY`, where FILE is a backup; then split the object, or store its data "
+    "outside etcd",
+)
+
+
+@check("quota", "quota, fragmentation and compaction")
+def quota(facts: Facts) -> Iterator[Finding]:
+    """Check the sizes of the running members, or of the database on disk."""
+    for subject, size, in_use, limit in _sizes(facts):
+        if limit and size >= LOW_SHARE * limit:
+            nearly = "; etcd will refuse writes soon" if limit > size >= CRITICAL_SHARE * limit else ""
+            evidence = f"the database has {size_text(size)}, its quota is {size_text(limit)}{nearly}"
+            yield (QUOTA_EXCEEDED if size >= limit else QUOTA_LOW).at(subject, evidence)
+        if size >= FRAGMENTED_MIN_BYTES and in_use and in_use < (1 - FRAGMENTED_SHARE) * size:
+            yield FRAGMENTED.at(subject, f"only {size_text(in_use)} of {size_text(size)} are in use")
+        if limit and limit > LARGEST_SENSIBLE_QUOTA:
+            yield QUOTA_LARGE.at(subject, f"the quota is {size_text(limit)}")
+    yield from _forecast(facts)
+    if not isinstance(facts.hashes, Unknown) and facts.hashes:
+        lag = (facts.revision or 0) - max(0, *(hashed.compact_revision for hashed in facts.hashes.values()))
+        if lag > STALLED_REVISIONS:
+            yield COMPACTION_STALLED.at("the cluster", f"{lag} revisions since the last compaction")
+
+
+@check("alarms", "raised alarms")
+def alarms(facts: Facts) -> Iterator[Finding]:
+    """One finding for each alarm, even if several members report it."""
+    raised: dict[tuple[int, int], str] = {}
+    if isinstance(stored := facts.stored, StoredFacts) and stored.inspection is not None:
+        raised = {
+            (alarm.kind, alarm.member_id): f"stored in {stored.path}" for alarm in stored.inspection.contents.alarms
+        }
+    for health in reversed(facts.live.healths) if facts.live is not None else ():
+        raised |= {(int(alarm.alarm), alarm.member_id): f"reported by {health.endpoint}" for alarm in health.alarms}
+    kinds = {int(AlarmType.NOSPACE): ALARM_NOSPACE, int(AlarmType.CORRUPT): ALARM_CORRUPT}
+    for (kind, member), origin in raised.items():
+        name = AlarmType(kind).name if kind in kinds else f"type {kind}"
+        yield kinds.get(kind, ALARM_UNKNOWN).at(f"member {hex_id(member)}", f"alarm {name}, {origin}")
+
+
+@check("large-keys", "values that are too large")
+def large_keys(facts: Facts) -> Iterator[Finding]:
+    """One finding for each of the largest values."""
+    for large in known(facts.large_keys):
+        nearly = ", close to etcd's limit of 1.5 MiB" if large.size >= CRITICAL_VALUE_BYTES else ""
+        yield KEY_LARGE.at(large.key, f"{size_text(large.size)} in {large.found_in}{nearly}")
+
+
+def free_space(facts: Facts) -> Repair | None:
+    """The steps of `backstay defragment --compact`; None unless all members answer."""
+    live = facts.live
+    if live is None or not live.serves or len(live.statuses) < len(live.healths):
+        return None
+    steps = (Compact(min(status.header.revision for _, status in live.statuses)), Defragment(len(live.healths)))
+    return Repair("free the space of old revisions; every key keeps its value", steps, is_safe=True)
+
+
+@rule(
+    "quota-exceeded",
+    QUOTA_EXCEEDED,
+    ALARM_NOSPACE,
+    summary=lambda facts: "The database has reached its quota: etcd refuses every write",
+)
+def exceeded(facts: Facts, proof: Finding) -> Advice:
+    """Compact and defragment. If that was just done, the keys themselves fill the database."""
+    hashes = {} if isinstance(facts.hashes, Unknown) else facts.hashes
+    is_compacted = bool(hashes) and all(hashed.compact_revision >= hashed.revision for hashed in hashes.values())
+    if is_compacted and any(limit and in_use >= CRITICAL_SHARE * limit for _, _, in_use, limit in _sizes(facts)):
+        task = "the keys themselves fill the database: raise --quota-backend-bytes, or delete objects; then run doctor again"
+        return Decision(task, suggest(OWN, "sudo backstay keys live --sizes"))
+    task = "start all members first; then `sudo backstay doctor --fix` frees space and disarms the alarm"
+    return free_space(facts) or Decision(task, suggest(OWN, "sudo backstay ctl endpoint status --cluster -w table"))
+
+
+def _sizes(facts: Facts) -> Iterator[tuple[str, int, int, int | None]]:
+    """The subject, the size of the database, the bytes in use, and the quota of every member that is known."""
+    limit = quota_in(facts.flags) if facts.installation is not None else None
+    for health, status in facts.live.statuses if facts.live is not None else ():
+        yield (
+            f"member {health.endpoint}",
+            status.database_size_bytes,
+            status.database_in_use_bytes,
+            status.quota_bytes or limit,
+        )
+    if isinstance(stored := facts.stored, StoredFacts) and (found := stored.inspection) is not None:
+        yield f"database {stored.path}", found.data_size, found.reachable_pages * found.page_size, limit
+
+
+def _forecast(facts: Facts) -> Iterator[Finding]:
+    """Assume that the database grows as fast as between the oldest and the newest backup."""
+    files = [backup for backup in facts.own_backups if not backup.problem]
+    if facts.installation is None or not (limit := quota_in(facts.flags)) or not files:
+        return
+    days, grown = (files[-1].modified - files[0].modified) / timedelta(days=1), files[-1].size - files[0].size
+    if (
+        days >= FORECAST_MIN_DAYS
+        and grown > 0
+        and 0 <= (left := (limit - files[-1].size) / (grown / days)) < FORECAST_DAYS
+    ):
+        evidence = (
+            f"the backups grew by {size_text(grown)} in {days:.1f} days; the quota is reached in about {left:.1f} days"
+        )
+        yield QUOTA_FORECAST.at(f"backups in {files[-1].path.parent}", evidence)

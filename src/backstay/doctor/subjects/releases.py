@@ -1,0 +1,243 @@
+"""Releases of etcd: their known defects, and the data and flags that a release refuses, now or after an upgrade."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from dataclasses import replace
+from typing import NamedTuple
+
+from backstay.doctor import recovery, service
+from backstay.doctor.facts import Facts, History
+from backstay.doctor.flag_table import Minor, minor_of, missing_in
+from backstay.doctor.rule import Advice, check, rule
+from backstay.doctor.subjects.installation import CHECK_NOT_RUN
+from backstay.doctor.subjects.settings import FLAG_UNKNOWN
+from backstay.doctor.unknown import Unknown
+from backstay.errors.findings import Finding, FindingKind, Severity, declare
+
+Version = tuple[int, int, int]
+
+OLDEST_SUPPORTED = (3, 5)
+MOST_LEARNERS = 1
+"""etcd allows one learner unless --max-learners sets a higher limit."""
+
+RELEASE_LOSES_DATA = declare(
+    "release-loses-data",
+    Severity.WARNING,
+    "This release of etcd has a known defect: without any error message, a member can lose data, or its data can "
+    "differ from that of the other members.",
+    "upgrade to the newest patch release of the same minor version, one member after the other; then compare the data of "
+    "the members with `backstay ctl endpoint hashkv --cluster`",
+)
+RELEASE_DEFECT = declare(
+    "release-defect",
+    Severity.WARNING,
+    "This release of etcd has a known defect that can damage data or prevent an upgrade.",
+    "upgrade to the newest patch release of the same minor version",
+)
+RELEASE_MIXED = declare(
+    "release-mixed",
+    Severity.WARNING,
+    "The members run different releases of etcd.",
+    "upgrade all members to the same release; members with different releases should run together only during an "
+    "upgrade",
+)
+RELEASE_UNSUPPORTED = declare(
+    "release-unsupported",
+    Severity.NOTE,
+    "This version of etcd gets no more fixes, not even for security problems.",
+    "upgrade to a supported version, one minor version at a time",
+)
+RELEASE_APART = declare(
+    "release-apart",
+    Severity.ERROR,
+    "etcd cannot join its cluster, because the other members run a release that does not work with the release on this "
+    "host.",
+    "install the release of etcd that the other members run",
+)
+V2_CONTENT = declare(
+    "v2-content",
+    Severity.ERROR,
+    "etcd 3.6 does not start, because the data still has keys of the old v2 API (`disallowed custom content in v2store`).",
+    "`sudo backstay recover --from DIR`, where DIR is the data directory, removes only the v2 keys; if you need "
+    "these keys, first read them with etcd 3.5 and ETCDCTL_API=2",
+)
+V2_CONTENT_AHEAD = declare(
+    "v2-content-ahead",
+    Severity.WARNING,
+    "The data still has keys of the old v2 API. The present release of etcd starts with these keys, but etcd 3.6 does not.",
+    "before the upgrade to etcd 3.6, delete the v2 keys with a client of the v2 API, and wait until etcd has written its next "
+    'raft snapshot (its log then says "saved snapshot")',
+)
+DATA_NEWER = declare(
+    "data-newer",
+    Severity.ERROR,
+    "etcd does not start, because a newer release of etcd has written its data.",
+    "start the newer release again; or convert the data with `sudo backstay recover --from DIR`, where DIR is the data "
+    "directory",
+)
+LOG_TOO_OLD = declare(
+    "log-too-old",
+    Severity.ERROR,
+    "etcd 3.7 does not start, because the write-ahead log has entries in the format of etcd 3.5 (`unmarshal should never "
+    "fail`).",
+    "run etcd 3.6 until it has written a raft snapshot, then start 3.7 again; or convert the data with `sudo backstay "
+    "recover --from DIR`, where DIR is the data directory",
+)
+LEARNERS_KEPT = declare(
+    "learners-kept",
+    Severity.ERROR,
+    "etcd 3.6 and 3.7 do not start, because the data still lists several voting members as learners (`too many learner "
+    "members`).",
+    "start every member once with etcd 3.5.24 or a later 3.5 release, which corrects the list; then upgrade again",
+)
+MINOR_SKIPPED = declare(
+    "minor-skipped",
+    Severity.ERROR,
+    "This upgrade skips a minor version of etcd. etcd supports only upgrades to the next minor version: after a larger "
+    "step, a member may not start, or not work with the others.",
+    "first upgrade all members to the next minor version, and run that version until each member has written a raft "
+    'snapshot (its log then says "saved snapshot")',
+)
+
+
+class Defect(NamedTuple):
+    """A defect in all releases from `first` up to but not including `fixed`."""
+
+    first: Version
+    fixed: Version
+    kind: FindingKind
+    story: str
+
+
+_SKIPS_ENTRIES = "after a crash, one member can skip a write that the others have"
+_LOSES_WRITE = "a single-member cluster can lose an acknowledged write in a crash"
+_DEFRAGMENTS_BADLY = "after a crash during defragmentation, the members can hold different data"
+_GOES_BACK = "after a crash during a compaction, the revision can go back"
+_KEEPS_LEARNERS = "a promoted learner remains a learner on disk, which blocks the upgrade to 3.6"
+_APPLIES_HALF = "a part of a transaction can be applied when the rest fails"
+_DEFRAGMENTS_WHILE_RECEIVING = "a defragmentation while a snapshot arrives from the leader can corrupt the data"
+_KEEPS_REMOVED = "removed members stay on disk, and return with the upgrade to 3.6"
+_TOO_OLD_FOR_3_6 = "an upgrade from this release to 3.6 is not safe"
+_TOO_OLD_FOR_3_7 = "an upgrade from this release to 3.7 is not safe"
+DEFECTS = (
+    Defect((3, 5, 0), (3, 5, 3), RELEASE_LOSES_DATA, _SKIPS_ENTRIES),
+    Defect((3, 5, 0), (3, 5, 5), RELEASE_LOSES_DATA, _LOSES_WRITE),
+    Defect((3, 4, 0), (3, 4, 21), RELEASE_LOSES_DATA, _LOSES_WRITE),
+    Defect((3, 5, 0), (3, 5, 6), RELEASE_DEFECT, _DEFRAGMENTS_BADLY),
+    Defect((3, 5, 0), (3, 5, 14), RELEASE_DEFECT, _GOES_BACK),
+    Defect((3, 4, 0), (3, 4, 32), RELEASE_DEFECT, _GOES_BACK),
+    Defect((3, 5, 0), (3, 5, 17), RELEASE_DEFECT, _APPLIES_HALF),
+    Defect((3, 4, 0), (3, 4, 35), RELEASE_DEFECT, _APPLIES_HALF),
+    Defect((3, 6, 0), (3, 6, 5), RELEASE_DEFECT, _DEFRAGMENTS_WHILE_RECEIVING),
+    Defect((3, 5, 0), (3, 5, 23), RELEASE_DEFECT, _DEFRAGMENTS_WHILE_RECEIVING),
+    Defect((3, 4, 0), (3, 4, 38), RELEASE_DEFECT, _DEFRAGMENTS_WHILE_RECEIVING),
+    Defect((3, 5, 1), (3, 5, 24), RELEASE_DEFECT, _KEEPS_LEARNERS),
+    Defect((3, 5, 0), (3, 5, 26), RELEASE_DEFECT, _KEEPS_REMOVED),
+    Defect((3, 5, 0), (3, 5, 32), RELEASE_DEFECT, _TOO_OLD_FOR_3_6),
+    Defect((3, 6, 0), (3, 6, 11), RELEASE_DEFECT, _TOO_OLD_FOR_3_7),
+)
+"""From the changelogs and upgrade guides of etcd's makers."""
+
+_FIND_RELEASE = "find out which release of etcd runs, and upgrade only to the next minor version"
+_CHANGE_FLAG = "when you upgrade, delete this flag from etcd's manifest or unit, or use its new name"
+_WHILE_ETCD_RUNS = {
+    V2_CONTENT.code: V2_CONTENT_AHEAD.remedy,
+    DATA_NEWER.code: "choose the release that has written the data, or a later one; to go back by one minor version, first "
+    "run `backstay ctl downgrade enable VERSION`",
+    LOG_TOO_OLD.code: "before the upgrade, run etcd 3.6 until each member has written a raft snapshot (its log then says "
+    '"saved snapshot")',
+    LEARNERS_KEPT.code: "before the upgrade, run every member once with etcd 3.5.24 or a later 3.5 release, which corrects "
+    "the list",
+}
+"""The next steps for data that the wanted release refuses, by the code of the finding.
+
+They replace the usual next steps of these findings, which are for an etcd that already fails to start.
+"""
+
+
+@check("releases", "known-bad releases of etcd")
+def releases(facts: Facts) -> Iterator[Finding]:
+    """One finding for each release that a member runs; if none answers, for the release in the name of the image."""
+    running = (
+        {f"member {health.endpoint}": status.version for health, status in facts.live.statuses} if facts.live else {}
+    )
+    etcd = facts.installation
+    named = running or ({f"image {etcd.image}": etcd.version} if etcd is not None else {})
+    for text, subject in {text: subject for subject, text in reversed(named.items())}.items():
+        if (found := re.match(r"v?(\d+)\.(\d+)\.(\d+)", text)) is None:
+            continue
+        version = (int(found[1]), int(found[2]), int(found[3]))
+        if defects := [defect for defect in DEFECTS if defect.first <= version < defect.fixed]:
+            more = f", and {len(defects) - 1} more" if len(defects) > 1 else ""
+            fixed = ".".join(map(str, max(defect.fixed for defect in defects)))
+            yield defects[0].kind.at(subject, f"etcd {text}: {defects[0].story}{more} (fixed in {fixed})")
+        if version[:2] < OLDEST_SUPPORTED:
+            yield RELEASE_UNSUPPORTED.at(subject, f"etcd {text} gets no more fixes")
+    if len(set(running.values())) > 1:
+        yield RELEASE_MIXED.at("the cluster", "; ".join(f"{subject}: {text}" for subject, text in running.items()))
+
+
+@check("data-releases", "data that another release of etcd has written")
+def data_releases(facts: Facts) -> Iterator[Finding]:
+    """Report data that the release on this host refuses. If etcd runs, report data that the next release will refuse."""
+    if (minor := minor_of(facts.release)) is None or isinstance(history := facts.history, Unknown):
+        return
+    if not facts.serves and facts.own_answer is None:
+        yield from _refused_by(minor, history, str(facts.data_dir))
+    elif history.v2_keys and minor < (3, 6):
+        yield V2_CONTENT_AHEAD.at(str(facts.data_dir), f"v2 keys below {', '.join(history.v2_keys)}")
+
+
+@check("upgrade", "what the next release refuses (only with --before-upgrade)")
+def upgrade(facts: Facts) -> Iterator[Finding]:
+    """Report nothing unless the user has named a release."""
+    etcd, present = facts.installation, minor_of(facts.release)
+    if (wanted := minor_of(facts.upgrade_to)) is None or etcd is None:
+        return
+    if present is None:
+        why = "neither the name of etcd's image nor its program shows the release"
+        yield CHECK_NOT_RUN.at("the present release of etcd", why, remedy=_FIND_RELEASE)
+    elif wanted[0] == present[0] and wanted[1] > present[1] + 1:
+        yield MINOR_SKIPPED.at(
+            "the upgrade",
+            f"etcd {facts.release} runs here, and {facts.upgrade_to} is not the next minor version after it",
+        )
+    for name, why in missing_in(facts.upgrade_to, etcd.typed):
+        yield FLAG_UNKNOWN.at(
+            str(etcd.found_in), f"etcd {facts.upgrade_to} has no --{name}: {why}", remedy=_CHANGE_FLAG
+        )
+    for found in () if isinstance(facts.history, Unknown) else _refused_by(wanted, facts.history, str(facts.data_dir)):
+        yield replace(found, remedy=_WHILE_ETCD_RUNS[found.code])
+
+
+def _refused_by(minor: Minor, history: History, where: str) -> Iterator[Finding]:
+    name = f"etcd {minor[0]}.{minor[1]}"
+    if history.v2_keys and minor == (3, 6):  # etcd 3.7 does not read v2 keys, so it starts
+        yield V2_CONTENT.at(where, f"the data has v2 keys below {', '.join(history.v2_keys)}, and {name} refuses them")
+    written = max(filter(None, map(minor_of, (history.storage_version, history.cluster_version))), default=minor)
+    if written > minor:
+        yield DATA_NEWER.at(where, f"etcd {written[0]}.{written[1]} has written the data, and {name} cannot read it")
+    if history.old_entry and minor >= (3, 7):
+        yield LOG_TOO_OLD.at(
+            where, f"log entry {history.old_entry} has the format of etcd 3.5, and {name} cannot read it"
+        )
+    if len(history.learners) > MOST_LEARNERS and minor >= (3, 6):
+        yield LEARNERS_KEPT.at(
+            where, f"the data lists the learners {', '.join(history.learners)}, and {name} allows only one"
+        )
+
+
+@rule("wrong-release", V2_CONTENT, DATA_NEWER, LOG_TOO_OLD, LEARNERS_KEPT)
+def other_release(facts: Facts, proof: Finding) -> Advice:
+    """A recovery rewrites the data of a single member for its release. In a cluster of several, the release must change."""
+    if not facts.peers:
+        return recovery.restore_alone(facts)
+    wanted = "etcd 3.5.24 or later" if proof.code == LEARNERS_KEPT.code else "the release that ran here before"
+    return service.by_hand(
+        facts, replace(proof, remedy=f"let this host run {wanted} again, in its image or its program")
+    )
+
+
+release_apart = rule("wrong-release", RELEASE_APART)(service.by_hand)

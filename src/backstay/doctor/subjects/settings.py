@@ -1,0 +1,212 @@
+"""etcd's flags, variables and settings file, judged by the release that will read them."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from pathlib import Path
+
+from backstay.cluster.certificates.inspect import CertificatePaths, read
+from backstay.doctor import flag_values, recovery, service
+from backstay.doctor.facts import Facts
+from backstay.doctor.flag_table import missing_in, successor_of
+from backstay.doctor.flag_values import OF_SYSTEMD, REDIRECTION, Mistake
+from backstay.doctor.repairs.settings import Draft, in_unit, variable_of
+from backstay.doctor.repairs.steps import Repair
+from backstay.doctor.rule import Advice, Decision, check, rule
+from backstay.doctor.urls import ADVERTISED, DEFAULT_PEER_URL
+from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.suggest import READ_ONLY, suggest
+from backstay.host.discovery import InstallationKind
+
+FLAG_UNKNOWN = declare(
+    "flag-unknown",
+    Severity.ERROR,
+    "etcd ends at once, because it is started with a flag that this release does not have.",
+    "in etcd's manifest or unit, delete the flag or use its new name; or start a release that has the flag",
+)
+FLAG_INVALID = declare(
+    "flag-invalid",
+    Severity.ERROR,
+    "etcd ends at once, because one of its settings has a wrong value or contradicts another setting.",
+    "correct the value in the manifest, unit or settings file, then start etcd",
+)
+FLAG_SET_TWICE = declare(
+    "flag-set-twice",
+    Severity.ERROR,
+    "etcd ends at once, because a setting is given twice: as a flag and as an ETCD_ variable.",
+    "delete either the flag or the variable, then start etcd",
+)
+SETTINGS_UNREADABLE = declare(
+    "settings-unreadable",
+    Severity.ERROR,
+    "etcd ends at once, because its settings file (--config-file) is not valid YAML.",
+    "correct the error in the settings file, then start etcd",
+)
+OWN_NAME_MISSING = declare(
+    "own-name-missing",
+    Severity.ERROR,
+    "etcd has no data yet and cannot start, because --initial-cluster does not list this member with its name and "
+    "peer address.",
+    "add NAME=URL to --initial-cluster, with the values of --name and --initial-advertise-peer-urls; if etcd already has "
+    "data in another directory, correct --data-dir instead",
+)
+DISCOVERY_FAILED = declare(
+    "discovery-failed",
+    Severity.ERROR,
+    "etcd has no data and cannot start, because it gets no list of members from the discovery service or from DNS.",
+    "list the members in --initial-cluster instead; or create a new discovery token, because each works only once; or "
+    "correct the SRV records in DNS",
+)
+FORCE_NEW_CLUSTER = declare(
+    "force-new-cluster",
+    Severity.WARNING,
+    "etcd is started with --force-new-cluster: each start removes all other members from the cluster, and loses the "
+    "writes that only those members have.",
+    "delete --force-new-cluster from the manifest or unit before etcd starts again",
+)
+
+_DISCOVERY = frozenset({"discovery", "discovery-token", "discovery-srv"})
+_GATES = "feature-gates"
+
+
+@check("settings", "flags, variables and the settings file of etcd")
+def settings(facts: Facts) -> Iterator[Finding]:
+    """Check the settings of this host's etcd, but not those that k3s writes. An etcd that serves has accepted them."""
+    etcd = facts.installation
+    if etcd is None or etcd.kind is InstallationKind.EXTERNAL or not (etcd.flags or etcd.strays):
+        return
+    where = str(etcd.found_in)
+    if (forced := etcd.flags.get("force-new-cluster", "false")) != "false":
+        yield FORCE_NEW_CLUSTER.at(where, f"--force-new-cluster={forced}")
+    if facts.serves or etcd.kind is InstallationKind.K3S:
+        return
+    if etcd.settings_problem:
+        yield SETTINGS_UNREADABLE.at(etcd.flags.get("config-file", where), etcd.settings_problem)
+    for name in etcd.set_twice:
+        yield FLAG_SET_TWICE.at(where, f"--{name} and {variable_of(name)} are both set")
+    for name, why in missing_in(facts.release, etcd.typed):
+        yield FLAG_UNKNOWN.at(where, f"etcd {facts.release} has no --{name}: {why}")
+    for mistake in flag_values.mistakes(etcd, facts.addresses):
+        yield FLAG_INVALID.at(where, str(mistake))
+    if (unlisted := _membership_mistake(facts)) is not None:
+        yield OWN_NAME_MISSING.at(where, str(unlisted))
+    for name in sorted(_DISCOVERY & etcd.flags.keys()) if facts.has_no_data else ():
+        own = f"{etcd.name}={etcd.flags.get(ADVERTISED, DEFAULT_PEER_URL)}"
+        evidence = f"--{name}={etcd.flags[name]} gives no list of members; --initial-cluster={own},... would"
+        yield DISCOVERY_FAILED.at(where, evidence)
+
+
+def _membership_mistake(facts: Facts) -> Mistake | None:
+    """etcd reads --initial-cluster only if it has no data."""
+    etcd = facts.installation
+    if etcd is None or not facts.has_no_data:
+        return None
+    return flag_values.in_membership(etcd, facts.addresses) or (flag_values.in_joining(etcd) if facts.is_new else None)
+
+
+@rule("settings-wrong", SETTINGS_UNREADABLE)
+def unreadable(facts: Facts, proof: Finding) -> Advice:
+    """Show the file with its tabs, which YAML does not allow."""
+    path = facts.installation.paths.get("config-file") if facts.installation is not None else None
+    return (
+        Decision(proof.remedy, suggest(READ_ONLY, "sudo cat -nT {}", path)) if path else service.by_hand(facts, proof)
+    )
+
+
+@rule(
+    "settings-wrong",
+    FLAG_SET_TWICE,
+    FLAG_UNKNOWN,
+    FLAG_INVALID,
+    summary=lambda facts: "etcd refuses its settings, and ends at once",
+)
+def refused(facts: Facts, proof: Finding) -> Advice:
+    """Correct every setting whose right value this host shows."""
+
+    def edit(draft: Draft) -> bool:
+        _drop_variables(draft)
+        _drop_stray_word(draft)
+        for name, _ in missing_in(facts.release, draft.etcd.typed):
+            _rename(draft, name)
+        for name in dict.fromkeys(mistake.name for mistake in flag_values.mistakes(draft.etcd, facts.addresses)):
+            found = (mistake for mistake in flag_values.mistakes(draft.etcd, facts.addresses) if mistake.name == name)
+            if (mistake := next(found, None)) is not None and mistake.right != "":
+                draft.change({name: mistake.right})
+        _add_certificates(draft)
+        return bool(draft.steps)
+
+    return service.repair(facts, proof, "correct etcd's settings", edit=edit)
+
+
+@rule("settings-wrong", OWN_NAME_MISSING, DISCOVERY_FAILED)
+def cannot_begin(facts: Facts, proof: Finding) -> Advice:
+    """With corrected settings, an etcd without data would create an empty cluster. So lost data comes back first."""
+    mistake = _membership_mistake(facts)
+    changes = {mistake.name: mistake.right} if mistake is not None and mistake.right else {}
+    if facts.is_new:
+        return service.repair(facts, proof, "correct etcd's settings", settings=changes)
+    if "name" in changes and facts.serving_peers and facts.installation is not None and not facts.is_pod:
+        draft = Draft(facts.root, facts.installation)  # `recover` cannot join under the name of another member
+        if draft.change(changes):
+            return Repair("give this member its own name, but do not start it yet", draft.steps)
+    return recovery.restore(facts)
+
+
+@rule("settings-wrong", FORCE_NEW_CLUSTER)
+def forced(facts: Facts, proof: Finding) -> Advice:
+    """Delete the flag."""
+    return service.repair(facts, proof, "delete --force-new-cluster", settings={"force-new-cluster": None})
+
+
+def _rename(draft: Draft, name: str) -> None:
+    """Replace a flag by its successor, or delete it if it has none. Only a person knows the values of two successors."""
+    new, equals, value = successor_of(name).removeprefix("--").partition("=")
+    old = draft.etcd.flags.get(name, "true")
+    if " " in new:
+        return
+    if new == _GATES:
+        value = ",".join(filter(None, (draft.etcd.flags.get(_GATES), value.replace("=true", f"={old}"))))
+    is_kept = bool(new) and (new == _GATES or not equals or old == "true")
+    if not is_kept or draft.change({new: value or old}):
+        draft.change({name: None})
+
+
+def _drop_variables(draft: Draft) -> None:
+    """Keep the flags. In a unit they often refer to the variables, so a drop-in gets the flags with their final values."""
+    etcd = draft.etcd
+    if etcd.set_twice and etcd.program is not None:
+        flags = (in_unit(f"--{name}={etcd.flags[name]}".replace("$", "$$")) for name in sorted(etcd.typed))
+        unset, start = " ".join(map(variable_of, etcd.set_twice)), " ".join([draft.host_path(etcd.program), *flags])
+        draft.add_drop_in("flags", f"UnsetEnvironment={unset}", "ExecStart=", f"ExecStart={start}")
+    for name in draft.etcd.set_twice:
+        draft.substitute(
+            f"delete {variable_of(name)}",
+            rf"^ *- name: [\"']?{variable_of(name)}[\"']?\r?\n +value: .*\n",
+            "",
+            lambda after, name=name: name not in after.set_twice and after.flags == etcd.flags,  # type: ignore[misc]
+        )
+
+
+def _drop_stray_word(draft: Draft) -> None:
+    """Correct a unit that passes etcd a word that is not a flag."""
+    for word in draft.etcd.strays[:1]:
+        if word == "\\":
+            pattern, new = r"\\[\\ \t]+$", r"\\"
+        elif OF_SYSTEMD.match(word):
+            pattern, new = rf"\\\n(?= *{re.escape(word)})", r"\n"
+        elif REDIRECTION.match(word):
+            pattern, new = rf" *{re.escape(word)}.*", ""
+        else:
+            return
+        draft.substitute(f"remove `{word}` from etcd's flags", pattern, new, lambda after: not after.strays)
+
+
+def _add_certificates(draft: Draft) -> None:
+    """If https has a key without a certificate, name the certificate of that key beside it."""
+    for side in ("", "peer-"):
+        key, told = draft.etcd.paths.get(f"{side}key-file"), draft.etcd.flags.get(f"{side}key-file", "")
+        if key is not None and not draft.etcd.flags.get(f"{side}cert-file"):
+            names = (f"{key.stem}.crt", f"{key.stem.removesuffix('-key')}.pem")
+            fitting = [name for name in names if read(CertificatePaths("", key.with_name(name), key)).key_fits]
+            draft.change({f"{side}cert-file": str(Path(told).with_name(name)) for name in fitting[:1]})

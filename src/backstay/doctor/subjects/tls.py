@@ -1,0 +1,290 @@
+"""Certificates: their dates, names, keys and issuers, and whether the programs have loaded them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from datetime import datetime, timedelta
+
+from backstay.cluster.certificates.inspect import CertificateFile, CertificatePaths
+from backstay.doctor import service
+from backstay.doctor.facts import Facts
+from backstay.doctor.repairs.certificates import sign_again, sign_authority_again
+from backstay.doctor.repairs.steps import Repair, RestartPod, Step
+from backstay.doctor.rule import Advice, Decision, check, manual, rule
+from backstay.doctor.subjects.installation import CHECK_NOT_RUN
+from backstay.doctor.urls import ADVERTISED, host_of, urls_of
+from backstay.errors.findings import Finding, Severity, declare
+from backstay.errors.suggest import READ_ONLY, ROUTINE, fragment, options, suggest
+from backstay.host.control_plane import ETCD
+from backstay.host.discovery import InstallationKind
+from backstay.host.service_commands import control
+from backstay.text.plural import counted
+
+URGENT = timedelta(days=7)
+SOON = timedelta(days=30)
+
+CERTIFICATE_EXPIRED = declare(
+    "certificate-expired",
+    Severity.ERROR,
+    "A certificate has expired, so TLS connections that use it fail.",
+    "make sure that the clock of this host is right; then renew the certificate (kubeadm: `sudo kubeadm certs renew "
+    "all`; k3s and RKE2: restart the server), and restart etcd and the API server",
+)
+CERTIFICATE_NOT_YET_VALID = declare(
+    "certificate-not-yet-valid",
+    Severity.ERROR,
+    "TLS connections fail, because a certificate is not valid yet. Usually the clock of this host is behind.",
+    "compare the output of `date -u` with another clock, and correct the clock of this host; only if the clock is right, "
+    "create the certificate again",
+)
+CERTIFICATE_EXPIRES_NOW = declare(
+    "certificate-expires-now",
+    Severity.ERROR,
+    "A certificate expires within seven days. After that, TLS connections that use it fail.",
+    "renew the certificate today (kubeadm: `sudo kubeadm certs renew all`; k3s and RKE2: restart the server), then "
+    "restart etcd and the API server",
+)
+CERTIFICATE_EXPIRES_SOON = declare(
+    "certificate-expires-soon",
+    Severity.WARNING,
+    "A certificate expires within thirty days. After that, TLS connections that use it fail.",
+    "renew the certificate in time (kubeadm: `sudo kubeadm certs renew all`; k3s and RKE2: restart the server), then "
+    "restart etcd and the API server",
+)
+CERTIFICATE_NAMES = declare(
+    "certificate-names",
+    Severity.ERROR,
+    "Clients refuse the certificate of a server, because it does not contain the host name or IP address to which "
+    "they connect.",
+    "create a new certificate that also contains the missing names, or let the clients connect to a name that the "
+    "certificate contains",
+)
+CERTIFICATE_ISSUER = declare(
+    "certificate-issuer",
+    Severity.ERROR,
+    "TLS connections fail, because a certificate was not signed by the CA that the other side trusts.",
+    "sign a new certificate with the CA that the other side trusts, or make the other side trust the CA that signed "
+    "this certificate; often files from before and after a reinstallation are mixed",
+)
+CERTIFICATE_KEY = declare(
+    "certificate-key",
+    Severity.ERROR,
+    "A private key does not belong to its certificate, so etcd or the API server cannot use the two files.",
+    "put back the private key that was created with this certificate, or create both files again; often files from "
+    "before and after a reinstallation are mixed",
+)
+CERTIFICATE_UNREADABLE = declare(
+    "certificate-unreadable",
+    Severity.ERROR,
+    "etcd or the API server does not start, because a certificate or a private key in its settings is missing or not valid.",
+    "put the file back; on kubeadm, `sudo kubeadm init phase certs all` creates missing files and keeps the others",
+)
+CERTIFICATE_USAGE = declare(
+    "certificate-usage",
+    Severity.ERROR,
+    "The members of etcd refuse each other, because a peer certificate may be used only by servers. A member is a client of the "
+    "other members too (`certificate specifies an incompatible key usage`).",
+    "create the peer certificate again, with both extended key usages: serverAuth and clientAuth",
+)
+CERTIFICATE_REFUSED = declare(
+    "certificate-refused",
+    Severity.ERROR,
+    "Another member refuses the peer certificate of this member (`remote error: tls: bad certificate`). Only the log of the "
+    "other member has the reason.",
+    "run `sudo backstay doctor` on the host of the other member, or read the log of its etcd",
+)
+CERTIFICATE_NOT_LOADED = declare(
+    "certificate-not-loaded",
+    Severity.WARNING,
+    "The certificates were renewed, but pods of the control plane still run with the old ones. They fail when those expire.",
+    "restart the static pods, as `sudo backstay doctor --fix` does; a restart of the kubelet does not restart them",
+)
+CLOCK_UNSYNCHRONIZED = declare(
+    "clock-unsynchronized",
+    Severity.WARNING,
+    "No program synchronizes the clock of this host. If the clock is wrong, valid certificates are refused, and leases "
+    "end early or late.",
+    "install and start chrony or systemd-timesyncd",
+)
+
+_AUTHORITY = "certificate authority"
+_OF_KUBEADM = (None, InstallationKind.STATIC_POD, InstallationKind.KUBEADM_FILES, InstallationKind.EXTERNAL)
+_RECOVERY_KUBECONFIG = (
+    "/etc/kubernetes/static-pod-resources/kube-apiserver-certs/secrets/node-kubeconfigs/localhost-recovery.kubeconfig"
+)
+
+
+@check("certificates", "certificates, keys and authorities")
+def certificates(facts: Facts) -> Iterator[Finding]:
+    """Check every certificate that was found."""
+    for certificate in facts.certificates:
+        yield from judge(certificate, facts.now)
+        if _lacks_client_usage(certificate, facts):
+            yield CERTIFICATE_USAGE.at(
+                f"{certificate.what} {certificate.path}", "its only extended key usage is serverAuth"
+            )
+    if facts.outdated_pods:
+        yield CERTIFICATE_NOT_LOADED.at(", ".join(facts.outdated_pods), "started before the certificates were renewed")
+
+
+@check("clock", "synchronization of the clock")
+def clock(facts: Facts) -> Iterator[Finding]:
+    """Check whether the kernel considers its clock synchronized."""
+    if facts.clock is not None and facts.clock.is_synchronized is False:
+        yield CLOCK_UNSYNCHRONIZED.at("this host", "the kernel reports that its clock is not synchronized")
+
+
+def judge(certificate: CertificateFile, now: datetime) -> Iterator[Finding]:
+    """The findings about one certificate."""
+    subject = f"{certificate.what} {certificate.path}"
+    if certificate.may_need_sudo:
+        yield CHECK_NOT_RUN.at(subject, certificate.problem)
+    elif certificate.problem:
+        yield CERTIFICATE_UNREADABLE.at(subject, certificate.problem)
+    else:
+        yield from _dates(certificate, subject, now)
+        yield from _fit(certificate, subject)
+
+
+def _dates(certificate: CertificateFile, subject: str, now: datetime) -> Iterator[Finding]:
+    assert certificate.not_after is not None
+    assert certificate.not_before is not None
+    left = certificate.not_after - now
+    until = f"valid until {certificate.not_after:%Y-%m-%d %H:%M} UTC"
+    if left <= timedelta(0):
+        yield CERTIFICATE_EXPIRED.at(subject, f"{until}, {counted(-left.days - 1, 'day')} ago")
+    elif now < certificate.not_before:
+        begins, here = f"{certificate.not_before:%Y-%m-%d %H:%M}", f"{now:%Y-%m-%d %H:%M}"
+        yield CERTIFICATE_NOT_YET_VALID.at(
+            subject, f"valid from {begins} UTC, but the clock of this host says {here} UTC"
+        )
+    elif left <= URGENT:
+        yield CERTIFICATE_EXPIRES_NOW.at(subject, f"{until}, {counted(left.days, 'day')} left")
+    elif left <= SOON:
+        yield CERTIFICATE_EXPIRES_SOON.at(subject, f"{until}, {counted(left.days, 'day')} left")
+
+
+def _fit(certificate: CertificateFile, subject: str) -> Iterator[Finding]:
+    missing = sorted(certificate.missing_names)
+    if missing:
+        has = ", ".join(sorted(certificate.names)) or "none"
+        yield CERTIFICATE_NAMES.at(subject, f"missing names: {', '.join(missing)}; names in the certificate: {has}")
+    if certificate.is_issued_by_authority is False:
+        yield CERTIFICATE_ISSUER.at(subject, f"not signed by the CA in {certificate.authority}")
+    if certificate.key_fits is False:
+        yield CERTIFICATE_KEY.at(subject, "the private key belongs to another certificate")
+    if certificate.key_problem:
+        yield CERTIFICATE_UNREADABLE.at(f"private key {certificate.key}", certificate.key_problem)
+
+
+def _lacks_client_usage(certificate: CertificateFile, facts: Facts) -> bool:
+    peer = facts.installation.paths.get("peer-cert-file") if facts.installation is not None else None
+    return not facts.serves and certificate.path == peer and certificate.usages == ("server",)
+
+
+@rule("certificate-expired", CERTIFICATE_EXPIRED)
+def expired(facts: Facts, proof: Finding) -> Advice:
+    """Renew the certificates with the program that has issued them, or else with the CA on this host."""
+    if facts.server is not None:
+        why = f"{facts.server.program} renews what has expired when it starts"
+        return fragment("{}", control(facts.services, "restart", facts.server.unit), note=why)
+    if facts.kind is InstallationKind.OPENSHIFT:
+        look = suggest(READ_ONLY, "sudo env KUBECONFIG={} oc get csr", _RECOVERY_KUBECONFIG)
+        return Decision("approve the pending certificate requests of the nodes", look)
+    outdated = [found for found in facts.certificates if found.not_after is not None and found.not_after <= facts.now]
+    authorities = [found for found in outdated if found.what == _AUTHORITY]
+    if facts.kind in _OF_KUBEADM and "kubeadm" not in facts.missing_programs and not authorities:
+        own = facts.installation.paths.get("cert-file") if facts.installation is not None else None
+        # kubeadm asks the cluster for the directory of the certificates, which it cannot do while the cluster is down.
+        elsewhere = (
+            [own.parents[1]]
+            if own and own.parent.name == "etcd" and own.parents[1] != facts.root / "etc/kubernetes/pki"
+            else []
+        )
+        then = f"{'do this on each host; ' if facts.peers else ''}then run doctor again, which restarts the static pods"
+        return suggest(ROUTINE, "sudo kubeadm certs renew all{}", options("--cert-dir", elsewhere), note=then)
+    steps = [step for authority in authorities for step in sign_authority_again(authority.path, facts.now)]
+    return _signed_again(facts, proof, [found for found in outdated if found not in authorities], *steps)
+
+
+@rule(
+    "certificate-wrong",
+    CERTIFICATE_UNREADABLE,
+    CERTIFICATE_KEY,
+    CERTIFICATE_ISSUER,
+    CERTIFICATE_NAMES,
+    CERTIFICATE_USAGE,
+)
+def wrong(facts: Facts, proof: Finding) -> Advice:
+    """Sign the wrong certificates again. If all are right on this host, the hosts trust different CAs."""
+    codes = {kind.code for kind in wrong.proven_by}
+    broken = [
+        found
+        for found in facts.certificates
+        if _lacks_client_usage(found, facts) or any(finding.code in codes for finding in judge(found, facts.now))
+    ]
+    authority = facts.installation.paths.get("peer-trusted-ca-file") if facts.installation is not None else None
+    if not broken and authority is not None:
+        task = (
+            "run this and doctor on each host: all members must trust the same CA, and have valid certificates from it"
+        )
+        return Decision(task, suggest(READ_ONLY, "sudo openssl x509 -noout -fingerprint -sha256 -in {}", authority))
+    return _signed_again(facts, proof, broken)
+
+
+@rule("certificate-wrong", CERTIFICATE_REFUSED)
+def refused(facts: Facts, proof: Finding) -> Advice:
+    """Only the other member's log has the reason."""
+    return Decision(
+        proof.remedy, service.doctor_on(next((peer.host for peer in facts.peers if peer.listens), ""), facts)
+    )
+
+
+@rule("certificate-not-loaded", CERTIFICATE_NOT_LOADED)
+def not_loaded(facts: Facts, proof: Finding) -> Advice:
+    """Restart the pods, etcd first."""
+    assert facts.discovery is not None
+    steps: list[Step] = []
+    for program in reversed(facts.outdated_pods):
+        if program != ETCD:
+            steps.append(RestartPod(program, facts.discovery.pods_running(program)[0].path))
+        elif facts.installation is not None:
+            steps += service.restart_steps(facts, facts.installation, ())
+    return Repair("restart the static pods of the control plane", tuple(steps))
+
+
+not_yet_valid = manual(
+    "certificate-not-yet-valid", CERTIFICATE_NOT_YET_VALID, look=lambda facts: suggest(READ_ONLY, "date")
+)
+
+
+def _signed_again(facts: Facts, proof: Finding, broken: list[CertificateFile], *first: Step) -> Advice:
+    """k3s, RKE2 and OpenShift manage their certificates themselves."""
+    etcd, steps = facts.installation, list(first)
+    if etcd is not None and facts.server is None and etcd.kind is not InstallationKind.OPENSHIFT:
+        steps += [step for found in broken for step in sign_again(_paths_of(found, facts), etcd.name, facts.now)]
+    if steps:
+        return service.repair(facts, proof, "sign new certificates with the CA on this host", *steps)
+    directory = next((found.path.parent for found in (*broken, *facts.certificates)), None)
+    return (
+        Decision(proof.remedy, suggest(READ_ONLY, "sudo ls -l {}", directory))
+        if directory
+        else service.by_hand(facts, proof)
+    )
+
+
+def _paths_of(found: CertificateFile, facts: Facts) -> CertificatePaths:
+    """A certificate that could not be read has no key and no CA among its facts, but etcd's flags name them."""
+    assert facts.installation is not None
+    paths = facts.installation.paths
+    for side, flags in (("", ("listen-client-urls", "advertise-client-urls")), ("peer-", (ADVERTISED,))):
+        if found.problem and found.path == paths.get(f"{side}cert-file"):
+            names = frozenset(host_of(url) for name in flags for url in urls_of(facts.flags, name)) - {
+                "",
+                "0.0.0.0",
+                "::",
+            }
+            return CertificatePaths(
+                "", found.path, paths.get(f"{side}key-file"), paths.get(f"{side}trusted-ca-file"), names
+            )
+    return CertificatePaths("", found.path, found.key, found.authority, found.wanted_names)

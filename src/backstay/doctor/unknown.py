@@ -1,0 +1,28 @@
+"""A fact is yes, no, or unknown. A probe that timed out, was refused or could not run gives `Unknown`, which proves no cause."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import NoReturn, TypeAlias, TypeVar
+
+T = TypeVar("T")
+
+
+@dataclass(frozen=True, slots=True)
+class Unknown:
+    """`what` could not be found out, and `why`. `look` is a command that only reads, and shows it to a person."""
+
+    what: str
+    why: str
+    look: str = ""
+
+    def __bool__(self) -> NoReturn:
+        raise TypeError(f"{self.what} is unknown, and neither true nor false")
+
+
+Maybe: TypeAlias = T | Unknown
+
+
+def known(facts: Maybe[tuple[T, ...]]) -> tuple[T, ...]:
+    """The `facts`, or none if they are unknown. Use it to look for evidence, never to conclude that there is none."""
+    return () if isinstance(facts, Unknown) else facts

@@ -1,0 +1,115 @@
+"""`doctor --fix` and `--undo`, interrupted after each line of their journal: the next `doctor` finishes or undoes the repair."""
+
+from __future__ import annotations
+
+import signal
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from backstay.doctor.repairs import executor
+from backstay.doctor.repairs.steps import Move, Repair, RestartPod, WriteFile
+from tests.support import peers
+from tests.support.refusing_etcd import KEYS, SKIPPED, Scene
+from tests.support.sampling import few
+
+KILLED = """
+import os, signal, sys
+from backstay.cli.app import run
+from backstay.recover.journal_lines import Journal
+root, last, *words = sys.argv[1:]
+add = Journal.add
+def add_and_die(self, kind, **fields):
+    if last == f"before {kind} {fields.get('step', '')}".strip():
+        os.kill(os.getpid(), signal.SIGKILL)
+    add(self, kind, **fields)
+Journal.add = add_and_die
+run(["doctor", "--yes", "--quiet", *words], {"BACKSTAY_HOST_ROOT": root, "PATH": ""})
+"""
+STEPS = ("1", "2", "3")
+"""A new key, its certificate, and the restart."""
+OF_FIX = (*(f"before {kind} {step}" for step in STEPS for kind in ("done", "began")), "before finished")
+OF_UNDO = (*(f"before undone {step}" for step in STEPS), "before rolled-back")
+
+
+@pytest.fixture(scope="module")
+def scene(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Scene]:
+    with Scene(tmp_path_factory.mktemp("repair"), peers.newest()) as found:
+        yield found
+
+
+@pytest.fixture
+def broken(scene: Scene) -> Iterator[dict[Path, object]]:
+    """The files of the host, whose server key is empty. Afterwards it is healthy again."""
+    key = scene.plane.path("/etc/kubernetes/pki/etcd/server.key")
+    scene.stop()
+    key.write_bytes(b"")
+    scene.plane.kubelet.go_on()
+    yield scene.files()
+    scene.plane.issue_certificates()
+
+
+def killed(scene: Scene, moment: str, *words: str) -> None:
+    done = subprocess.run(
+        [sys.executable, "-c", KILLED, scene.root, moment, "--skip", SKIPPED, *words], capture_output=True, check=False
+    )
+    assert done.returncode == -signal.SIGKILL, done.stderr
+    assert scene.doctor("--only", "installation")["cause"] == "repair-open"
+
+
+@pytest.mark.parametrize("moment", few(OF_FIX, 1))
+def test_a_killed_repair_is_finished_by_the_next_command(moment: str, scene: Scene, broken: dict[Path, object]) -> None:
+    killed(scene, moment, "--fix", "--cause", "certificate-wrong")
+    fixed = scene.doctor("--fix", "--cause", "repair-open", "--yes")
+    assert (fixed["outcome"]["state"], fixed["cause"], scene.count()) == ("repaired", "none", KEYS)
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("moment", OF_FIX)
+def test_a_killed_repair_can_be_undone(moment: str, scene: Scene, broken: dict[Path, object]) -> None:
+    killed(scene, moment, "--fix", "--cause", "certificate-wrong")
+    assert scene.doctor("--undo", "--yes")["cause"] == "certificate-wrong"
+    assert scene.files() == broken
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("moment", OF_UNDO)
+def test_a_killed_undo_is_finished_by_the_next_command(moment: str, scene: Scene, broken: dict[Path, object]) -> None:
+    assert scene.doctor("--fix", "--cause", "certificate-wrong", "--yes")["cause"] == "none"
+    killed(scene, moment, "--undo")
+    assert scene.doctor("--fix", "--yes")["outcome"]["state"] == "undone"
+    assert scene.files() == broken
+
+
+@pytest.mark.soak
+def test_an_undo_does_not_overwrite_what_somebody_has_changed_since(scene: Scene, broken: dict[Path, object]) -> None:
+    assert scene.doctor("--fix", "--cause", "certificate-wrong", "--yes")["cause"] == "none"
+    scene.plane.issue_certificates()
+    renewed = scene.files()
+    assert "repair-refused" in scene.type("backstay doctor --undo --yes").stderr
+    assert scene.files() == renewed
+
+
+@pytest.mark.parametrize("harm", few(("other keys", "no start", "a failed step"), 1))
+def test_a_repair_that_does_harm_is_undone(harm: str, scene: Scene, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The repair stands for a wrong diagnosis of a healthy etcd."""
+    scene.plane.kubelet.go_on()
+    scene.wait_serving()
+    manifest, before = scene.plane.manifests / "etcd.yaml", scene.files()
+    wrong = {"other keys": ("/var/lib/etcd\n", "/var/lib/etcd/new\n")}.get(harm, ("--logger=zap", "--debug"))
+    edit = WriteFile.of("do harm", manifest, manifest.read_text().replace(*wrong, 1))
+    last = (
+        Move(scene.root / "absent", scene.root / "target")
+        if harm == "a failed step"
+        else RestartPod("etcd", manifest, True)
+    )
+    monkeypatch.setattr("backstay.cli.commands.doctor.repair_for", lambda *given, **named: Repair("harm", (edit, last)))
+    monkeypatch.setattr(executor, "SETTLE_SECONDS", 1.0 if harm == "no start" else executor.START_SECONDS)
+    outcome = scene.doctor("--fix", "--yes")["outcome"]
+    assert outcome["state"] == "undone"
+    assert manifest.read_bytes() == before[manifest][3]
+    scene.plane.wait_for(lambda: scene.count() == KEYS, "the keys are not back")
+    assert Path(outcome["journal"]).with_name("before.db").exists()
