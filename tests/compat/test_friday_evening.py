@@ -42,7 +42,9 @@ def test_a_full_disk_and_a_damaged_database_are_named_and_survived(version: str,
         fill(plane, KEYS)
         saved = backstay(plane, "snapshot", "save", f"{backups}/")
         assert saved.returncode == 0, saved.stderr
-        fill(plane, 2 * KEYS)
+        with plane.client() as client:
+            for number in range(KEYS):
+                client.kv.put(f"/registry/pods/later/{number}".encode(), b"after the backup")
         informer = Informer(plane)
         informer.start()
         try:
@@ -64,7 +66,7 @@ def test_a_full_disk_and_a_damaged_database_are_named_and_survived(version: str,
             assert recovered.returncode == 0, recovered.stderr
             assert readiness(plane.ports.api_server) == 200
             report = json.loads(recovered.stdout)
-            assert (report["lost_nothing"], report["proof"]) == (True, "quarantine")
+            assert (report["lost_nothing"], report["proof"]) == (True, "quarantine"), recovered.stderr
             assert report["resources"]["pods"] + report["resources"]["services/specs"] == 2 * KEYS
             sys.stdout.write(
                 f"etcd {version}: cause after {seconds_to_a_cause:.1f} s, ready {report['seconds_to_ready']:.1f} s after recover\n"
