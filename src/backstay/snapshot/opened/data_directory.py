@@ -7,7 +7,7 @@ acknowledged writes, because a follower learns of a commit later than the client
 leader would. The files are not changed, and the directory of a running etcd is refused.
 
 Somebody may have copied the database of another cluster into the directory. So no entry is applied if the entries before it
-contradict the database (`snapshot.overlap`).
+contradict the database (`store.foreign_database`).
 """
 
 from __future__ import annotations
@@ -27,15 +27,12 @@ from backstay.formats.requests import Message, decode_request
 from backstay.formats.wal import Log, Segment
 from backstay.snapshot.opened.mapped_files import MappedFile, source_error
 from backstay.snapshot.opened.store import LOG_BEYOND_COMMIT, OpenedStore
-from backstay.snapshot.overlap import applied_indexes, compare
 from backstay.store import request_errors
 from backstay.store.apply import apply_entry
+from backstay.store.foreign_database import NEXT_STEP_IF_FOREIGN, why_foreign
 from backstay.store.loader import load_state
-from backstay.store.state import EMPTY_STORE, StoreState
+from backstay.store.state import StoreState
 from backstay.store.touched_keys import Interest
-
-_MANY_WRITES = 16
-"""So many writes without a record are not explained by leases or users that have changed since."""
 
 DATABASE_MISSING = findings.declare(
     "database-missing",
@@ -83,11 +80,11 @@ def open_directory(
             from_index=consistent_index,
         )
         found = list(log.findings)
-        tail = None
+        tail = foreign = None
         mismatch = _mismatch(log, consistent_index, has_database=file is not None)
         if mismatch is None and log.entries:
             tail = load_state(database, Interest(_bodies(chain(log.earlier, log.entries))))
-            mismatch = _other_history(tail, log)
+            mismatch = foreign = why_foreign(tail, log)
         if mismatch is None:
             if tail is not None:
                 _apply(tail, log, found, adopt_log=adopt_log)
@@ -100,7 +97,7 @@ def open_directory(
                 else f"`{path}` has no database, and its log does not have all the data",
                 where=str(path),
                 why=mismatch,
-                next_step=""
+                next_step=(NEXT_STEP_IF_FOREIGN if foreign else "")
                 if file is not None
                 else "restore the newest snapshot that passes `backstay snapshot verify FILE` into a new directory",
             )
@@ -227,46 +224,6 @@ def _mismatch(log: Log, consistent_index: int, *, has_database: bool) -> str | N
     if not has_database and wal.follows_a_restore(founding, log.snapshots):
         return "a restore created this directory, and the restored keys were only in `member/snap/db`, which does not exist"
     return None
-
-
-def _other_history(state: StoreState, log: Log) -> str | None:
-    """How the entries that the database has already applied contradict it; None if they do not.
-
-    Unlike rolling a backup forward, this needs no proof that the two agree: they were found together.
-    """
-    if not log.earlier or log.earlier[-1].index != state.consistent_index:
-        return None
-    if _is_restored_into_new_cluster(state, log):
-        return "the database comes from a restore, but the log belongs to a cluster that began empty"
-    reasons = []
-    for applied in applied_indexes(state):
-        entries = (
-            entry for entry in reversed(log.earlier) if entry.index <= applied and entry.kind is EntryType.NORMAL
-        )
-        later = (entry.data for entry in log.entries if entry.kind is EntryType.NORMAL)
-        try:
-            overlap = compare(state, ((entry.index, entry.data) for entry in entries), later)
-        except FormatError:
-            return None  # the damage is reported when the records are read
-        if overlap.contradiction:
-            reasons.append(overlap.contradiction)
-        elif not overlap.confirmed and overlap.unexplained >= _MANY_WRITES:
-            reasons.append(f"the database has none of the last {overlap.unexplained} writes that it should have")
-        else:
-            return None
-    return f"the database is damaged, or was copied from another cluster: {reasons[0]}"
-
-
-def _is_restored_into_new_cluster(state: StoreState, log: Log) -> bool:
-    """Whether the database has records before the first election in a log that no restore has made.
-
-    Other programs may write such a directory, but once etcd has run on it, its database has the entry of that election.
-    """
-    has_only_members = log.earlier[0].index == 1 and all(entry.kind is not EntryType.NORMAL for entry in log.earlier)
-    following = next((entry for entry in log.entries if entry.kind is EntryType.NORMAL), None)
-    if not has_only_members or following is None or following.data:
-        return False
-    return state.revision > EMPTY_STORE and not wal.follows_a_restore(following.index - 1, log.snapshots)
 
 
 def _apply(state: StoreState, log: Log, found: list[Finding], *, adopt_log: bool) -> None:

@@ -3,7 +3,7 @@
 1. The log has the backup's last entry (consistent_index), and the entries after it without a gap.
 2. If the backup has the term of this entry, the terms are equal.
 3. The overlap agrees. If the log has the whole history of its cluster, replaying it must give the backup. Otherwise the entries
-   before the backup must fit its records (`snapshot.overlap`), and one of these writes must be distinctive.
+   before the backup must fit its records (`store.overlap`), and one of these writes must be distinctive.
 4. Every witness agrees. `roll` checks this during the replay.
 """
 
@@ -20,11 +20,11 @@ from backstay.formats.requests import Message, decode_request
 from backstay.formats.wal.stretches import Stretch
 from backstay.snapshot.opened import OpenedStore
 from backstay.snapshot.opened.data_directory import empty_database
-from backstay.snapshot.overlap import Overlap, applied_indexes, compare, index_lags
 from backstay.snapshot.roll_forward.member_log import MemberLog
 from backstay.snapshot.roll_forward.replay import Replay
 from backstay.store.durable.wal_replay import consistent_index
 from backstay.store.key_ranges import KeyRange
+from backstay.store.overlap import Overlap, applied_indexes, compare, index_lags
 from backstay.store.state import EMPTY_STORE, StoreState
 from backstay.telemetry import Progress
 from backstay.text.values import hex_id
@@ -150,8 +150,8 @@ def _why_not_enough(overlap: Overlap, stretch: Stretch, index: int, *, is_restor
         return "the log has writes from before the backup that the backup does not have"
     if not overlap.confirmed:
         return "the log has no write from before the backup, by which the two could be compared"
-    if is_restored and overlap.lowest_start == overlap.confirmed_after == EMPTY_STORE:
-        return "the log begins with a restore, but the backup has nothing from before that restore"
+    if is_restored and overlap.lowest_start <= EMPTY_STORE:
+        return "the log begins with a restore, but the backup may have nothing from before that restore"
     if not overlap.is_distinctive(_later(stretch, index)):
         return "the log and the backup share only writes that repeat, which another cluster could have as well"
     return ""

@@ -36,6 +36,7 @@ from backstay.store.durable.journal import Journal, JournalStart
 from backstay.store.durable.wal_replay import consistent_index, open_base, read_segments, release_pages, replay, unmap
 from backstay.store.durable.wal_writer import Done
 from backstay.store.encryption import Sealing
+from backstay.store.foreign_database import NEXT_STEP_IF_FOREIGN, why_foreign
 from backstay.store.loader import load_state
 from backstay.store.state import StoreState
 from backstay.text.plural import plural
@@ -182,6 +183,8 @@ def _read(directory: Path, opened: contextlib.ExitStack) -> tuple[Database, Stor
     _refuse_damage(directory, database, log)
     with _errors_name(path):
         state = load_state(database)
+    if log.entries and (why := why_foreign(state, log)):
+        raise _mismatch(directory, why, NEXT_STEP_IF_FOREIGN)
     release_pages(database.buffer)
     replay(state, log.entries, wal_dir)
     return database, state, log
@@ -245,12 +248,12 @@ def _refuse_damage(directory: Path, database: Database, log: Log) -> None:
     elif log.entries and log.entries[0].index != known + 1:
         why = f"the database ends at entry {known}, but the log continues with entry {log.entries[0].index}"
     if why:
-        raise errors.DIRECTORY_INCONSISTENT.error(
-            f"the database and the log of `{directory}` do not match",
-            where=str(directory),
-            why=why,
-            next_step=_without_log(directory),
-        )
+        raise _mismatch(directory, why, _without_log(directory))
+
+
+def _mismatch(directory: Path, why: str, next_step: str) -> errors.BackstayError:
+    what = f"the database and the log of `{directory}` do not match"
+    return errors.DIRECTORY_INCONSISTENT.error(what, where=str(directory), why=why, next_step=next_step)
 
 
 def _without_log(directory: Path) -> str:

@@ -123,7 +123,8 @@ def compare(state: StoreState, backwards: Iterable[tuple[int, bytes]], later: It
             break
         if history.is_left:
             survivors = _Survivors(state, overlap, history.highest, write)
-            all(survivors.step_back(*earlier) for earlier in writes)
+            if all(survivors.step_back(*earlier) for earlier in writes):
+                survivors.check_others()
             break
     return overlap
 
@@ -467,6 +468,14 @@ class _Survivors:
         overlap.lowest_start -= 1
         self._highest -= is_sure
         return True
+
+    def check_others(self) -> None:
+        """After the oldest entry: every record that is certainly newer than that entry must be a write of the log."""
+        for key in self._state.keys(KeyRange(b"", None)):
+            revision = (self._state.index.find(key) or 0) >> MAIN_SHIFT
+            if self._highest < revision < self._state.compact_revision and key not in self._settled:
+                self._overlap.contradiction = f"the log does not have the write of revision {revision}"
+                return
 
     def _note_deletions(self, write: _Write) -> None:
         ended = [put.key for put in write.puts if put.lease]

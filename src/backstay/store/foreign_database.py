@@ -1,0 +1,59 @@
+"""Detects a database that does not belong to the log beside it, before entries of that log are applied to it."""
+
+from __future__ import annotations
+
+from backstay.errors import FormatError
+from backstay.formats import wal
+from backstay.formats.raft import EntryType
+from backstay.formats.wal import Log
+from backstay.store.overlap import applied_indexes, compare
+from backstay.store.state import EMPTY_STORE, StoreState
+
+NEXT_STEP_IF_FOREIGN = (
+    "restore a backup of this cluster together with this log: `backstay snapshot restore FILE --roll-forward DIR --data-dir NEW`; "
+    "if you have copied the database here, restore the backup that it came from"
+)
+
+_MANY_WRITES = 16
+"""So many writes without a record are not explained by leases or users that have changed since."""
+
+
+def why_foreign(state: StoreState, log: Log) -> str | None:
+    """How the entries that the database has already applied contradict it; None if they do not.
+
+    `state` is the database without later entries; its index must have the keys of `log.earlier`.
+    Unlike rolling a backup forward, this needs no proof that the two agree: they were found together.
+    """
+    if not log.earlier or log.earlier[-1].index != state.consistent_index:
+        return None
+    if _is_restored_into_new_cluster(state, log):
+        return "the database comes from a restore, but the log belongs to a cluster that began empty"
+    reasons = []
+    for applied in applied_indexes(state):
+        entries = (
+            entry for entry in reversed(log.earlier) if entry.index <= applied and entry.kind is EntryType.NORMAL
+        )
+        later = (entry.data for entry in log.entries if entry.kind is EntryType.NORMAL)
+        try:
+            overlap = compare(state, ((entry.index, entry.data) for entry in entries), later)
+        except FormatError:
+            return None  # the damage is reported when the records are read
+        if overlap.contradiction:
+            reasons.append(overlap.contradiction)
+        elif not overlap.confirmed and overlap.unexplained >= _MANY_WRITES:
+            reasons.append(f"the database has none of the last {overlap.unexplained} writes that it should have")
+        else:
+            return None
+    return f"the database is damaged, or was copied from another cluster: {reasons[0]}"
+
+
+def _is_restored_into_new_cluster(state: StoreState, log: Log) -> bool:
+    """Whether the database has records before the first election in a log that no restore has made.
+
+    Other programs may write such a directory, but once etcd has run on it, its database has the entry of that election.
+    """
+    has_only_members = log.earlier[0].index == 1 and all(entry.kind is not EntryType.NORMAL for entry in log.earlier)
+    following = next((entry for entry in log.entries if entry.kind is EntryType.NORMAL), None)
+    if not has_only_members or following is None or following.data:
+        return False
+    return state.revision > EMPTY_STORE and not wal.follows_a_restore(following.index - 1, log.snapshots)
