@@ -3,6 +3,7 @@
 etcd       starts on the backup and the log, until it answers with the last revision
 roll       `roll_forward.save` without the member's database, until the snapshot is on the disk
 witness    the same with an intact database, of which every record is compared
+overlap    `roll` for a backup from the end of the log, so that the whole log is compared and nothing is added
 restore    `backstay snapshot restore --roll-forward` without the database, until the data directory is proven
 
 The goal for `roll` is twice the time of etcd, in 300 MiB of private memory. The result must have etcd's HashKV.
@@ -12,6 +13,7 @@ Needs `make peers`. On a busy machine, compare only the processor time.
 from __future__ import annotations
 
 import argparse
+import os
 import random
 import shutil
 import sys
@@ -25,6 +27,7 @@ from backstay.etcd import Client, ConnectionOptions
 from backstay.formats import wal
 from backstay.formats.raft import EntryType, LogEntry
 from backstay.formats.requests import (
+    Compaction,
     Compare,
     CompareTarget,
     LeaseGrant,
@@ -41,6 +44,7 @@ from backstay.snapshot.opened import open_file
 from backstay.store.durable.wal_replay import read_segments
 from backstay.text.values import Revision
 from bench import measure
+from bench.document import put_section
 from bench.measure import BenchFailed, Measurement
 from tests.support import peers
 from tests.support.etcd_process import EtcdProcess
@@ -48,6 +52,13 @@ from tests.support.etcd_process import EtcdProcess
 MOST_TIMES_ETCD = 2
 MOST_PRIVATE_BYTES = 300 << 20
 
+_SECTION = """## Rolling a backup forward
+
+{mb} MB of log; the machine had a load of {load:.0f} on {cores} processors. *etcd* replays the same log at its start. *roll* proves
+the log and writes a snapshot, *witness* also compares an intact database, and *restore* is `snapshot restore --roll-forward`.
+*overlap* compares the whole log with a backup from its end.
+
+"""
 _BACKUP_REVISION = 2
 _ROLL = """
 import sys
@@ -62,7 +73,7 @@ with open_file(backup) as store, roll_forward.open_log(directory) as log:
 
 
 def kubernetes(source: random.Random) -> Iterator[Message]:
-    """Updates of 20,000 objects of 0.5 to 4 kB. Every tenth write creates an Event, which has a lease."""
+    """Updates of 20,000 objects of 0.5 to 4 kB. Every tenth write creates an Event, which has a lease. Some compactions."""
     yield LeaseGrant(3600, 1)
     revisions: dict[bytes, int] = {}
     for revision in count(_BACKUP_REVISION + 1):
@@ -76,6 +87,8 @@ def kubernetes(source: random.Random) -> Iterator[Message]:
         put = Put(key, source.randbytes(source.randint(500, 4_000)), lease=int(is_event))
         yield Txn((condition,), (Operation(put=put),), (Operation(range=Range(key)),) if key in revisions else ())
         revisions[key] = revision
+        if revision % 20_000 == 0:
+            yield Compaction(revision - 10_000)
 
 
 def small(source: random.Random) -> Iterator[Message]:
@@ -102,17 +115,25 @@ def main(arguments: Sequence[str]) -> int:
     parser = argparse.ArgumentParser(prog="python -m bench.roll_forward", description=__doc__)
     parser.add_argument("--mb", type=int, default=300, help="size of the log")
     parser.add_argument("--shapes", default=",".join(SHAPES), help="kinds of writes")
+    parser.add_argument("--write", action="store_true", help="put the table into docs/performance.md")
     chosen = parser.parse_args(arguments)
-    print("| writes | | seconds | of a processor | private MiB |\n|---|---|---:|---:|---:|")
+    lines = ["| entries | | seconds | of a processor | private MiB |\n|---|---|---:|---:|---:|"]
+    print(lines[0])
     is_missed = False
     for shape in chosen.shapes.split(","):
         with tempfile.TemporaryDirectory(prefix="backstay-bench-") as text:
             entries, found = measure_shape(Path(text), SHAPES[shape](random.Random(1)), chosen.mb * 1_000_000)
         for name, each in found.items():
             numbers = f"{each.seconds:.1f} | {each.processor_seconds:.1f} | {each.private_bytes >> 20}"
-            print(f"| {entries:,} {shape} | {name} | {numbers} |", flush=True)
+            lines.append(f"| {entries:,} {shape} | {name} | {numbers} |")
+            print(lines[-1], flush=True)
         is_missed |= found["roll"].seconds > MOST_TIMES_ETCD * found["etcd"].seconds
         is_missed |= found["roll"].private_bytes > MOST_PRIVATE_BYTES
+    if chosen.write:
+        put_section(
+            "roll_forward",
+            _SECTION.format(mb=chosen.mb, load=os.getloadavg()[2], cores=os.cpu_count()) + "\n".join(lines),
+        )
     return int(is_missed)
 
 
@@ -136,6 +157,9 @@ def measure_shape(place: Path, bodies: Iterator[Message], size: int) -> tuple[in
     shutil.rmtree(data / "member/wal")
     (place / "wal").rename(data / "member/wal")
     found["witness"] = measure.run([sys.executable, "-c", _ROLL, backup, data, place / "witnessed.db"])
+    for path in (database, min((data / "member/wal").iterdir())):
+        path.unlink()
+    found["overlap"] = measure.run([sys.executable, "-c", _ROLL, place / "rolled.db", data, place / "again.db"])
     return entries, found
 
 

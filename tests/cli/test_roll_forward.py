@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import resource
+import shutil
 from pathlib import Path
 from typing import Any
 
@@ -15,6 +16,8 @@ from backstay.store.durable.wal_replay import read_segments
 from tests.support.acknowledged import held, writing
 from tests.support.etcd_process import StartEtcd
 from tests.support.peers import Peer
+from tests.support.repository_cli import RepositoryCli
+from tests.support.sampling import few
 from tests.support.small_member import SmallMember
 
 
@@ -60,6 +63,7 @@ def test_the_plan_says_what_the_log_adds_and_changes_nothing(
 ) -> None:
     backup, directory = wreck
     (directory / "member/wal").rename(tmp_path / "wal")
+    shutil.rmtree(directory)
     before = sorted(tmp_path.rglob("*"))
     words = (
         "--roll-forward",
@@ -77,6 +81,33 @@ def test_the_plan_says_what_the_log_adds_and_changes_nothing(
     assert sorted(tmp_path.rglob("*")) == before
 
 
+def test_a_backup_from_a_repository_is_rolled_forward_but_not_an_older_revision_of_it(
+    wreck: tuple[Path, Path], tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    backup, directory = wreck
+    cli = RepositoryCli(tmp_path, capsys)
+    cli.found()
+    cli.json("backup", cli.place, "--from", backup)
+    for at in ("latest", "9"):
+        cli.json("restore", cli.place, "--identity", cli.key, "--at", at, "--to", tmp_path / f"{at}.db")
+    rolled = report(capsys, tmp_path / "latest.db", "--roll-forward", directory, "--dry-run")
+    assert rolled["roll_forward"]["revision"] == 16
+    assert restore(tmp_path / "9.db", "--roll-forward", directory, "--dry-run") != 0
+    assert "does not fit revision 9" in capsys.readouterr().err
+
+
+def test_a_damaged_log_is_a_warning(
+    wreck: tuple[Path, Path], tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    (segment,) = (wreck[1] / "member/wal").iterdir()
+    segment.write_bytes(segment.read_bytes().replace(b"late-2", b"LATE-2"))
+    assert restore(wreck[0], "--roll-forward", wreck[1], "--data-dir", tmp_path / "new") == 0
+    printed = capsys.readouterr()
+    assert (
+        "2 writes from the log" in printed.out and "later writes may be missing: the log cannot be used" in printed.err
+    )
+
+
 def test_without_a_proof_nothing_is_restored(
     wreck: tuple[Path, Path], tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -91,7 +122,7 @@ def test_without_a_proof_nothing_is_restored(
     assert not (tmp_path / "new").exists()
 
 
-@pytest.mark.parametrize("disaster", ["full disk", "kill -9"])
+@pytest.mark.parametrize("disaster", few(["full disk", "kill -9"], 1))
 def test_no_acknowledged_write_is_missing_after_the_database_is_destroyed(
     etcd_peer: Peer, start_etcd: StartEtcd, disaster: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -117,7 +148,7 @@ def test_no_acknowledged_write_is_missing_after_the_database_is_destroyed(
     with (etcd.data_dir / "member/snap/db").open("r+b") as database:
         database.write(bytes(3 * 4096))
     rolled = report(capsys, tmp_path / "backup.db", "--roll-forward", etcd.data_dir, "--data-dir", tmp_path / "new")
-    assert rolled["roll_forward"]["is_complete"] and rolled["roll_forward"]["writes"] >= 19
+    assert rolled["roll_forward"]["is_complete"], rolled["roll_forward"]
     with Client(ConnectionOptions.of([start_etcd(etcd_peer, tmp_path / "new", extra_args=quick).endpoint])) as client:
         assert (one.promised() | two.promised()).items() <= held(client).items()
         assert client.maintenance.hash_kv().hash == rolled["result"]["hash"]

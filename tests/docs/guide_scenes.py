@@ -35,6 +35,7 @@ from tests.support.emptied_disk import emptied_control_plane
 from tests.support.evenings import damage_pages, fill_disk, free_space, small_disk
 from tests.support.kubelet import ControlPlane
 from tests.support.recoveries import fill, outgrow_the_first_segment, save
+from tests.support.small_member import SmallMember
 
 NOBODY_LISTENS = 1
 BACKUP = "backup/etcd-backup-20261120-180000.db"
@@ -65,6 +66,17 @@ def damaged(root: Path, patch: pytest.MonkeyPatch) -> Iterator[None]:
     """Pages of the database are overwritten."""
     _host(root, patch)
     _damage(root)
+    yield
+
+
+def destroyed_database(root: Path, patch: pytest.MonkeyPatch) -> Iterator[None]:
+    """A backup, and a data directory whose log has later writes but whose database is empty."""
+    member = SmallMember()
+    member.put("early", 100)
+    (root / "backup").mkdir(parents=True)
+    member.backup(root / "backup/etcd.db")
+    member.put("late", 250)
+    (member.directory(root / "var/lib/etcd", first=50) / "member/snap/db").touch()
     yield
 
 
@@ -279,6 +291,7 @@ SCENES: Mapping[str, Scene] = {
     "first-hour": first_hour,
     "dead-etcd": dead_etcd,
     "damaged": damaged,
+    "destroyed-database": destroyed_database,
     "full-disk": full_disk,
     "full-disk-damaged": full_disk_damaged,
     "wrong-flag": wrong_flag,

@@ -23,21 +23,22 @@ from backstay.etcd import Client, ConnectionOptions
 from backstay.formats import requests, schema
 from backstay.formats.mvcc import Record
 from backstay.snapshot import roll_forward
-from backstay.snapshot.opened import OpenedStore, open_file
+from backstay.snapshot.opened import OpenedStore, open_directory, open_file
 from backstay.snapshot.restore import examine
 from backstay.snapshot.roll_forward import Ending, RollForward
 from backstay.store.durable.wal_replay import consistent_index
 from backstay.telemetry import SilentProgress
-from tests.support.etcd_lives import QUICK, Driver, Life, Step, live, script
+from tests.support.etcd_lives import QUICK, Driver, Event, Life, Step, live, script
 from tests.support.etcd_process import EtcdCluster, EtcdProcess, free_ports
 from tests.support.peers import Peer
 from tests.support.wrecks import Original, Wreck
 
-STEPS = 120
+STEPS = 80
 
 _TOO_LITTLE_OVERLAP = (
     "the log has no write from before the backup",
     "share only writes that repeat",
+    "the log begins with a restore",
     "a backup of etcd 3.4 does not show",
     "the log has writes from before the backup that",
 )
@@ -50,8 +51,8 @@ _NOT_REACHED = (
 )
 
 
-def own_history(peer: Peer, place: Path, seed: int) -> Counter[str]:
-    """One random history. Each of its backups is rolled forward with another wreck of its data directory."""
+def own_history(peer: Peer, place: Path, seed: int, wrecks: int = 1) -> Counter[str]:
+    """One random history. Each of its backups is rolled forward with so many different `wrecks` of its data directory."""
     chosen, endings = random.Random(seed), Counter[str]()
     flags = [f"--snapshot-count={chosen.choice((20, 100_000))}"]
     if chosen.random() < 0.1:
@@ -59,7 +60,7 @@ def own_history(peer: Peer, place: Path, seed: int) -> Counter[str]:
     with tempfile.TemporaryDirectory(dir=place) as folder:
         life = live(EtcdProcess(peer, Path(folder, "data"), extra_args=(*QUICK, *flags)), script(chosen, STEPS))
         original = Original(life.directory)
-        for number, path in enumerate(life.backups):
+        for number, path in enumerate(life.backups * wrecks):
             wreck = Wreck.random(chosen) if number else Wreck(database="none")
             with open_file(path) as backup:
                 index = consistent_index(backup.database)
@@ -70,6 +71,9 @@ def own_history(peer: Peer, place: Path, seed: int) -> Counter[str]:
                 endings[
                     _own_case(life, backup, directory, wreck, f"{peer}, seed {seed}, backup {number}, {wreck}")
                 ] += 1
+        # No backup is taken for a foreign database if it is put beside its own log.
+        shutil.copy(chosen.choice(life.backups), life.directory / "member/snap/db")
+        open_directory(life.directory).close()
     return endings
 
 
@@ -115,7 +119,15 @@ def _tables(store: OpenedStore) -> list[object]:
 
 # --- backups and logs that do not belong together ---
 
-STRANGERS = ("similar", "restored and repeated", "periodic", "other", "restored and continued", "restored and periodic")
+STRANGERS = (
+    "similar",
+    "similar and plain",
+    "restored and repeated",
+    "periodic",
+    "other",
+    "restored and continued",
+    "restored and periodic",
+)
 
 
 def strangers(peer: Peer, place: Path, seed: int, kind: str) -> Counter[str]:
@@ -134,13 +146,30 @@ def strangers(peer: Peer, place: Path, seed: int, kind: str) -> Counter[str]:
                 wreck = Wreck.random(chosen)
                 if kind in ("similar", "restored and repeated") and (wreck.is_purged or wreck.log != "none"):
                     wreck = replace(wreck, database="none")
+                elif kind == "similar and plain":
+                    wreck = Wreck(chosen.choice(("none", "cut", "torn")), "missing", is_purged=True)
                 with open_file(path) as backup:
-                    keeps = min(consistent_index(backup.database), original.last_index)
+                    keeps = (
+                        3
+                        if kind == "similar and plain"
+                        else min(consistent_index(backup.database), original.last_index)
+                    )
                     directory = original.wreck(Path(folder, "wreck"), wreck, chosen, keeps=keeps)
                     endings[
                         _foreign_case(lives, backup, directory, f"{peer}, seed {seed}, {kind}, {path.name}, {wreck}")
                     ] += 1
                 shutil.rmtree(directory)
+        for path in (
+            lives[1].backups if kind.startswith("restored") else ()
+        ):  # a restored cluster still accepts its own log
+            with open_file(path) as backup:
+                _own_case(
+                    lives[1],
+                    backup,
+                    lives[1].directory,
+                    Wreck(database="none"),
+                    f"{peer}, seed {seed}, {kind}, {path.name}",
+                )
     return endings
 
 
@@ -152,10 +181,15 @@ def _two_lives(peer: Peer, folder: Path, kind: str, chosen: random.Random) -> tu
             EtcdProcess(peer, folder / name, client_port=client_port, peer_port=peer_port, extra_args=QUICK), steps
         )
 
-    first, second = script(chosen, STEPS // 2), script(chosen, STEPS // 2)
-    if kind == "similar":
+    first, second = script(chosen, STEPS), script(chosen, STEPS)
+    if kind == "similar and plain":
+        first = [
+            requests.Put(b"start", b"1"),
+            *(step for step in first if not _is_event(step, "compact", "auth", "alarm")),
+        ]
+    if kind.startswith("similar"):
         second = list(first)
-        puts = [number for number, step in enumerate(first) if isinstance(step, requests.Put)]
+        puts = [number for number, step in enumerate(first) if number and isinstance(step, requests.Put)]
         second[chosen.choice(puts)] = chosen.choice((requests.Put(b"other", b"1"), requests.DeleteRange(b"nothing")))
     elif kind.endswith("periodic"):
         period = [
@@ -213,7 +247,12 @@ def overwritten_tail(peer: Peer, place: Path, seed: int) -> Counter[str]:
     with tempfile.TemporaryDirectory(dir=place) as folder, EtcdCluster(peer, Path(folder), extra_args=flags) as cluster:
         life = Life(peer.version, Path(folder))
         old, *others = _leader_first(cluster.members.values())
-        steps = [step for step in script(chosen, STEPS // 2, backups=8) if not _is_disruptive(step)]
+        # Restarts and learners would disturb the elections, and the archive must keep every record.
+        steps = [
+            step
+            for step in script(chosen, STEPS, backups=8)
+            if not _is_event(step, "restart", "member", "compact", "auth")
+        ]
         with Driver(old, life) as driver:
             driver.run(steps[: len(steps) // 2])
             for other in others:
@@ -246,9 +285,8 @@ def overwritten_tail(peer: Peer, place: Path, seed: int) -> Counter[str]:
     return endings
 
 
-def _is_disruptive(step: Step) -> bool:
-    """Restarts and learners would disturb the elections, and the archive must keep every record."""
-    return isinstance(step, tuple) and step[0] in ("restart", "member", "compact", "auth")
+def _is_event(step: Step, *events: Event) -> bool:
+    return isinstance(step, tuple) and step[0] in events
 
 
 def _leader_first(members: Iterable[EtcdProcess]) -> list[EtcdProcess]:

@@ -24,6 +24,7 @@ from backstay.etcd.pb import rpc_pb2 as rpc
 from backstay.formats import requests
 from backstay.formats.hashkv import rule_of
 from backstay.formats.requests import Compare, CompareTarget, Message, Operation
+from backstay.formats.requests.codec import encode
 from backstay.snapshot.hash import hash_kv_at
 from backstay.snapshot.opened import OpenedStore
 from backstay.store.apply.transactions import operations_of
@@ -153,7 +154,12 @@ class Driver(contextlib.AbstractContextManager["Driver"]):
             time.sleep(POLL_SECONDS)
 
     def _ask(self, body: Message, user: str = "root") -> Any:
-        answer = wire.ask(self._channel, body, self._as(user))
+        method, kind = wire.METHODS[type(body)]
+        call = self._channel.unary_unary(f"/etcdserverpb.{method}", response_deserializer=kind.FromString)
+        try:  # `wire.ask` starts a thread for each call, which takes as long as the call
+            answer: Any = wire.answered(call(encode(body), timeout=wire.SECONDS, metadata=self._as(user)))
+        except grpc.RpcError as problem:
+            answer = wire.refusal_of(problem)
         # A put that exceeds the quota may be applied although it gets an error.
         is_new = "space exceeded" in answer if isinstance(answer, str) else answer[0] != self._life.revision
         if is_new or isinstance(body, requests.Compaction):

@@ -28,6 +28,8 @@ from backstay.formats.schema import AlarmType
 from backstay.snapshot import roll_forward
 from backstay.snapshot.opened import open_directory, open_file
 from backstay.snapshot.roll_forward import Ending, RollForward
+from backstay.store.durable.open import check_store
+from backstay.text.values import Revision
 from tests.support.small_member import SmallMember
 
 PURGED = 5
@@ -120,9 +122,10 @@ def test_uncommitted_entries_before_damage_are_never_adopted(tmp_path: Path) -> 
     assert (report.writes, report.ending) == (2, Ending.DAMAGED)
 
 
-def test_a_torn_record_ends_the_log_and_loses_nothing(tmp_path: Path) -> None:
+@pytest.mark.parametrize("size", [120, 2_000], ids=["inside a sector", "several sectors"])
+def test_a_torn_record_ends_the_log_and_loses_nothing(tmp_path: Path, size: int) -> None:
     member, backup = backed_up(tmp_path)
-    member.ask(Put(b"torn", b"x" * 2_000))
+    member.ask(Put(b"torn", b"x" * size))
     path = segment(member.directory(tmp_path / "data"))
     data = path.read_bytes()
     path.write_bytes(data[: data.index(b"torn") + 100].ljust(len(data), b"\0"))
@@ -188,6 +191,18 @@ def test_a_put_that_the_alarm_has_refused_is_not_added(tmp_path: Path) -> None:
     assert rolled(backup, member.directory(tmp_path / "data"), member).writes == 12
 
 
+def test_history_that_the_cluster_has_compacted_is_left_out(tmp_path: Path) -> None:
+    """Otherwise the result could be much larger than the database ever was, and exceed the quota."""
+    member, backup = backed_up(tmp_path)
+    member.ask(
+        DeleteRange(b"early-1"), *[Put(b"early-2", bytes(10_000))] * 50, Compaction(72), Put(b"early-2", b"last")
+    )
+    with open_file(backup) as store, roll_forward.open_log(member.directory(tmp_path / "data")) as log:
+        result, _ = roll_forward.open_rolled(store, log, tmp_path)
+    with result, open_file(member.backup(tmp_path / "last.db")) as last:
+        assert list(result.records()) == list(last.records()) and result.file_size < 50_000
+
+
 # --- the proof ---
 
 
@@ -222,6 +237,16 @@ def test_one_other_write_long_before_the_backup_is_found(tmp_path: Path, first: 
         member.directory(tmp_path / str(number), first=first)
     assert rolled(backup, tmp_path / "0", members[0]).writes == 1
     assert "history" in refusal(backup, tmp_path / "1")
+
+
+def test_a_compacted_write_that_the_log_lacks_is_found(tmp_path: Path) -> None:
+    members = SmallMember(), SmallMember()
+    for member, body in zip(members, (Put(b"extra"), DeleteRange(b"nothing")), strict=True):
+        member.ask(*[Put(b"beat")] * 3, body)
+        member.put("same", 20)
+        member.ask(Put(b"beat"), Compaction(20))
+    why = refusal(members[0].backup(tmp_path / "backup.db"), members[1].directory(tmp_path / "data", first=PURGED))
+    assert why.endswith("the log does not have the write of revision 5")
 
 
 def test_writes_that_repeat_are_no_proof(tmp_path: Path) -> None:
@@ -355,6 +380,19 @@ def test_a_damaged_record_is_no_evidence(tmp_path: Path, old: bytes, new: bytes)
     assert rolled(backup, directory).writes == 2
 
 
+@pytest.mark.parametrize("bumped", [0, 1], ids=["backup", "database"])
+def test_a_database_without_a_revision_in_common_is_still_a_witness(tmp_path: Path, bumped: int) -> None:
+    """Two clusters run the same script, one of them after a restore with a bump."""
+    members = SmallMember(), SmallMember()
+    members[bumped].state.revision = members[bumped].state.scheduled_compaction = Revision(1_000)
+    for member in members:
+        member.put("same", 10)
+    backup = members[0].backup(tmp_path / "backup.db")
+    members[1].put("late", 2)
+    directory = members[1].directory(tmp_path / "data", first=PURGED, database=members[1].backup(tmp_path / "last.db"))
+    assert refusal(backup, directory).endswith("which does not fit the backup")
+
+
 def test_another_record_in_the_archive_refutes_an_adopted_tail(tmp_path: Path) -> None:
     member, backup = backed_up(tmp_path, SmallMember(members=3))
     archive = [record._replace(item=record.item._replace(value=b"other")) for record in member.state.records()][-1:]
@@ -389,6 +427,8 @@ def test_a_directory_with_the_database_of_another_cluster_is_refused(tmp_path: P
     with pytest.raises(errors.DirectoryInconsistent) as caught:
         open_directory(mixed)
     assert "was copied from another cluster" in caught.value.why
+    with pytest.raises(errors.DirectoryInconsistent):
+        check_store(mixed)
     with open_directory(mixed, database_alone=True) as store:
         assert store.revision == 11
 

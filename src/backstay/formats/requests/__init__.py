@@ -96,6 +96,11 @@ def encode_request(request: Request) -> bytes:
     return body + header if number < _HEADER else header + body
 
 
+def is_compaction(data: bytes) -> bool:
+    """Whether the request that begins with `data` is a compaction. One byte is enough."""
+    return data[:1] == b"\x3a"
+
+
 def decode_plain_put(data: bytes) -> tuple[bytes, bytes] | None:
     """The key and value of a put without other fields, as in nearly all entries of a busy log; None for any other request.
 

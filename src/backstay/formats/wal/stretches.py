@@ -16,6 +16,7 @@ from array import array
 from bisect import bisect_right
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import lru_cache
+from itertools import repeat
 
 from backstay.errors import FormatError
 from backstay.formats import raft
@@ -85,6 +86,12 @@ class Stretch:
                 place,
                 b"" if index in kinds else segments[place >> _OFFSET_BITS][start : start + sizes[index - first]],
             )
+
+    def first_bytes(self, indexes: range) -> Iterator[bytes]:
+        """The first byte of the data of some entries. An entry without data gives any byte."""
+        return map(
+            self.read, self._places[indexes.start - self.first_index : indexes.stop - self.first_index], repeat(1)
+        )
 
     def read(self, place: int, size: int) -> bytes:
         """The bytes at a place."""
@@ -161,7 +168,8 @@ class Stretches:
                     raise wrong_content(error) from None
             except UnusableRecord as unusable:
                 following = next_start(data, offset + layout.FRAME_ALIGNMENT)
-                if unusable.torn and following is None and number == len(self._buffers) - 1:
+                is_last = following is None and number == len(self._buffers) - 1
+                if is_last and (unusable.torn or _is_written_partly(data, offset)):
                     self.is_torn = True
                     return
                 self._close(f"{name} is damaged at offset {offset}: {unusable}")
@@ -269,6 +277,12 @@ class Stretches:
         if self._open is not None:
             self._open.damage = damage
         self._open, self._state_term = None, 0
+
+
+def _is_written_partly(data: Buffer, offset: int) -> bool:
+    """Whether the segment has only zeros from somewhere inside the frame at `offset` on. A short write may end at any byte."""
+    length, _ = layout.split_length_field(layout.LENGTH_FIELD.unpack_from(data, offset)[0])
+    return used_size(data, offset) < offset + layout.LENGTH_FIELD.size + length
 
 
 @lru_cache(maxsize=4)

@@ -14,7 +14,7 @@ from backstay.formats.bbolt.damaged_file import open_remains
 from backstay.formats.wal.stretches import Stretch, Stretches
 from backstay.runtime.closeable import Closing
 from backstay.snapshot.opened import MappedFile, source_error
-from backstay.snapshot.opened.data_directory import member_directory, segment_paths
+from backstay.snapshot.opened.data_directory import is_data_directory, member_directory, segment_paths
 from backstay.snapshot.roll_forward.witnesses import DatabaseRemains
 from backstay.store.durable.wal_replay import copied, unmap
 from backstay.telemetry import Progress, SilentProgress
@@ -24,9 +24,15 @@ class MemberLog(Closing):
     """The log of the member in the data directory `path`. Use it as a context manager; one log serves any number of backups."""
 
     def __init__(
-        self, path: Path, stretches: Stretches, database: Buffer, files: list[MappedFile], opened: ExitStack
+        self,
+        path: Path,
+        member: Path,
+        stretches: Stretches,
+        database: Buffer,
+        files: list[MappedFile],
+        opened: ExitStack,
     ) -> None:
-        self.path = path
+        self.path, self._member = path, member
         self.stretches = stretches
         self._database, self._files, self._opened = database, files, opened
 
@@ -49,7 +55,7 @@ class MemberLog(Closing):
     @cached_property
     def highest_index(self) -> int:
         """The newest entry of which the member's files show that it existed. The log may have lost it."""
-        names = (raft_snapshot.parse_name(file.name) for file in (member_directory(self.path) / "snap").glob("*.snap"))
+        names = (raft_snapshot.parse_name(file.name) for file in (self._member / "snap").glob("*.snap"))
         applied = self.remains.consistent_index if self.remains is not None else 0
         return max(self.stretches.highest_index, applied, *(name.index for name in names if name is not None))
 
@@ -72,7 +78,9 @@ def open_log(
     Raises `DIRECTORY_IN_USE`, `SOURCE_UNKNOWN` and the errors of `source_error`.
     """
     progress = progress or SilentProgress()
-    member = member_directory(path)
+    # A log on a disk of its own may be all that is left.
+    is_lost = wal_directory is not None and not (path.is_dir() and is_data_directory(path))
+    member = path / "member" if is_lost else member_directory(path)
     with ExitStack() as opened:
         database: Buffer = b""
         if (member / "snap" / "db").exists():
@@ -92,7 +100,7 @@ def open_log(
                 raise source_error(problem, segment) from problem
             opened.callback(unmap, segments[-1].data)
         progress.begin("reading the log", sum(len(segment.data) for segment in segments))
-        return MemberLog(path, Stretches(segments, progress.advance), database, files, opened.pop_all())
+        return MemberLog(path, member, Stretches(segments, progress.advance), database, files, opened.pop_all())
 
 
 def _close_witness(database: MappedFile) -> None:

@@ -13,9 +13,17 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 from backstay.durable import Disk, DurableFile, Held, LocalDisk, durable_file, translated
-from backstay.formats import mvcc, schema
+from backstay.formats import bbolt, mvcc, schema
 from backstay.formats.mvcc import Record
-from backstay.snapshot.canonical import Bucket, Element, SnapshotFile, build_in_any_order
+from backstay.formats.requests import is_compaction
+from backstay.snapshot.canonical import (
+    Bucket,
+    CanonicalFile,
+    Element,
+    SnapshotFile,
+    build_canonical,
+    build_in_any_order,
+)
 from backstay.snapshot.opened import OpenedStore
 from backstay.snapshot.opened.data_directory import lost_passwords
 from backstay.snapshot.opened.open import open_nameless
@@ -23,7 +31,9 @@ from backstay.snapshot.restore.source_check import SourceDigest
 from backstay.snapshot.roll_forward.member_log import MemberLog
 from backstay.snapshot.roll_forward.proof import check_first_write, check_member, prove, unproven
 from backstay.snapshot.roll_forward.report import Ending, RollForward
-from backstay.snapshot.roll_forward.witnesses import Disagreement, Witness
+from backstay.snapshot.roll_forward.witnesses import DatabaseWitness, Disagreement, Witness
+from backstay.store.base import Base
+from backstay.store.compaction import surviving
 from backstay.telemetry import Progress, SilentProgress
 from backstay.text.plural import counted
 
@@ -118,10 +128,8 @@ class _Roll:
             self._progress.begin("applying the log", stretch.size(range(self._start + 1, last + 1)))
             yield from elements
             for witness in witnesses:
-                if (newest := witness.newest_revision(state.revision)) > state.revision:
+                if newest := witness.finish(state.revision, state.consistent_index):
                     self._ahead = f"{witness.name} has revisions up to {newest}"
-                    if (remains := self._log.remains) is not None and witness.name == remains.name:
-                        remains.check_distance(newest, state.revision, state.consistent_index)
         except Disagreement as disagreement:
             raise unproven(self._log, f"backup and log may not belong together: {disagreement}") from None
         if state.consistent_index == self._log.stretches.highest_index:
@@ -135,7 +143,7 @@ class _Roll:
         if remains is not None:
             is_final = not self._is_adopted or self._state.cluster.is_single
             logged = range(self._proof.logged_after + 1, mvcc.MAX_REVISION if is_final else self._backup.revision + 1)
-            witnesses.append(Witness(remains.name, remains.testimony(compact_revision), compact_revision, logged))
+            witnesses.append(DatabaseWitness(remains, compact_revision, logged))
         return [witness for witness in witnesses if not witness.is_silent]
 
     def _with_first_write_checked(self, elements: Iterator[Element]) -> Iterator[Element]:
@@ -149,15 +157,35 @@ class _Roll:
         yield from elements
 
     def write(self, file: DurableFile, where: Path, *, is_scratch: bool) -> RollForward:
-        """Write the snapshot into `file`."""
+        """Write the snapshot `where` into `file`; for a scratch file, `where` is its directory."""
+        later = range(self._start + 1, self._stretch.last_index + 1)
         page_size = self._backup.database.page_size
-        needed = self._backup.file_size + self._stretch.size(range(self._start + 1, self._stretch.last_index + 1))
-        with translated(where, needed_bytes=needed):
+        with translated(where, needed_bytes=self._backup.file_size + self._stretch.size(later)):
             snapshot = SnapshotFile(file, page_size)
-            built = build_in_any_order(self._buckets(), page_size=page_size, sink=snapshot.add)
+            if any(map(is_compaction, self._stretch.first_bytes(later))):
+                built = self._build_compacted(snapshot, where if is_scratch else where.parent)
+            else:
+                built = build_in_any_order(self._buckets(), page_size=page_size, sink=snapshot.add)
             self._progress.begin("reading the new file back", None)
             snapshot.finish(built, where, is_scratch=is_scratch)
         return self.report()
+
+    def _build_compacted(self, snapshot: SnapshotFile, directory: Path) -> CanonicalFile:
+        """Build the result without the history that the cluster has compacted. With it, the database might exceed its quota.
+
+        Which records remain is known only after the replay, so all of them pass through a temporary file.
+        """
+        page_size = self._backup.database.page_size
+        with tempfile.TemporaryFile(prefix="backstay-", dir=directory) as nameless:
+            nameless.write(bytes(2 * page_size))
+            built = bbolt.build(self._buckets(), nameless.writelines, page_size=page_size, in_any_order=True)
+            nameless.seek(0)
+            nameless.write(built.meta_pages)
+            nameless.flush()
+            with open_nameless(nameless.fileno()) as whole:
+                self._progress.begin("compacting", None)
+                records = surviving(whole.all_elements(), Base(whole.database), whole.compact_revision)
+                return build_canonical(whole.entries(), records, page_size=page_size, sink=snapshot.add)
 
     def _buckets(self) -> Iterator[Bucket]:
         """The records come first, because the other buckets are known only after the last entry."""

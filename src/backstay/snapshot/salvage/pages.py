@@ -102,6 +102,8 @@ class PageRecords:
             # A later transaction may have added records after the end of this tree.
             self._places.append(len(self._leaves))
             self.holes.append(Hole(last + b"\0", None, 0, f"read by {roots.found_by}"))
+        self.last_key = last
+        """Of the newest record in the tree; empty if it has none."""
         self._leads_everywhere = roots.keeps_its_pages or 0 in self._leaves  # an inline bucket has no pages
 
     @property
@@ -112,15 +114,37 @@ class PageRecords:
     def __iter__(self) -> Iterator[Item]:
         """The records of the tree, and those that fill its holes."""
         self._progress.begin("reading records", self._database.data_size)
+        for part in self._parts():
+            yield from self._in_hole(part) if isinstance(part, Hole) else self._on_leaves(part.start, part.stop)
+
+    def unchecked(self) -> Iterator[tuple[bytes, bytes, Found | None]]:
+        """Like an iteration, but several times as fast: (key, value, leaf) of each element.
+
+        An element on a leaf of the tree may be damaged; ask `is_sound`. The others have no leaf, and are checked.
+        """
+        for part in self._parts():
+            if isinstance(part, Hole):
+                yield from ((item.key, item.value, None) for item in self._in_hole(part))
+                continue
+            for found in map(self._leaf, part):
+                data, spans, _ = found.elements
+                for _, key, value, end in spans:
+                    yield data[key:value], data[value:end], found
+
+    def is_sound(self, key: bytes, leaf: Found) -> bool:
+        """Whether an iteration would give the record with this key."""
+        return any(item.key == key for item in self._sound(leaf, Origin.TREE))
+
+    def _parts(self) -> Iterator[range | Hole]:
+        """The holes, and between them positions in `_leaves`."""
         if not self._leads_everywhere:
-            yield from self._in_hole(_EVERYTHING)
+            yield _EVERYTHING
             return
         position = 0
         for offset, hole in zip(self._places, self.holes, strict=True):
-            yield from self._on_leaves(position, offset)
-            yield from self._in_hole(hole)
+            yield from (range(position, offset), hole)
             position = offset
-        yield from self._on_leaves(position, len(self._leaves))
+        yield range(position, len(self._leaves))
 
     def of_tree(self) -> Iterator[Item]:
         """The records in the tree."""
@@ -141,11 +165,17 @@ class PageRecords:
 
     def _on_leaves(self, start: int, end: int) -> Iterator[Item]:
         for position in range(start, end):
-            found = self._kept.get(position) or leaf_at(self._database, self._leaves[position])
-            assert found is not None  # it was read before, and the file does not change
-            yield from self._sound(found, Origin.TREE)
+            yield from self._sound(self._leaf(position), Origin.TREE)
             if position % _ADVANCE_PAGES == 0:
                 self._advance()
+
+    def _leaf(self, position: int) -> Found:
+        found = self._kept.get(position) or leaf_at(self._database, self._leaves[position])
+        if found is None:
+            raise FormatError(
+                "a page has changed since it was read", offset=self._leaves[position] * self._database.page_size
+            )
+        return found
 
     def _sound(self, found: Found, origin: Origin) -> Iterator[Item]:
         """The valid records of one leaf; damaged ones are added to `damaged`."""

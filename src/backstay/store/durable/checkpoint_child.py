@@ -25,10 +25,10 @@ from backstay.errors import BackstayError
 from backstay.formats import bbolt, mvcc, schema
 from backstay.formats.bbolt import Database, layout
 from backstay.formats.data_directory import DATABASE, FILE_MODE, SNAP, WAL
-from backstay.formats.hashkv import CURRENT_RULE
-from backstay.formats.mvcc import Record, RevisionKey
+from backstay.formats.mvcc import Record
 from backstay.formats.raft import LogEntry
 from backstay.store.base import Base
+from backstay.store.compaction import surviving
 from backstay.store.durable.disk import LocalStoreDisk, StoreDisk
 from backstay.store.durable.paced_writes import PacedWriter
 from backstay.store.durable.wal_replay import (
@@ -41,6 +41,7 @@ from backstay.store.durable.wal_replay import (
     unmap,
 )
 from backstay.store.encryption import Sealing
+from backstay.store.key_index import pack
 from backstay.store.loader import load_state
 from backstay.store.state import StoreState
 from backstay.store.touched_keys import Interest
@@ -122,31 +123,8 @@ def _records(database: Database, state: StoreState, compacted: Revision) -> Iter
     at = state.compact_revision
     if at == compacted:
         return everything
-    newest = _newest_below(database, state, at)
-    return (item for item in everything if _survives(mvcc.decode_revision(item[0]), at, newest))
-
-
-def _newest_below(database: Database, state: StoreState, at: int) -> set[tuple[int, int]]:
-    """(main, sub) of each key's newest record at or below `at`."""
-    newest: dict[bytes, tuple[int, int]] = {}
-    for revision, key, _ in Base(database).heads():
-        if revision.main > at:
-            break
-        newest[key] = revision.main, revision.sub
-    for record in state.records():
-        if record.revision.main > at:
-            break
-        newest[record.item.key] = record.revision.main, record.revision.sub
-    return set(newest.values())
-
-
-def _survives(revision: RevisionKey, at: int, newest: set[tuple[int, int]]) -> bool:
-    """Whether a record remains after a compaction at `at`. `KeyIndex.compact` follows the same rule for whole keys."""
-    main, sub, tombstone = revision
-    if main > at:
-        return True
-    keeps = not tombstone or (main == at and CURRENT_RULE.skips_tombstone_at_compaction)
-    return keeps and (main, sub) in newest
+    newer_heads = ((pack(revision), item.key) for revision, item in state.records())
+    return surviving(everything, Base(database), at, newer_heads)
 
 
 def end_with_parent() -> None:

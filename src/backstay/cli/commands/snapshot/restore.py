@@ -210,6 +210,8 @@ def command(
                 give_restored(targets[0].directory, *directories)
     finally:
         progress.finish()
+    if rolled is not None and not rolled.report.is_complete:
+        reporting.warn(f"later writes may be missing: {rolled.report.why}", ending=rolled.report.ending.value)
     shown = RestoreOutput(plan, result, rolled.report if rolled is not None else None)
     show(shown, _FORMATS.get(output, Format.TABLE), lambda: _text(shown))
 
