@@ -20,6 +20,7 @@ from backstay.blobs import open_store, parse_location
 from backstay.errors import ExitStatus
 from tests.support import peers
 from tests.support.blob_servers import S3Server, SftpServer
+from tests.support.kubelet import ControlPlane
 from tests.support.peers import Peer
 from tests.support.repository_cli import RepositoryCli
 from tests.support.sample_repository import Cluster
@@ -122,6 +123,16 @@ def test_every_command_that_reads_a_snapshot_reads_it_from_a_bucket(
     shell("init", tmp_path / "repo", "--plaintext")
     shell("backup", tmp_path / "repo", "--from", address)
     assert all(KEY in shell("keys", tmp_path / name) for name in ("salvaged.db", "saved.db", "data", "repo"))
+
+
+def test_recover_plans_with_a_snapshot_in_a_bucket(
+    server: S3Server, shell: Shell, newest_peer: Peer, tmp_path: Path
+) -> None:
+    root = ControlPlane(tmp_path / "host", newest_peer).root
+    words = ("recover", "--from", server.location(TALOS), "--plan")
+    status = shell.cli.run(*words, BACKSTAY_HOST_ROOT=str(root), BACKSTAY_IDENTITY=str(IDENTITY), **server.environment)
+    assert status == 0, shell.cli.err
+    assert f"s3://backups/{TALOS}" in shell.cli.out
 
 
 def test_a_file_on_an_sftp_server_is_read_too(snapshot: bytes, shell: Shell, tmp_path: Path) -> None:

@@ -96,6 +96,24 @@ def test_a_link_in_an_image_never_leads_to_the_host(store: str, target: str, tmp
     assert version_on(tmp_path) is None
 
 
+@pytest.mark.parametrize(
+    ("path", "text"),
+    [
+        ("etc/containerd/config.toml", 'sandbox_image = "mirror.example/k8s/pause:3.10"'),
+        (
+            "etc/kubernetes/manifests/kube-scheduler.yaml",
+            "kind: Pod\nspec: {containers: [{name: kube-scheduler, image: mirror.example/k8s/kube-scheduler:v1.34.0}]}",
+        ),
+    ],
+    ids=["pause", "scheduler"],
+)
+def test_without_its_manifest_etcd_is_found_beside_the_other_images(path: str, text: str, tmp_path: Path) -> None:
+    write(tmp_path / path, text.encode())
+    strange = {"mirror.example/team/etcd:9.9.9": [{ETCD: etcd("9.9.9")}]}
+    image_stores.containerd(tmp_path, {OWN: [{ETCD: etcd("3.5.15")}], **strange})
+    assert version_on(tmp_path) == "3.5.15"
+
+
 def test_the_files_of_a_real_containerd_are_understood(tmp_path: Path) -> None:
     """The archive has the databases, manifests and configurations of a node of `make test-cluster`, without the layers."""
     with tarfile.open(Path(__file__).parents[1] / "data/containerd-1.6.20.tar.xz") as archive:
@@ -208,7 +226,9 @@ def test_a_drill_uses_a_packed_image_without_writing_it_to_a_disk(
 def test_a_drill_without_an_etcd_has_not_passed_and_says_how_to_get_one(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
+    image_stores.docker(tmp_path, {OWN: [{ETCD: etcd("3.5.15")}]})
     status, out = drill_on(tmp_path, capsys)
     assert status == ExitStatus.WARNINGS
+    assert f"the image {OWN} was not used" in out and f"--etcd {tmp_path}/var/lib/docker/overlay2/" in out
     assert "passed" not in out.replace(str(tmp_path), "")
     assert "INCOMPLETE" in out and "to get an etcd, download a release" in out

@@ -3,26 +3,30 @@
     1. the program of etcd's unit, or the program in the image that etcd's manifest or unit names
     2. the program of a running etcd
     3. PATH and the usual places
-    4. an image with a well-known name, the newest release first
+    4. an image from the control plane's registry or with a well-known name, the newest release first
 
 On a host of kubeadm, etcd exists only in an image. Anybody who may create a pod can bring any image to this host, so an image is
-used only if root's own files name it, or if it comes from a repository of `PUBLISHERS`. `host.executables` has the rule for files.
+used only if root's own files name it, if it lies beside the control plane's other images in their registry, or if it comes from a
+repository of `PUBLISHERS`. `host.executables` has the rule for files.
 """
 
 from __future__ import annotations
 
 import os
+import posixpath
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 from backstay.cluster.etcd_binary import EtcdProgram, find_etcd, probe, version_numbers
 from backstay.host import Host
 from backstay.host.discovery import HostFiles, InstallationKind, discover
+from backstay.host.discovery.installation import CONTROL_PLANE
 from backstay.host.discovery.pod_manifest import version_of
 from backstay.host.executables import is_stale, program_of, trusted_file
 from backstay.host.image_layers import program_in
 from backstay.host.image_names import full_name, repository_of
 from backstay.host.image_stores import StoredImage, stored_images
+from backstay.host.images import configured_images
 
 PUBLISHERS = frozenset(
     (
@@ -49,7 +53,9 @@ def find_etcd_on(host: Host, named: Path | None, search_path: str) -> EtcdProgra
     own = [
         full_name(etcd.image) for etcd in installations if etcd.image and etcd.kind is not InstallationKind.CONTAINER
     ]
-    images = stored_images(files, lambda name: name in own or repository_of(name) in PUBLISHERS)
+    manifests = [pod.path for program in CONTROL_PLANE for pod in found.pods_running(program)]
+    beside = {f"{posixpath.dirname(repository_of(name))}/etcd" for name in configured_images(files, manifests)}
+    images = stored_images(files, lambda name: name in own or repository_of(name) in PUBLISHERS | beside)
     images.sort(key=lambda image: version_numbers(version_of(image.name)), reverse=True)
     used = dict.fromkeys(full_name(etcd.image) for etcd in installations if etcd.image)
     return (
@@ -61,6 +67,16 @@ def find_etcd_on(host: Host, named: Path | None, search_path: str) -> EtcdProgra
         or find_etcd(None, search_path)
         or _first(_programs(image for image in images if image.name not in used))
     )
+
+
+def etcd_images(host: Host) -> dict[str, Path | None]:
+    """All images called etcd, trusted or not, each with the file of its program if that is unpacked. Nothing is run."""
+    found: dict[str, Path | None] = {}
+    for image in stored_images(HostFiles(host.root), lambda name: repository_of(name).endswith("etcd")):
+        is_unpacked = all(layer.is_dir() for layer in image.layers)
+        program = next(filter(None, _programs([image])), None) if is_unpacked else None
+        found[image.name] = found.get(image.name) or program
+    return found
 
 
 def find_again(host: Host, program: EtcdProgram) -> EtcdProgram | None:

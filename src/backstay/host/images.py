@@ -123,6 +123,19 @@ def check_images(host: Host, manifests: Iterable[Path], seconds: float = ANSWER_
     return replace(state, disk=disk, is_collecting=is_full)
 
 
+def configured_images(files: HostFiles, manifests: Iterable[Path]) -> list[str]:
+    """The images of the pods in `manifests`, and the pause images that the runtimes' settings name. No runtime is asked."""
+    pauses = (_configured_pause(files, runtime) for runtime in _RUNTIME_SETTINGS)
+    return [*(image.name for image in _needed(manifests)), *filter(None, pauses)]
+
+
+def _configured_pause(files: HostFiles, runtime: str) -> str:
+    try:
+        return next(iter(_PAUSE_SETTING.findall(files.read(_RUNTIME_SETTINGS[runtime]))), "")
+    except (OSError, ValueError, KeyError):
+        return ""
+
+
 def _kubelet_settings(host: Host, files: HostFiles) -> Mapping[str, object]:
     """The kubelet's configuration, with the endpoint of its command line if it runs."""
     kubelets = (found for found in host.processes() if os.path.basename(found.arguments[0]) == "kubelet")
@@ -161,10 +174,7 @@ def _containers(manifests: Iterable[Path]) -> Iterator[tuple[str, Mapping[str, o
 
 
 def _pause(runtime: cri.RuntimeClient, runtime_name: str, files: HostFiles) -> NeededImage:
-    name = runtime.pause_image()
-    if not name and runtime_name in _RUNTIME_SETTINGS:
-        with contextlib.suppress(OSError, ValueError):
-            name = next(iter(_PAUSE_SETTING.findall(files.read(_RUNTIME_SETTINGS[runtime_name]))), "")
+    name = runtime.pause_image() or _configured_pause(files, runtime_name)
     if name:
         return NeededImage(name, (EVERY_POD,), runtime.has_image(name))
     # The runtime uses its built-in default, whose version we do not know.

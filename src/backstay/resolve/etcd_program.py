@@ -6,7 +6,8 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from backstay.cluster.etcd_binary import EtcdProgram
-from backstay.cluster.etcd_search import find_etcd_on
+from backstay.cluster.etcd_search import etcd_images, find_etcd_on
+from backstay.errors.suggest import fragment
 from backstay.host import LocalHost
 from backstay.resolve.clusters import host_root
 
@@ -14,3 +15,16 @@ from backstay.resolve.clusters import host_root
 def etcd_for_drills(named: Path | None, environment: Mapping[str, str]) -> EtcdProgram | None:
     """The program of --etcd, else the etcd of this host; None if it has none. Raises `ETCD_PROGRAM_MISSING` for a bad --etcd."""
     return find_etcd_on(LocalHost(host_root(environment)), named, environment.get("PATH", ""))
+
+
+def unused_images(environment: Mapping[str, str]) -> list[str]:
+    """For a drill that has found no etcd: a note about each image called etcd, and how to use it."""
+    return [
+        f"the image {name} was not used, because any pod can bring an image, or because its etcd does not run here; if you "
+        + (
+            f"trust it, add `{fragment('--etcd {}', path)}`"
+            if path
+            else "trust it, copy etcd out of it, and add --etcd FILE"
+        )
+        for name, path in etcd_images(LocalHost(host_root(environment))).items()
+    ]

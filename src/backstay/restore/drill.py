@@ -133,8 +133,8 @@ def _drill(
             comparisons, notes = _ask(options, data_dir, scratch, result, resources, clock, watch)
         else:
             notes = (
-                "no etcd program was found on the PATH, among the processes, or in a container image (only root can read "
-                "those), so the restored file was verified (structure, records, HashKV), but not drilled",
+                "no etcd program was found on the PATH, among the processes, or in a trusted image (only root can read "
+                "images), so the restored file was verified (structure, records, HashKV), but not drilled",
                 f"to get an etcd, {HOW_TO_GET_ETCD}",
             )
     if plan.encrypted_with:

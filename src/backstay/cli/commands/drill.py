@@ -15,7 +15,7 @@ from backstay.cli.options.packed_snapshots import log_options
 from backstay.cli.options.repository import repository_options
 from backstay.cli.options.shared import switch_option
 from backstay.cli.output.reporter import Reporting
-from backstay.cli.output.tables import columns, pairs
+from backstay.cli.output.tables import columns, pairs, printable
 from backstay.durable import LocalDisk, scratch_place
 from backstay.errors import KEY_UNAVAILABLE, ExitStatus, RepositoryMissing
 from backstay.repository.lineage.catalogue import read_catalogue
@@ -23,7 +23,7 @@ from backstay.repository.notes.verification_results import DRILLED
 from backstay.repository.points.reader import PointReader
 from backstay.repository.points.selection import choose_point
 from backstay.resolve.buckets import explain_address, local_snapshot
-from backstay.resolve.etcd_program import etcd_for_drills
+from backstay.resolve.etcd_program import etcd_for_drills, unused_images
 from backstay.resolve.repositories import Access, opened_repository
 from backstay.resolve.sources import find_repository
 from backstay.restore.drill import DrillOptions, DrillReport, drill
@@ -123,6 +123,8 @@ def command(
         raise
     finally:
         progress.finish()
+    if program is None:
+        report = replace(report, notes=(*report.notes, *unused_images(access.environment)))
     call.show(report, lambda: as_text(report))
     if not report.passed:
         return ExitStatus.VERIFICATION_FAILED
@@ -212,6 +214,6 @@ def as_text(report: DrillReport) -> str:
     )
     shown = list(report.resources.items())[:_RESOURCES_SHOWN]
     resources = columns(("RESOURCE", "KEYS"), shown)
-    notes = "\n".join(f"Note: {note}" for note in report.notes)
+    notes = "\n".join(f"Note: {printable(note)}" for note in report.notes)
     parts = [head, phases, compared if report.comparisons else "", resources if shown else "", notes]
     return "\n\n".join(part for part in parts if part)
