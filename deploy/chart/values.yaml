@@ -18,6 +18,7 @@ image:
 #         key: /etc/kubernetes/pki/etcd/healthcheck-client.key
 #         tier: production
 #         repositories: [far]
+#         maintain: true      # also test a restore each day, and delete expired backups
 #
 # Or the file itself: helm install ... --set-file configuration=backstay.toml
 configuration:
@@ -43,6 +44,7 @@ node: ""
 # Keys of further taints of the nodes with etcd. Those of kubeadm, k3s, RKE2 and OpenShift are tolerated.
 tolerate: []
 # When to check whether a backup is due, in the format of cron. Unless given, it follows from the tier.
+# The times of the backups themselves are `schedule` and `timezone` of the tier in `configuration`.
 schedule: ""
 
 # The directory of the node for its signing keys, and for what backstay remembers. Unless given, it is `state_dir` of the

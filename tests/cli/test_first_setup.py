@@ -18,8 +18,8 @@ SLIPS = (
     ("run --config absent.toml --cluster=eu --once --cluster us", "only the last one counts"),
     ("run --all", "start one for each cluster"),
     ("run --log-file x", "journalctl"),
-    ("config init --keep 30d", "Did you mean `--tier`?"),
-    ("config init --schedule daily", "Did you mean `--tier`?"),
+    ("config init --keep 30d", "Did you mean `--keep-daily`?"),
+    ("config init --schedule nightly", 'write "0 2 * * *" for every night'),
     ("config init --email ops@example.org", "Did you mean `--alert`?"),
     ("deploy cronjob --every 1h", "Did you mean `--schedule`?"),
     ("retention plan near --keep-daily 4", "Did you mean `--keep`? It takes EVERY:FOR. Keep one backup per"),
@@ -56,7 +56,7 @@ def test_a_program_for_alerts_is_named_if_pods_may_lack_it(tmp_path: Path, capsy
         assert ("the program `/usr/local/bin/page`" in capsys.readouterr().err) is is_named
 
 
-@pytest.mark.parametrize("line", ['every = "0 5,17 * * *"', 'cron = "20 2 * * 0"', 'between = "03:00-05:00"'])
+@pytest.mark.parametrize("line", ['every = "0 5,17 * * *"', 'interval = "20 2 * * 0"', 'schedule = "6h"'])
 def test_the_period_that_is_suggested_for_a_schedule_is_accepted(
     line: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

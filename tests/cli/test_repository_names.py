@@ -109,7 +109,7 @@ def test_retention_of_a_name_goes_by_the_tier_of_its_cluster_unless_a_rule_is_gi
     own = answer(capsys, "retention", "plan", "near", "--keep", "1d:30d")
     assert (own["policy"][:13], own["policy_from"]) == ("rules 1d:30d;", "--keep")
     by_location = answer(capsys, "retention", "plan", root / "place")
-    assert by_location["policy_from"] == "the default"
+    assert by_location["policy_from"] == plan["policy_from"]
     assert answer(capsys, "retention", "apply", "near", "--plan", plan["hash"])["policy_from"] == plan["policy_from"]
     answer(capsys, "retention", "sweep", "near")
 

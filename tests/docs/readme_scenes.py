@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from backstay.host import systemd
+from backstay.lab.cluster.certificates import make_certificates
 from backstay.resolve import repositories
 from backstay.testing import Etcd
 from tests.docs.shop_scenes import shop
@@ -32,6 +33,7 @@ def first_hour(root: Path, patch: pytest.MonkeyPatch) -> Iterator[None]:
     programs = peers.newest().etcd.parent
     for directory in ("etc/kubernetes/manifests", "mnt", "srv", "var/lib/etcd"):
         (root / directory).mkdir(parents=True)
+    make_certificates(root / "etc/kubernetes/pki")
     state = root / "var/lib/backstay"
     patch.setattr(repositories, "SYSTEM_STATE", str(state))
     patch.setattr(repositories, "usual_state_directory", lambda *_: state)  # as for root, whom `sudo` stands for

@@ -92,6 +92,10 @@ TIERS = [
     'tier = "own"\n[tiers.own]\nlike = "staging"\nevery = "45m"',
     'tier = "own"\n[tiers.own]\nevery = "4h"\nrpo = "4h"\nkeep = "7d"\nrto = "1h"',
     'tier = "own"\n[tiers.own]\nlike = "development"\nevery = "2h"\nrpo = "3h"',
+    'tier = "own"\nmaintain = true\n[tiers.own]\nschedule = "0 2 * * *"\ntimezone = "Europe/Berlin"\nkeep_daily = 7',
+    'tier = "own"\nmaintain = true\ncompanions = ["rke2"]\n[tiers.own]\nschedule = "7 */6 * * *"\nkeep = "7d"\narchive = "2d"',
+    'tier = "own"\n[tiers.own]\nlike = "staging"\nschedule = "@hourly"',
+    'tier = "own"\n[tiers.own]\nlike = "staging"\nschedule = "03:15"',
 ]
 
 

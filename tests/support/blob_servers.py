@@ -60,20 +60,33 @@ class LoopbackServer:
 
     def __enter__(self) -> Self:
         for _ in range(PORT_ATTEMPTS):
-            (self.port,) = free_ports(1)
-            with self._log.open("ab") as log:
-                self._process = subprocess.Popen(
-                    self.command(),
-                    cwd=self.base,
-                    env=self.environment_of_process(),
-                    stdin=subprocess.DEVNULL,
-                    stdout=log,
-                    stderr=log,
-                )
-            if self._answers():
+            if self._starts(*free_ports(1)):
                 return self
-            self.stop()
-        raise ServerFailed(f"{self.tool.name} does not answer:\n{self._log.read_text(errors='replace')[-2000:]}")
+        raise self._failed()
+
+    def start_on(self, port: int) -> None:
+        """Start on a port that clients already know."""
+        if not self._starts(port):
+            raise self._failed()
+
+    def _starts(self, port: int) -> bool:
+        self.port = port
+        with self._log.open("ab") as log:
+            self._process = subprocess.Popen(
+                self.command(),
+                cwd=self.base,
+                env=self.environment_of_process(),
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+            )
+        if self._answers():
+            return True
+        self.stop()
+        return False
+
+    def _failed(self) -> ServerFailed:
+        return ServerFailed(f"{self.tool.name} does not answer:\n{self._log.read_text(errors='replace')[-2000:]}")
 
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
@@ -111,7 +124,7 @@ class S3Server(LoopbackServer):
         super().__init__(tool, base)
         self.data, self._sidecar = base / "s3", base / "sidecar"
         for directory in (self.data, self.data / self.BUCKET, self._sidecar):
-            directory.mkdir()
+            directory.mkdir(exist_ok=True)
 
     def command(self) -> Sequence[str | Path]:
         keys = ("--access", self.ACCESS_KEY, "--secret", self.SECRET_KEY)

@@ -39,6 +39,8 @@ for line in sys.stdin:
     with contextlib.redirect_stdout(out), contextlib.redirect_stderr(err):
         if kind == "run":
             status = run(value, dict(os.environ))
+        elif kind == "python":
+            status = exec(value, {})
         elif kind == "serve":
             store = Etcd(value, in_process=True)
             status = store.__enter__().endpoint
@@ -83,6 +85,10 @@ class ReleasedProgram:
         found, printed, self.err = self._ask("run", [str(each) for each in words])
         assert found == status, f"{words[0]}: {printed}{self.err}"
         return str(printed)
+
+    def execute(self, code: str) -> None:
+        """Run Python code in the process, for example to set its clock."""
+        self._ask("python", code)
 
     @contextmanager
     def store(self, directory: Path) -> Iterator[str]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import shlex
 import subprocess
 from collections.abc import Sequence
@@ -29,17 +30,27 @@ class UnitRunner(Systemd):
         self.calls.append(f"start {unit}")
         lines = (self._directory / unit).read_text().replace("\\\n", " ").splitlines()
         settings = dict(line.split("=", 1) for line in lines if "=" in line and not line.startswith("#"))
-        file = self._root / settings["EnvironmentFile"].removeprefix("-").lstrip("/")
-        given = dict(line.split("=", 1) for line in shlex.split(file.read_text())) if file.exists() else {}
+        given = self.variables(unit)
         python = {name: text for name, text in python_environment().items() if name.startswith("PYTHON")}
         done = subprocess.run(
-            shlex.split(settings["ExecStart"]),
-            env={"PATH": os.defpath, **python, **given},
+            self.command(unit),
+            env={"PATH": os.defpath, "BACKSTAY_HOST_ROOT": str(self._root), **python, **given},
             stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False,
         )  # fmt: skip
         self._printed = tuple(done.stdout.splitlines())
         if str(done.returncode) not in ("0", settings["SuccessExitStatus"]):
             raise errors.HOST_REFUSED.error(f"`systemctl start {unit}` failed", why="the control process exited")
+
+    def variables(self, unit: str) -> dict[str, str]:
+        """The variables in the files that `unit` names."""
+        names = re.findall(r"^EnvironmentFile=-?/(.*)$", (self._directory / unit).read_text(), re.MULTILINE)
+        texts = (file.read_text() for name in names if (file := self._root / name).exists())
+        return dict(line.split("=", 1) for text in texts for line in shlex.split(text))
+
+    def command(self, unit: str) -> list[str]:
+        """The command that `unit` starts."""
+        text = (self._directory / unit).read_text().replace("\\\n", " ")
+        return shlex.split(re.findall(r"^ExecStart=(.*)$", text, re.MULTILINE)[0])
 
     def enable(self, units: Sequence[str]) -> None:
         self.calls.append(f"enable {' '.join(units)}")

@@ -75,6 +75,7 @@ Each definition returns JSON.
   "authorities" $authorities
   "places" $places
   "needsSecret" $needsSecret
+  "maintain" (eq (toString $cluster.maintain) "true")
   "companions" ($cluster.companions | default list)
 ) | toJson -}}
 {{- end -}}
@@ -83,6 +84,14 @@ Each definition returns JSON.
 {{- define "backstay.timing" -}}
 {{- $tier := get .known.tiers .tier | default (get (.configuration.tiers | default dict) .tier) -}}
 {{- if not $tier }}{{ fail (printf "the tier %q is neither built in (%s) nor in `configuration`" .tier (keys .known.tiers | sortAlpha | join ", ")) }}{{ end -}}
+{{- if $tier.schedule -}}
+{{- /* `run` reads the schedule itself. The CronJob only has to check at each of its minutes. */ -}}
+{{- $schedule := trim $tier.schedule | lower -}}
+{{- $isWord := regexMatch "^@?[a-z]+$" $schedule -}}
+{{- $isRound := or $isWord (regexMatch "^([0-9]?[05] |[0-9]+:[0-9][05]$)" $schedule) -}}
+{{- $isOnce := or (and $isWord (not (contains "hourly" $schedule))) (regexMatch "^([0-9]+ +[0-9]+ |[0-9]+:)" $schedule) -}}
+{{- dict "minutes" (ternary 5 1 $isRound) "longest" (ternary 14400 3600 $isOnce) "hasArchive" (not (empty $tier.archive)) | toJson -}}
+{{- else -}}
 {{- $base := get .known.tiers ($tier.like | default "") | default dict -}}
 {{- $every := include "backstay.minutes" ($tier.every | default $base.every) | int -}}
 {{- $rpo := include "backstay.minutes" ($tier.rpo | default $base.rpo) | int -}}
@@ -96,6 +105,7 @@ Each definition returns JSON.
   {{- end -}}
 {{- end -}}
 {{- dict "minutes" $minutes "longest" (mul 60 (min $rpo 240)) "hasArchive" (not (empty $tier.archive)) | toJson -}}
+{{- end -}}
 {{- end -}}
 
 {{- define "backstay.minutes" -}}

@@ -144,6 +144,13 @@ tolerations:
   {{- $found = append $found (dict "name" (printf "companions-%d" $number) "path" $path "readOnly" true "source" (dict "hostPath" $source)) -}}
 {{- end -}}
 
+{{- /* Our image has no etcd. For a drill, the pod runs the program in the image of the cluster's own etcd. */ -}}
+{{- $images := ternary "/var/lib/rancher/rke2/agent/containerd" "/var/lib/containerd" (has "rke2" .description.companions) -}}
+{{- $isNew := and (not (has $images $seen)) (has $images (include "backstay.outermost" (append $seen $images) | fromJsonArray)) -}}
+{{- if and .description.maintain (not .maintains) (not .restarts) $isNew -}}
+  {{- $found = append $found (dict "name" "images" "path" $images "readOnly" true "source" (dict "hostPath" (dict "path" $images "type" "DirectoryOrCreate"))) -}}
+{{- end -}}
+
 {{- $found = append $found (dict "name" "state" "path" .description.state "source" (dict "hostPath" (dict "path" .description.state "type" "DirectoryOrCreate"))) -}}
 {{- /* With the type `Directory`, the pod fails if the disk is not mounted. Otherwise it would fill the root file system of the node. */ -}}
 {{- $number = 0 -}}

@@ -7,77 +7,61 @@ TLS, or to this host.
 
 from __future__ import annotations
 
-import json
-import re
 import shutil
 import smtplib
 import socket
 import ssl
 import subprocess
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from email.message import EmailMessage
-from urllib.parse import urlsplit
+from email.utils import format_datetime, make_msgid
+from functools import partial
 
-from backstay import errors
+from backstay import __version__, errors
+from backstay.agent.alert_formats import Message, hook_request
 from backstay.agent.alert_receivers import Receiver
 from backstay.https.loopback import is_loopback
 from backstay.https.request import NoAnswer, exchange
 from backstay.runtime.child_processes import environment_for
-from backstay.runtime.quick_dataclass import dataclass
+from backstay.runtime.clock import SystemClock
+from backstay.runtime.workers import ThreadedWorkers
 
-_SECONDS = 20.0
+PATIENCE_SECONDS = 20.0
+"""How long a receiver may take in all."""
 _SENDMAIL_PATH = "/usr/sbin:/usr/lib:/usr/bin"
 _MAIL_PORT, _TLS_PORT = 25, 465
 """On port 465, TLS begins with the connection. On other ports, the server offers it."""
-_TEAMS = re.compile(r"\.logic\.azure\.[a-z]+|\.api\.powerplatform\.com")
-_LONGEST_CHAT = 1900
-"""Discord refuses a longer text."""
-
-
-@dataclass(frozen=True, slots=True)
-class Message:
-    """A message about a cluster. Programs can read its `state`, which is `failing`, `ok` or `test`."""
-
-    cluster: str
-    state: str
-    subject: str
-    text: str
 
 
 def send(receiver: Receiver, message: Message, environment: Mapping[str, str]) -> None:
     """Send `message`. Raises `ALERT_UNSENT`."""
     if receiver.hook:
-        _post(receiver, message)
+        _in_time(receiver, partial(_post, receiver, message))
     elif receiver.command:
         _run(list(receiver.command), message.text, message, environment, receiver)
     else:
         _mail(receiver, message, environment)
 
 
+def _in_time(receiver: Receiver, deliver: Callable[[], None]) -> None:
+    """The timeout of a socket is not enough: it begins again with each byte that a slow server sends."""
+    (problem,) = ThreadedWorkers().work({"alert": deliver}, PATIENCE_SECONDS).values()
+    if isinstance(problem, errors.CopyLate):
+        raise _unsent(receiver, f"it did not answer within {PATIENCE_SECONDS:g} seconds")
+    if problem is not None:
+        raise problem
+
+
 def _post(receiver: Receiver, message: Message) -> None:
-    body = chat_body(urlsplit(receiver.hook).hostname or "", message)
+    request = hook_request(receiver.service, receiver.hook, message, SystemClock().now())
     try:
-        answer = exchange("POST", receiver.hook, json.dumps(body).encode(), {"Content-Type": "application/json"})
+        answer = exchange(
+            "POST", request.address, request.body, {**request.headers, "User-Agent": f"backstay/{__version__}"}
+        )
     except NoAnswer as problem:
         raise _unsent(receiver, str(problem)) from problem
     if not 200 <= answer.status < 300:
         raise _unsent(receiver, f"{answer.status} {answer.body[:200].decode(errors='replace').strip()}")
-
-
-def chat_body(host: str, message: Message) -> dict[str, object]:
-    """The JSON for a web hook at `host`.
-
-    Google Chat refuses unknown fields. A workflow of Teams accepts everything, and shows only cards.
-    """
-    said = f"{message.subject}\n{message.text}"
-    if host == "chat.googleapis.com":
-        return {"text": said}
-    if _TEAMS.search(host):
-        lines = [{"type": "TextBlock", "text": line, "wrap": True} for line in said.splitlines() if line]
-        card = {"type": "AdaptiveCard", "version": "1.4", "body": lines}
-        kind = "application/vnd.microsoft.card.adaptive"
-        return {"type": "message", "attachments": [{"contentType": kind, "content": card}]}
-    return {"text": said, "content": said[:_LONGEST_CHAT], "cluster": message.cluster, "state": message.state}
 
 
 def _run(command: list[str], text: str, message: Message, environment: Mapping[str, str], receiver: Receiver) -> None:
@@ -85,10 +69,12 @@ def _run(command: list[str], text: str, message: Message, environment: Mapping[s
     try:
         done = subprocess.run(
             command, input=text, env=environment_for(environment=environment) | told, capture_output=True, text=True,
-            errors="replace", timeout=_SECONDS, check=False,
+            errors="replace", timeout=PATIENCE_SECONDS, check=False,
         )  # fmt: skip
-    except (OSError, subprocess.TimeoutExpired) as problem:
-        raise _unsent(receiver, getattr(problem, "strerror", None) or str(problem)) from problem
+    except subprocess.TimeoutExpired:  # its text has the arguments, which may contain a token
+        raise _unsent(receiver, f"it did not end within {PATIENCE_SECONDS:g} seconds") from None
+    except OSError as problem:
+        raise _unsent(receiver, problem.strerror or type(problem).__name__) from problem
     if done.returncode:
         said = done.stderr.strip().splitlines() or [f"it ended with status {done.returncode}"]
         raise _unsent(receiver, said[-1])
@@ -98,20 +84,27 @@ def _mail(receiver: Receiver, message: Message, environment: Mapping[str, str]) 
     user = environment.get("BACKSTAY_SMTP_USER", "")
     mail = EmailMessage()
     mail["Subject"], mail["To"] = message.subject, receiver.mail
-    mail["From"] = user if "@" in user else f"backstay@{socket.gethostname()}"
+    sender = receiver.sender or (user if "@" in user else f"backstay@{socket.gethostname()}")
+    # Large providers refuse a mail without these two, and not every server adds them.
+    mail["Date"], mail["Message-ID"] = (
+        format_datetime(SystemClock().now()),
+        make_msgid(domain=sender.rpartition("@")[2]),
+    )
+    mail["From"] = sender
     mail["Auto-Submitted"] = "auto-generated"
     mail.set_content(message.text)
     if receiver.server:
-        _smtp(receiver, mail, receiver.server, environment)
+        _in_time(receiver, partial(_smtp, receiver, mail, receiver.server, environment))
         return
     program = shutil.which("sendmail", path=f"{environment.get('PATH', '')}:{_SENDMAIL_PATH}")
     if program is not None:
         try:
-            _run([program, "-i", "-t"], mail.as_string(), message, environment, receiver)
+            envelope = ["-f", receiver.sender] if receiver.sender else []
+            _run([program, "-i", "-t", *envelope], mail.as_string(), message, environment, receiver)
             return
         except errors.BackstayError:
             pass  # a service in a sandbox cannot write into sendmail's queue, but can reach the mail server of the host
-    _smtp(receiver, mail, f"localhost:{_MAIL_PORT}", environment)
+    _in_time(receiver, partial(_smtp, receiver, mail, f"localhost:{_MAIL_PORT}", environment))
 
 
 def _smtp(receiver: Receiver, mail: EmailMessage, server: str, environment: Mapping[str, str]) -> None:
@@ -136,8 +129,8 @@ def _smtp(receiver: Receiver, mail: EmailMessage, server: str, environment: Mapp
 
 def _connected(host: str, port: int) -> smtplib.SMTP:
     if port == _TLS_PORT:
-        return smtplib.SMTP_SSL(host, port, timeout=_SECONDS, context=ssl.create_default_context())
-    return smtplib.SMTP(host, port, timeout=_SECONDS)
+        return smtplib.SMTP_SSL(host, port, timeout=PATIENCE_SECONDS, context=ssl.create_default_context())
+    return smtplib.SMTP(host, port, timeout=PATIENCE_SECONDS)
 
 
 def _unsent(receiver: Receiver, why: str) -> errors.BackstayError:

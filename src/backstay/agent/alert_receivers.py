@@ -1,8 +1,9 @@
 """Parses `alert` of backstay.toml: who is told when backups fail.
 
     ops@example.org                              a mail; several addresses have commas between them
-    ops@example.org?smtp=mail.example.org:587    a mail through that server
+    ops@example.org?smtp=mail.example.org:587    a mail through that server; `from=etcd@example.org` sets the sender
     https://hooks.example.org/services/T0/B1     a web hook: a POST with JSON that Slack, Mattermost, Teams and Discord show
+    https://ntfy.sh/TOPIC                        a `Service`; if its address does not show which: ntfy+https://push.example.org/TOPIC
     /usr/local/bin/page-somebody --urgent        a command, which gets the text on its standard input
 
 An address may contain a secret, so messages name only its host.
@@ -12,7 +13,8 @@ from __future__ import annotations
 
 import re
 import shlex
-from urllib.parse import parse_qs, urlsplit
+from enum import Enum
+from urllib.parse import unquote, urlsplit
 
 from backstay.runtime.quick_dataclass import dataclass
 
@@ -21,20 +23,40 @@ VARIABLE = "BACKSTAY_ALERT"
 _ADDRESS = r"[^@\s/?:,<>]+@[^@\s/?:,<>]+"
 _MAIL = re.compile(rf"(?:mailto:)?(?P<address>{_ADDRESS}(?:\s*,\s*{_ADDRESS})*)(?:\?(?P<options>.*))?")
 _SERVER = re.compile(r"[^\s:/]+(?::[0-9]{1,5})?")
-_HEARTBEATS = re.compile(
-    r"//hc-ping\.com/|/api/push/|//cronitor\.link/|/api/v1/heartbeat/|//heartbeat\.uptimerobot\.com/"
-)
-"""Addresses of Healthchecks, Uptime Kuma, Cronitor, Better Stack and UptimeRobot that expect a message after each good backup."""
+_HEARTBEATS = re.compile(r"/api/push/|//cronitor\.link/|/api/v1/heartbeat/|//heartbeat\.uptimerobot\.com/")
+"""Addresses of Uptime Kuma, Cronitor, Better Stack and UptimeRobot that expect a message after each good backup."""
+_HOOK = re.compile(r"(?:(?P<service>[a-z]+)\+)?(?P<address>https?://.*)", re.DOTALL)
+
+
+class Service(Enum):
+    """The kinds of web hooks. A chat takes JSON with a text."""
+
+    CHAT = "chat"
+    ALERTMANAGER = "alertmanager"
+    HEALTHCHECKS = "healthchecks"
+    NTFY = "ntfy"
+
+
+_ADDRESSES = {
+    Service.ALERTMANAGER: re.compile(r"/api/v2/alerts/?$"),
+    Service.HEALTHCHECKS: re.compile(r"//hc-ping\.com/|/ping/(?:[0-9a-f]{8}-[0-9a-f-]{27}|[\w-]{22}/[\w-]+)"),
+    Service.NTFY: re.compile(r"//ntfy\."),
+}
 
 
 @dataclass(frozen=True, slots=True)
 class Receiver:
-    """The parsed setting: exactly one of `mail`, `hook` and `command` is set. `server` is a mail server, `HOST:PORT`."""
+    """The parsed setting: exactly one of `mail`, `hook` and `command` is set. `server` is a mail server, `HOST:PORT`.
+
+    `sender` is the address from which mails come. `service` is the kind of the `hook`.
+    """
 
     mail: str = ""
     hook: str = ""
     command: tuple[str, ...] = ()
     server: str = ""
+    sender: str = ""
+    service: Service = Service.CHAT
 
     def __str__(self) -> str:
         return self.mail or urlsplit(self.hook).hostname or " ".join(self.command[:1])
@@ -43,24 +65,36 @@ class Receiver:
 def read_receiver(text: str) -> Receiver:
     """Parse the setting. Raises `ValueError` with the reason."""
     text = text.strip()
-    if text.startswith(("http://", "https://")):
-        parts = urlsplit(text)
+    if hook := _HOOK.fullmatch(text):
+        parts = urlsplit(hook["address"])
         if not parts.hostname or parts.username is not None:
             raise ValueError("a web hook must be like https://hooks.example.org/PATH, without a user name")
         if _HEARTBEATS.search(text):
             raise ValueError(
                 "this address expects a message after each good backup, but an alert is sent after a failure"
             )
-        return Receiver(hook=text)
+        return Receiver(hook=hook["address"], service=_service(hook["service"], hook["address"]))
     if text.startswith("/"):
         return Receiver(command=tuple(shlex.split(text)))
     found = _MAIL.fullmatch(text)
     if found is None:
         raise ValueError("the value is neither a mail address, nor https://..., nor the absolute path of a program")
-    options = parse_qs(found["options"] or "")
-    if options.keys() - {"smtp"} or not all(_SERVER.fullmatch(server) for server in options.get("smtp", [])):
-        raise ValueError("only `?smtp=HOST:PORT` can follow a mail address")
-    return Receiver(mail=found["address"], server=options.get("smtp", [""])[0])
+    # A form would read `+` as a blank, but a mail address may contain it.
+    pairs = (option.partition("=") for option in (found["options"] or "").split("&") if option)
+    options = {name: unquote(value) for name, _, value in pairs}
+    patterns = {"smtp": _SERVER.pattern, "from": _ADDRESS}
+    if not all(name in patterns and re.fullmatch(patterns[name], value) for name, value in options.items()):
+        raise ValueError("only `?smtp=HOST:PORT&from=ADDRESS`, or one of the two, can follow a mail address")
+    return Receiver(mail=found["address"], server=options.get("smtp", ""), sender=options.get("from", ""))
+
+
+def _service(named: str | None, address: str) -> Service:
+    if named is None:
+        return next((service for service, pattern in _ADDRESSES.items() if pattern.search(address)), Service.CHAT)
+    known = [service.value for service in Service]
+    if named not in known:
+        raise ValueError(f"the word before `+` must be one of {', '.join(known)}")
+    return Service(named)
 
 
 _WHOLE_PATH = "write the whole path of the program, such as /usr/local/bin/page-somebody"

@@ -1,134 +1,194 @@
-"""Decides when to send an alert about failed backups, and what it says.
+"""Decides when to send an alert, and what it says.
 
-A message is sent when a run fails, when the failures change, once a day while they last, and when backups work again. A run in
-which nothing was due has no news, so it sends at most the daily reminder.
+A message is sent when a trouble begins, when it changes, once a day while it lasts, and when it ends. Each `Topic` has its own
+messages, so that a good backup does not end the alert about a failed drill. A trouble lasts until a run has looked at the same
+thing again.
 
-    STATE/clusters/<cluster>/alert-agent          JSON: the failures in the agent's last message, and the time of the message
-    STATE/clusters/<cluster>/alert-maintainer     the same for the maintainer
-    STATE/clusters/<cluster>/alert-archive        the same for the archives
+    STATE/clusters/<cluster>/alert-<topic>      JSON: the present trouble; the codes in the last message, and its time
 """
 
 from __future__ import annotations
 
+import contextlib
 import json
 import socket
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping
+from dataclasses import field, replace
 from datetime import datetime, timedelta
 from pathlib import Path
 
 from backstay import errors
-from backstay.agent.alert_delivery import Message, send
+from backstay.agent.alert_delivery import send
+from backstay.agent.alert_formats import Message
 from backstay.agent.alert_receivers import Receiver
-from backstay.agent.maintainer import MaintenanceReport
-from backstay.agent.scheduler import AgentReport
 from backstay.durable import Disk, rewrite
-from backstay.errors.findings import Severity
 from backstay.errors.suggest import OWN, suggest
 from backstay.runtime.quick_dataclass import dataclass
 
 REMIND_AFTER = timedelta(days=1)
+FILE_PREFIX = "alert-"
 
 
 @dataclass(frozen=True, slots=True)
 class Trouble:
-    """The failures of a run: `codes` show whether they are the same as before, `lines` are for people. Both may be empty."""
+    """What has failed: `codes` show whether it is the same as before, and `lines` has a text for each. Both may be empty.
+
+    The code of a problem of one copy begins with the name of the copy. Nothing is known about the copies in `unchecked`.
+    """
 
     codes: tuple[str, ...] = ()
     lines: tuple[str, ...] = ()
+    unchecked: tuple[str, ...] = ()
+
+    @classmethod
+    def of(cls, problems: Iterable[tuple[str, str]], unchecked: Iterable[str] = ()) -> Trouble:
+        """The trouble with these codes and texts. Texts with the same code are joined."""
+        texts: dict[str, list[str]] = {}
+        for code, line in problems:
+            texts.setdefault(code, []).append(line)
+        codes = tuple(sorted(texts))
+        return cls(codes, tuple("\n".join(texts[code]) for code in codes), tuple(unchecked))
+
+    def after(self, before: Trouble) -> Trouble:
+        """This trouble, and the earlier problems of the copies that nobody has checked since."""
+        earlier = zip(before.codes, before.lines, strict=False)
+        lasting = [(code, line) for code, line in earlier if " " in code and code.split()[0] in self.unchecked]
+        return Trouble.of((*zip(self.codes, self.lines, strict=True), *lasting))
 
 
 @dataclass(frozen=True, slots=True)
 class Topic:
-    """The words of the messages about one kind of work. The titles have a place for the cluster, and `ok_text` for the host."""
+    """One kind of work. `name` is that of its alert in Alertmanager. A trouble is told when it has lasted for `patience`.
 
+    The titles have a place for the cluster, and `ok_text` for the host.
+    """
+
+    name: str
     failing: str
     ok: str
     ok_text: str
+    patience: timedelta = timedelta(0)
 
 
 BACKUPS = Topic(
-    "Backups of {} fail", "Backups of {} work again", "The last run on {} saved and verified everything that was due.\n"
+    "BackstayBackupFailed",
+    "Backups of {} fail",
+    "Backups of {} work again",
+    "The last run on {} saved and verified everything that was due.\n",
+)
+CHECKS = Topic(
+    "BackstayCheckFailed",
+    "Backups of {} fail their checks",
+    "Backups of {} pass their checks again",
+    "On {}, the last verification and the last test restore have passed.\n",
+)
+MAINTENANCE = replace(CHECKS, name="BackstayMaintenanceFailed")
+RETENTION = Topic(
+    "BackstayRetentionFailed",
+    "Old backups of {} are not deleted as planned",
+    "Old backups of {} are deleted as planned again",
+    "On {}, the retention rules were applied without a problem.\n",
 )
 ARCHIVE = Topic(
-    "The archive of {} fails", "The archive of {} works again", "On {}, the archive stores every change again.\n"
+    "BackstayArchiveFailed",
+    "The archive of {} fails",
+    "The archive of {} works again",
+    "On {}, the archive stores every change again.\n",
+)
+STALLED_ARCHIVE = replace(
+    ARCHIVE, name="BackstayArchiveStalled", failing="The archive of {} has stopped", patience=timedelta(minutes=10)
 )
 
 
 @dataclass(frozen=True, slots=True)
 class LastAlert:
-    """The last message: the codes that it was about, and its time."""
+    """The codes in the last message, and its time. The `present` trouble began at `since`, and was last `checked` then."""
 
     codes: tuple[str, ...] = ()
     time: datetime | None = None
-
-
-def trouble_of(report: AgentReport | MaintenanceReport) -> Trouble | None:
-    """What failed in a run; None if nothing was due, because then nobody knows whether backups work."""
-    found: list[tuple[str, str]] = []
-    if isinstance(report, AgentReport):
-        if not report.due:
-            return None
-        if report.source_failure is not None:
-            found.append((report.source_failure.kind.code, f"etcd could not be read: {report.source_failure}"))
-        for copy_outcome in report.outcomes:
-            for problem in filter(None, (copy_outcome.failure, copy_outcome.care_failure)):
-                found.append((f"{copy_outcome.name} {problem.kind.code}", f"{copy_outcome.name}: {problem}"))
-            found += [
-                (f"{copy_outcome.name} {one.code}", str(one))
-                for one in copy_outcome.findings
-                if one.severity is Severity.ERROR
-            ]
-    else:
-        for outcome in report.outcomes:
-            findings = outcome.result.findings if outcome.result is not None else ()
-            found += [(f"{outcome.name} {one.code}", str(one)) for one in findings if one.severity is Severity.ERROR]
-            if outcome.failure is not None:
-                found.append((f"{outcome.name} {outcome.failure.kind.code}", f"{outcome.name}: {outcome.failure}"))
-    return Trouble(tuple(code for code, _ in found), tuple(line for _, line in found))
-
-
-def trouble_with(problem: errors.BackstayError) -> Trouble:
-    """The `Trouble` of a run that `problem` has ended."""
-    return Trouble((problem.kind.code,), (str(problem), f"Next: {problem.next_step}"))
+    present: Trouble = field(default_factory=Trouble)
+    since: datetime | None = None
+    checked: datetime | None = None
 
 
 def due_message(
-    cluster: str, trouble: Trouble | None, told: LastAlert, now: datetime, topic: Topic = BACKUPS
+    cluster: str, trouble: Trouble, told: LastAlert, now: datetime, topic: Topic = BACKUPS
 ) -> Message | None:
-    """The message that is due now, if any."""
-    if trouble is None:
-        if not told.codes or told.time is None or now - told.time < REMIND_AFTER:
-            return None
-        trouble = Trouble(told.codes, ("Backups still fail, as the last message said.",))
+    """The message about the present `trouble` that is due now, if any."""
     if not trouble.codes:
         text = topic.ok_text.format(socket.gethostname())
-        return Message(cluster, "ok", topic.ok.format(cluster), text) if told.codes else None
-    if trouble.codes == told.codes and told.time is not None and now - told.time < REMIND_AFTER:
+        return Message(cluster, "ok", topic.ok.format(cluster), text, topic.name) if told.codes else None
+    is_known = set(trouble.codes) == set(told.codes)
+    if is_known and told.time is not None and timedelta(0) <= now - told.time < REMIND_AFTER:
         return None
     look = suggest(OWN, "backstay status --cluster {}", cluster)
-    text = "\n".join([f"On {socket.gethostname()}:", *trouble.lines, "", f"The state of all copies: {look}", ""])
-    return Message(cluster, "failing", topic.failing.format(cluster), text)
+    where = f"Still on {socket.gethostname()}:" if is_known else f"On {socket.gethostname()}:"
+    text = "\n".join([where, *trouble.lines, "", f"The state of all copies: {look}", ""])
+    return Message(cluster, "failing", topic.failing.format(cluster), text, topic.name)
+
+
+def has_trouble(directory: Path) -> bool:
+    """Whether the last message of any topic in the `directory` of a cluster was about a trouble."""
+    return any(read_alert(file).codes for file in directory.glob(f"{FILE_PREFIX}*"))
 
 
 class Alarm:
-    """Sends the alerts about one cluster to `receiver`, and stores the last one in `file`."""
+    """Sends the alerts about one topic of a cluster to `receiver`, and keeps its state in `file`."""
 
     def __init__(self, receiver: Receiver, file: Path, cluster: str, disk: Disk, topic: Topic = BACKUPS) -> None:
         self._topic = topic
         self._receiver, self._file, self._cluster, self._disk = receiver, file, cluster, disk
 
-    def tell(self, trouble: Trouble | None, now: datetime, environment: Mapping[str, str]) -> None:
-        """Send the message that is due, if any. Raises `ALERT_UNSENT`; then the next run tries again."""
-        message = due_message(self._cluster, trouble, self._last_alert(), now, self._topic)
-        if message is None:
-            return
-        send(self._receiver, message, environment)
-        codes: Sequence[str] = trouble.codes if trouble is not None else self._last_alert().codes
-        rewrite(self._disk, self._file, json.dumps({"codes": codes, "time": now.isoformat()}).encode(), mode=0o600)
+    @property
+    def last(self) -> LastAlert:
+        """The stored state."""
+        return read_alert(self._file)
 
-    def _last_alert(self) -> LastAlert:
-        try:
-            said = json.loads(self._file.read_bytes())
-            return LastAlert(tuple(map(str, said["codes"])), datetime.fromisoformat(said["time"]))
-        except (OSError, ValueError, TypeError, KeyError):
-            return LastAlert()  # no message was sent yet, or the file is damaged: one message too many does no harm
+    def note(self, trouble: Trouble, now: datetime) -> LastAlert:
+        """Remember `trouble` for the next `tell`. Returns the new state, even if it cannot be stored."""
+        before = self.last
+        present = trouble.after(before.present)
+        since = (min(before.since or now, now)) if present.codes else None
+        state = replace(before, present=present, since=since, checked=now if self._topic.patience else None)
+        if state != before:
+            with contextlib.suppress(errors.BackstayError):  # a full disk must not prevent the alert about it
+                self._store(state)
+        return state
+
+    def tell(self, trouble: Trouble | None, now: datetime, environment: Mapping[str, str]) -> bool:
+        """Send the message that is due, and return whether there was one. `trouble` is None if there is no news.
+
+        Raises `ALERT_UNSENT`; then the next call tries again.
+        """
+        state = self.last if trouble is None else self.note(trouble, now)
+        message = due_message(self._cluster, state.present, state, now, self._topic)
+        is_early = state.since is not None and (state.checked or now) - state.since < self._topic.patience
+        if message is None or (is_early and not state.codes):
+            return False
+        others = (file for file in self._file.parent.glob(f"{FILE_PREFIX}*") if file != self._file)
+        send(self._receiver, replace(message, is_last=not any(read_alert(file).codes for file in others)), environment)
+        self._store(replace(state, codes=state.present.codes, time=now))
+        return True
+
+    def _store(self, state: LastAlert) -> None:
+        times = {"time": state.time, "since": state.since, "checked": state.checked}
+        value = {
+            "codes": state.codes,
+            "present": dict(zip(state.present.codes, state.present.lines, strict=True)),
+            **{name: time.isoformat() for name, time in times.items() if time is not None},
+        }
+        rewrite(self._disk, self._file, json.dumps(value).encode(), mode=0o600)
+
+
+def read_alert(file: Path) -> LastAlert:
+    """The state in `file`; empty if there is none, or if the file is damaged: one message too many does no harm."""
+    try:
+        said = json.loads(file.read_bytes())
+        codes = tuple(map(str, said["codes"]))
+        present = said.get("present", dict.fromkeys(codes, "The failure of the last message continues."))
+        time, since, checked = (
+            datetime.fromisoformat(said[name]) if name in said else None for name in ("time", "since", "checked")
+        )
+        return LastAlert(codes, time, Trouble.of((code, str(line)) for code, line in present.items()), since, checked)
+    except (OSError, ValueError, TypeError, KeyError, AttributeError):
+        return LastAlert()

@@ -15,6 +15,7 @@ from dataclasses import field, replace
 from datetime import datetime, timedelta
 from typing import Protocol, TypeVar
 
+from backstay import errors
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.policy.three_two_one import CopyStorage
 from backstay.runtime.quick_dataclass import dataclass
@@ -27,8 +28,8 @@ POINTS_DISPUTED = declare(
     "Backups are marked for deletion, or listed as deleted, although the retention rules keep them. These "
     "backups still exist, and scheduled runs do not delete them.",
     "`backstay list REPO` shows which host marked the backups; keep them with `backstay retention undelete REPO "
-    "--all --reason TEXT`; if no administrator marked them, revoke that host with `backstay revoke REPO HOST "
-    "--root-key KIT`",
+    "--all --reason TEXT`, or write the rules with which they were marked into backstay.toml; only if no administrator "
+    "marked them, revoke that host with `backstay revoke REPO HOST --root-key KIT`",
 )
 POINTS_VANISHED = declare(
     "points-vanished",
@@ -80,11 +81,40 @@ class Care:
     """How many points the copy lists."""
     disputed: int = 0
     """How many points are marked or listed as deleted, although the policy keeps them."""
+    marked_here: int = 0
+    """How many points this host has marked since the last time."""
+    recalled: int = 0
+    """How many points this host had marked, and has brought back because the policy has changed."""
+
+
+@dataclass(frozen=True, slots=True)
+class OwnMaintenance:
+    """What an agent that maintains did at one copy. `drilled` is a test restore that has passed.
+
+    `waiting` has each marked point that was not deleted, with the reason.
+    """
+
+    drilled: Verified | None = None
+    findings: tuple[Finding, ...] = ()
+    drill_failure: errors.BackstayError | None = None
+    deleted: int = 0
+    freed_bytes: int = 0
+    waiting: tuple[tuple[str, str], ...] = ()
+    delete_failure: errors.BackstayError | None = None
+
+    @property
+    def has_failed_drill(self) -> bool:
+        """Whether a drill was tried and did not pass."""
+        return self.drill_failure is not None or any(found.severity is Severity.ERROR for found in self.findings)
 
 
 def compared(care: Care, before: int | None) -> Care:
     """Add a finding if far fewer points are listed than `before`."""
-    if care.points is None or before is None or before - care.points <= LARGEST_LOSS * before:
+    if (
+        care.points is None
+        or before is None
+        or before - care.points - care.marked_here <= max(LARGEST_LOSS * before, 1)
+    ):
         return care
     found = POINTS_VANISHED.at("points", f"backups at the last run: {before}; backups now: {care.points}")
     return replace(care, findings=(*care.findings, found))
@@ -121,6 +151,10 @@ class CopyState:
     """The names of the keys with which `backstay serve` encrypted the values in the newest point, if they are known."""
     listed: tuple[tuple[str, datetime, str], ...] = ()
     """The id, the time and the highest level of each point, oldest first, if they were read anyway."""
+    failed_drill: Verified | None = None
+    """The last test restore, if it has failed."""
+    overdue: int = 0
+    """How many points expired days ago, if nobody has deleted any since."""
 
 
 @dataclass(frozen=True, slots=True)

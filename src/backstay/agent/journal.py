@@ -61,6 +61,8 @@ class CopyMemory:
     """Where the copy is. Empty in files of earlier releases."""
     left_out: tuple[tuple[str, str], ...] = ()
     """The companions that the last backup of this host lacks, each with the reason."""
+    has_failed_drill: bool = False
+    """Whether the last drill of this host has failed."""
 
     @property
     def last_good(self) -> Run | None:
@@ -270,6 +272,7 @@ def encode(memory: RunMemory) -> bytes:
                 "own": _text(copy.own),
                 "location": copy.location,
                 "left_out": copy.left_out,
+                "failed_drill": copy.has_failed_drill,
             }
             for name, copy in memory.copies.items()
         },
@@ -315,6 +318,7 @@ def _copy(value: Mapping[str, Any]) -> CopyMemory:
         _time(value.get("own")),
         str(value.get("location", "")),
         tuple((str(path), str(why)) for path, why in value.get("left_out", ())),
+        bool(value.get("failed_drill")),
     )
 
 

@@ -121,7 +121,7 @@ def samples(
         yield Sample(SOURCE_UP, cluster, float(not memory.source_problem))
         newest = max(good.values(), default=None)
         current = [
-            storages[name] for name in storages if is_current(good.get(name), newest, promised.interval_of(name))
+            storages[name] for name in storages if is_current(good.get(name), newest, promised.tolerance_of(name))
         ]
         yield Sample(COPIES_MISSING, cluster, float(len(missing(promised.site, current))))
     for name, copy in copies.items():

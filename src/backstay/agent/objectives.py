@@ -7,8 +7,9 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from datetime import timedelta
+from datetime import datetime, timedelta
 
+from backstay.policy.cron_schedule import CronSchedule
 from backstay.policy.retention.policy import Policy
 from backstay.policy.schedule import Timing, usual_interval
 from backstay.policy.tiers import BUILT_IN, Tier
@@ -16,6 +17,8 @@ from backstay.policy.tiers import BUILT_IN, Tier
 CARE_EVERY = timedelta(hours=6)
 CATCH_UP = timedelta(hours=1)
 REBUILD_EVERY = timedelta(hours=24)
+OVERDUE_AFTER = 3
+"""Drills and deletions are overdue after so many times `rebuild_every`."""
 VERIFIED_WITHIN = timedelta(days=30)
 LONGEST_PATIENCE, LEAST_PATIENCE = timedelta(hours=1), timedelta(seconds=10)
 LEAST_REACH = timedelta(seconds=5)
@@ -48,6 +51,16 @@ class Promised:
     """Whether repositories also get every change within seconds."""
     is_own_tier: bool = False
     """Whether the tier is defined in backstay.toml. Then its RTO must be measured from the first day."""
+    schedule: CronSchedule | None = None
+    """The fixed times of the backups. With them, `every` is their shortest pause."""
+    maintains: bool = False
+    """Whether the agent also drills and deletes."""
+
+    def scheduled(self, copy: str, last: datetime) -> datetime:
+        """The time in `schedule` at which a copy gets its next point after one at `last`."""
+        assert self.schedule is not None
+        is_slower = self.every_of(copy) > self.every
+        return self.schedule.after(last + self.every_of(copy) - self.every / 2 if is_slower else last)
 
     def every_of(self, copy: str) -> timedelta:
         """How often a copy should get a point."""
@@ -55,16 +68,25 @@ class Promised:
 
     def rpo_of(self, copy: str) -> timedelta:
         """The RPO of this copy alone. The RPO of the cluster is that of its freshest copy."""
+        if self.schedule is not None and self.every_of(copy) > self.every:
+            return self.every_of(copy) + self.rpo
         return max(self.paces.get(copy, self.rpo), self.rpo)
 
     def interval_of(self, copy: str) -> timedelta:
         """The time between two points of a copy while nothing fails."""
+        if self.schedule is not None:
+            return self.every_of(copy)
         return usual_interval(self.every_of(copy), self.rpo_of(copy), self.timing)
+
+    def tolerance_of(self, copy: str) -> timedelta:
+        """A copy has missed a backup if its newest one is so much older than that of another copy."""
+        # Scheduled runs start a little late, and one night of the year is an hour shorter.
+        return self.interval_of(copy) * (1 if self.schedule is None else 0.9)
 
     @property
     def interval(self) -> timedelta:
         """The time between two runs while nothing fails."""
-        return usual_interval(self.every, self.rpo, self.timing)
+        return self.every if self.schedule is not None else usual_interval(self.every, self.rpo, self.timing)
 
     @property
     def reach(self) -> timedelta:
@@ -79,7 +101,13 @@ class Promised:
 
 
 def promised(
-    cluster: str, site: str, tier: Tier, times: float = 1, paces: Mapping[str, timedelta] | None = None
+    cluster: str,
+    site: str,
+    tier: Tier,
+    times: float = 1,
+    paces: Mapping[str, timedelta] | None = None,
+    *,
+    maintains: bool = False,
 ) -> Promised:
     """The intervals of `tier`, divided by `times` for a demonstration. Retention is not scaled. `paces` is as in `Promised`."""
     return Promised(
@@ -98,4 +126,6 @@ def promised(
         {name: every / times for name, every in (paces or {}).items()},
         tier.archive is not None,
         tier.name not in BUILT_IN,
+        tier.schedule,
+        maintains,
     )

@@ -16,6 +16,7 @@ from backstay.agent.destination import Care, CopyState, MaintenanceResult, Store
 from backstay.durable import Disk
 from backstay.errors.findings import Severity, declare
 from backstay.policy.plain_retention import Retention, Whose
+from backstay.policy.retention.policy import Policy
 from backstay.policy.three_two_one import CopyStorage
 from backstay.rotate.cleanup import clean
 from backstay.rotate.compress_encrypt import Sealing
@@ -43,7 +44,10 @@ PLAIN_COPY_BAD = declare(
 
 @dataclass(frozen=True, slots=True)
 class PlainCopy:
-    """A configured copy. `opened` opens its place; `cluster` is the name of the cluster in `backstay.toml`."""
+    """A configured copy. `opened` opens its place; `cluster` is the name of the cluster in `backstay.toml`.
+
+    Files stay for the time `keep`, unless the tier has rules or counts: then `policy` decides.
+    """
 
     name: str
     place: CopyStorage
@@ -53,6 +57,17 @@ class PlainCopy:
     opened: Callable[[], AbstractContextManager[Destination]]
     disk: Disk
     cluster: str
+    policy: Policy | None = None
+
+    @property
+    def retention(self) -> Retention:
+        """Which files stay."""
+        policy = self.policy
+        return (
+            Retention(self.keep)
+            if policy is None
+            else Retention(policy.all_within, policy.minimum_points, policy=policy)
+        )
 
     @contextmanager
     def open(self) -> Iterator[OpenPlainCopy]:
@@ -86,14 +101,14 @@ class OpenPlainCopy:
             disk=copy.disk, progress=SilentProgress(), cluster_name=copy.cluster,
         )  # fmt: skip
         self._cluster = parcel.cluster
-        bring(self._place, parcel, taken, Retention(copy.keep))
+        bring(self._place, parcel, taken, copy.retention)
         self._arrived = parcel.record.file
         return Stored(parcel.record.file, parcel.record.size)
 
     def care(self, now: datetime, last: datetime | None) -> Care:
         """Read some backups back and compare their SHA-256, and delete old backups."""
         care = self._read_back(now, last)
-        cleanup = clean(self._place, now, Retention(self._copy.keep), self._cluster, arrived=self._arrived)
+        cleanup = clean(self._place, now, self._copy.retention, self._cluster, arrived=self._arrived)
         if cleanup.failure is not None:
             raise cleanup.failure
         return replace(care, removed=len(cleanup.removed))

@@ -1,7 +1,7 @@
 """A copy in a repository.
 
-An agent opens it without an identity, makes points, and verifies them up to `intact`. A maintainer opens it with an identity, so
-it can rebuild points, merge runs and delete old points.
+An agent opens it without an identity, makes points, and verifies them up to `intact`. If it maintains, it also drills a point of
+today and deletes old points. A maintainer opens it with an identity, so it can rebuild all points and merge runs too.
 """
 
 from __future__ import annotations
@@ -13,20 +13,30 @@ from datetime import datetime, timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from backstay import __version__
-from backstay.agent.destination import POINTS_DISPUTED, Care, CopyState, MaintenanceResult, Stored
+from backstay import __version__, errors
+from backstay.agent.destination import (
+    POINTS_DISPUTED,
+    Care,
+    CopyState,
+    MaintenanceResult,
+    OwnMaintenance,
+    Stored,
+    Verified,
+)
+from backstay.agent.objectives import OVERDUE_AFTER, REBUILD_EVERY
 from backstay.agent.repository_state import Heads, copy_state_of, newest_time, read_heads
-from backstay.agent.scheduled_retention import Done, mark, merge, sweep
+from backstay.agent.scheduled_retention import Done, mark, merge, recall, sweep
 from backstay.backup import create as create_backup
+from backstay.backup.archive.root_backup import expect_archive
 from backstay.backup.create import BackupOptions
 from backstay.backup.host_state import WriterState
 from backstay.crypto.signatures import SigningKey
-from backstay.errors.findings import Finding
+from backstay.errors.findings import Finding, Severity
 from backstay.policy.retention.policy import Policy
 from backstay.policy.three_two_one import CopyStorage
 from backstay.policy.verification import Checked, due, oldest
 from backstay.repository.archive.timeline import Timeline
-from backstay.repository.lineage.catalogue import Catalogue, read_catalogue
+from backstay.repository.lineage.catalogue import Catalogue, read_catalogue, readable_facts
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.notes.verification_results import (
     DRILLED,
@@ -38,15 +48,17 @@ from backstay.repository.notes.verification_results import (
     rank,
     read_facts,
 )
+from backstay.repository.points.incremental import BaseRule
 from backstay.repository.points.name_conflicts import NAME_SHARED, conflicting_clusters
 from backstay.repository.points.store_keys import newest_store_keys
 from backstay.repository.repository import Entropy, Repository
 from backstay.restore.verify import Drill, RepositoryVerification, verify
 from backstay.retention.object_lock import extend, lock
 from backstay.retention.other_copies import Opened, held_elsewhere
-from backstay.retention.policy_check import disputed_points
+from backstay.retention.policy_check import disputed_points, marks_of, overdue_points
 from backstay.runtime.clock import Clock
 from backstay.runtime.quick_dataclass import dataclass
+from backstay.runtime.workers import outcome
 from backstay.snapshot.opened import open_file
 from backstay.snapshot.verify import Level
 from backstay.telemetry import Progress, SilentProgress
@@ -77,7 +89,7 @@ class RepositoryCopy:
 
     `opened` opens the repository, with or without identities. No point stays unverified for longer than `within`. With `lock`,
     objects are locked for as long as `retention` may need them. If there are `others`, a point is deleted only if one of these
-    repositories has it too, or if it is older than `promised`.
+    repositories has it too, or if it is older than `promised`. If the agent `maintains`, it can read each point that it makes.
     """
 
     name: str
@@ -91,6 +103,8 @@ class RepositoryCopy:
     lock: bool = False
     others: tuple[Opened, ...] = ()
     promised: timedelta = timedelta(0)
+    maintains: bool = False
+    has_archive: bool = False
 
     @contextmanager
     def open(self) -> Iterator[OpenRepositoryCopy]:
@@ -114,11 +128,18 @@ class OpenRepositoryCopy:
     def store(self, source: ReadCluster, taken: datetime) -> Stored:
         tools = self._copy.tools
         self._state.pin(self._repository.description.root)
+        if self._copy.has_archive:
+            expect_archive(self._state.directory, self._copy.cluster)
         with open_file(source.path) as store:
             report = create_backup.run(
                 self._repository,
                 store,
-                BackupOptions(self._copy.cluster, source.described, companions=source.companions),
+                BackupOptions(
+                    self._copy.cluster,
+                    source.described,
+                    rule=BaseRule(is_readable=self._copy.maintains),
+                    companions=source.companions,
+                ),
                 self._state,
                 clock=tools.clock,
                 entropy=tools.entropy,
@@ -140,6 +161,8 @@ class OpenRepositoryCopy:
     def care(self, now: datetime, last: datetime | None) -> Care:
         """Verify new points, and those with the oldest verification, up to `intact`. Mark old points if this host may maintain."""
         catalogue, facts = read_catalogue(self._repository), read_facts(self._repository)
+        if recalled := self._recalled(catalogue, facts, self._state.signing_key(), now):
+            catalogue = read_catalogue(self._repository)
         points = self._points(catalogue)
         level = str(Level.INTACT)
         checked = _checked(points, facts, level)
@@ -154,10 +177,38 @@ class OpenRepositoryCopy:
             tuple(point for part in parts for point in part.points),
             tuple(dict.fromkeys(finding for part in parts for finding in part.findings)),
         )
-        care = self._care_of(verified, catalogue, points, [*facts, *learned], level, now)
-        marked = self._marked(catalogue, self._state.signing_key(), now)
+        care = self._care_of(verified, catalogue, points, [*facts, *learned], level, now, last)
+        marked = self._marked(catalogue, [*facts, *learned], self._state.signing_key(), now)
         locked = self._locked_longer(points, now)
-        return replace(care, removed=marked.count, findings=(*care.findings, *marked.findings, *locked))
+        return replace(
+            care, removed=marked.count, recalled=recalled, findings=(*care.findings, *marked.findings, *locked)
+        )
+
+    def maintain_own(self, point: str, now: datetime) -> OwnMaintenance:
+        """Drill `point`, which this host has made today, unless it is empty. Then delete old points. Needs no identity."""
+        self._state.lend_epochs(self._repository)
+        catalogue = read_catalogue(self._repository)
+        drilled = outcome(lambda: self._drilled(catalogue, point, now))
+        result = OwnMaintenance(drill_failure=drilled) if isinstance(drilled, errors.BackstayError) else drilled
+        key, tools = self._state.signing_key(), self._copy.tools
+        if not self._may_maintain(key):
+            return result
+        # While new backups do not restore, an old one may be the last that does.
+        if result.drilled is None and self._has_failed_drill(catalogue, now):
+            marked = (manifest.id for manifest in catalogue.expired if manifest.cluster == self._copy.cluster)
+            return replace(result, waiting=tuple((name, "until a test restore has passed again") for name in marked))
+        swept = outcome(lambda: sweep(
+            self._repository, self._copy.retention, key, cluster=self._copy.cluster, clock=tools.clock,
+            progress=tools.progress, state=self._state, copied=self._copied(catalogue),
+        ))  # fmt: skip
+        if isinstance(swept, errors.BackstayError):
+            return replace(result, delete_failure=swept)
+        return replace(result, deleted=swept.points, freed_bytes=swept.freed_bytes, waiting=swept.waiting)
+
+    def archived(self) -> datetime | None:
+        """The archive restores every change up to this time; None without an archive."""
+        self._state.lend_epochs(self._repository)
+        return Timeline(self._repository, self._points(read_catalogue(self._repository))).archive_end().time
 
     def state(self, now: datetime) -> CopyState:
         self._state.lend_epochs(self._repository)
@@ -168,7 +219,8 @@ class OpenRepositoryCopy:
         end = Timeline(self._repository, points).archive_end()
         return replace(
             copy_state_of(Heads.of(points), facts, now), points=len(points), disputed=disputed, name_conflict=shared,
-            archived=end.time, archive_gap=end.problem, oldest=min((point.time for point in points), default=None),
+            archived=end.time, archive_gap=end.problem, overdue=len(self._overdue(catalogue, facts)),
+            oldest=min((point.time for point in points), default=None),
             store_keys=newest_store_keys(self._repository, points),
             listed=tuple((point.id, point.time, best[point.id][1].level if point.id in best else "") for point in points),
         )  # fmt: skip
@@ -180,10 +232,7 @@ class OpenRepositoryCopy:
         points = self._points(catalogue)
         rebuilt = RepositoryVerification((), ())
         if rebuild and points:
-            rebuilt = verify(
-                self._repository, catalogue, points[-1:], Level.REBUILT, spill=tools.spill, entropy=tools.entropy,
-                progress=tools.progress, drill=tools.drill, clock=tools.clock,
-            )  # fmt: skip
+            rebuilt = self._rebuilt(catalogue, points[-1])
             facts += self._fact(rebuilt, DRILLED if tools.drill is not None else REBUILT, now)
         level = str(Level.AUTHENTIC)
         checked = _checked(points, facts, level)
@@ -192,7 +241,7 @@ class OpenRepositoryCopy:
             catalogue, [manifest for manifest in points if manifest.id in chosen], Level.AUTHENTIC, now
         )
         facts += self._fact(verified, level, now)
-        care = self._care_of(verified, catalogue, points, facts, level, now)
+        care = self._care_of(verified, catalogue, points, facts, level, now, None)
         levels = dict(care.levels)
         for point in rebuilt.points:
             if rank(point.level) >= rank(REBUILT):
@@ -210,7 +259,7 @@ class OpenRepositoryCopy:
         self._state.maintainer.settle(self._repository)
         key = self._state.maintaining_key()
         # If every writer may maintain, the agents mark old points.
-        marked = self._marked(catalogue, key, now) if self._repository.trust.has_roles else Done()
+        marked = self._marked(catalogue, facts, key, now) if self._repository.trust.has_roles else Done()
         merged = merge(
             self._repository, key, cluster=self._copy.cluster, clock=tools.clock,
             entropy=tools.entropy, spill=tools.spill, progress=tools.progress,
@@ -228,23 +277,74 @@ class OpenRepositoryCopy:
             tuple(dict.fromkeys((*care.findings, *locked, *marked.findings, *merged.findings, *swept.findings))),
         )
 
-    def _marked(self, catalogue: Catalogue, key: SigningKey, now: datetime) -> Done:
+    def _rebuilt(self, catalogue: Catalogue, point: Manifest) -> RepositoryVerification:
+        tools = self._copy.tools
+        return verify(
+            self._repository, catalogue, [point], Level.REBUILT, spill=tools.spill, entropy=tools.entropy,
+            progress=tools.progress, drill=tools.drill, clock=tools.clock,
+        )  # fmt: skip
+
+    def _drilled(self, catalogue: Catalogue, name: str, now: datetime) -> OwnMaintenance:
+        point = next((manifest for manifest in catalogue.points if manifest.id == name), None)
+        if point is None or readable_facts(self._repository, point) is None:  # the day of its key has just ended
+            return OwnMaintenance()
+        rebuilt = self._rebuilt(catalogue, point)
+        facts = self._fact(rebuilt, REBUILT if self._copy.tools.drill is None else DRILLED, now)
+        # A host without an etcd program, or without the password of the restored etcd, has proven all that it can.
+        found = tuple(
+            finding if finding.severity is Severity.ERROR else replace(finding, severity=Severity.NOTE)
+            for verified in rebuilt.points
+            for finding in verified.findings
+        )
+        result = OwnMaintenance(findings=found)
+        if result.has_failed_drill or not facts:
+            return result
+        (verified,) = rebuilt.points
+        return replace(result, drilled=Verified(name, verified.level, now, facts[0].engine, verified.seconds))
+
+    def _has_failed_drill(self, catalogue: Catalogue, now: datetime) -> bool:
+        state = copy_state_of(Heads.of(self._points(catalogue)), read_facts(self._repository), now)
+        return state.failed_drill is not None
+
+    def _may_maintain(self, key: SigningKey) -> bool:
         writer = self._repository.trust.writer(key.public)
-        if writer is None or not writer.maintains:
+        return writer is not None and writer.maintains
+
+    def _recalled(self, catalogue: Catalogue, facts: Sequence[Fact], key: SigningKey, now: datetime) -> int:
+        """Bring back the points that this host has marked under a shorter policy. Returns their number."""
+        own = marks_of(catalogue, self._state.own_marks())
+        kept = [point for point in self._kept_but_leaving(catalogue, facts, now) if point.id in own]
+        if not kept or not self._may_maintain(key):
+            return 0
+        return recall(self._repository, catalogue, kept, key, clock=self._copy.tools.clock).count
+
+    def _marked(self, catalogue: Catalogue, facts: Sequence[Fact], key: SigningKey, now: datetime) -> Done:
+        if not self._may_maintain(key):
             return Done()
         return mark(
             self._repository,
             catalogue,
-            read_facts(self._repository),
+            facts,
             self._copy.retention,
             key,
             cluster=self._copy.cluster,
             now=now,
+            state=self._state,
             copied=self._copied(catalogue),
         )
 
     def _disputed(self, catalogue: Catalogue, facts: Sequence[Fact], now: datetime) -> tuple[Manifest, ...]:
-        """The points that somebody has marked or listed as deleted, although the tier keeps them."""
+        """The points that somebody else has marked or listed as deleted, although the tier keeps them."""
+        own = marks_of(catalogue, self._state.own_marks())
+        return tuple(point for point in self._kept_but_leaving(catalogue, facts, now) if point.id not in own)
+
+    def _overdue(self, catalogue: Catalogue, facts: Sequence[Fact]) -> Sequence[Manifest]:
+        copy, after = self._copy, OVERDUE_AFTER * REBUILD_EVERY
+        overdue = overdue_points(self._repository, catalogue, facts, copy.retention, after, cluster=copy.cluster)
+        copied = self._copied(catalogue) if overdue else None
+        return [point for point in overdue if copied is None or point.id in copied]
+
+    def _kept_but_leaving(self, catalogue: Catalogue, facts: Sequence[Fact], now: datetime) -> tuple[Manifest, ...]:
         return disputed_points(
             self._repository, catalogue, facts, self._copy.retention, now, cluster=self._copy.cluster
         )
@@ -301,7 +401,9 @@ class OpenRepositoryCopy:
         facts: Sequence[Fact],
         level: str,
         now: datetime,
+        last: datetime | None,
     ) -> Care:
+        since, own = last or now - REBUILD_EVERY, marks_of(catalogue, self._state.own_marks())
         disputed = self._disputed(catalogue, facts, now)
         found = [POINTS_DISPUTED.at(self._copy.name, _some(disputed))] if disputed else []
         if shared := conflicting_clusters(self._repository, points):
@@ -315,6 +417,7 @@ class OpenRepositoryCopy:
             waiting_since=oldest(_checked(points, facts, level)),
             points=len(points),
             disputed=len(disputed),
+            marked_here=sum(commit.time >= since and commit.cluster == self._copy.cluster for commit in own.values()),
         )
 
 

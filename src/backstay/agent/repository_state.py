@@ -33,17 +33,20 @@ def copy_state_of(heads: Heads, facts: Sequence[Fact], now: datetime) -> CopySta
         return _verified(*max(about, key=lambda both: (rank(both[1].level), both[0].time)))
 
     good = [(fact, point_fact) for fact, point_fact in own if rank(point_fact.level) >= rank(str(Level.INTACT))]
-    restored = [(fact, point_fact) for fact, point_fact in own if rank(point_fact.level) >= rank(str(Level.REBUILT))]
+    restored = [both for both in own if rank(both[1].level) >= max(rank(str(Level.REBUILT)), rank(both[1].wanted))]
     last_tried: dict[str, tuple[Fact, PointFact]] = {point_fact.point: (fact, point_fact) for fact, point_fact in own}
     bad = [
         both for both in last_tried.values() if rank(both[1].level) < rank(both[1].wanted) and both[1].wanted != DRILLED
     ]
+    drills = [both for both in own if rank(both[1].wanted) >= rank(str(Level.REBUILT))]
+    drill = max(reversed(drills), key=lambda both: both[0].time, default=None)
     return CopyState(
         heads.newest[-1].id if heads.newest else "",
         newest_time(heads, now),
         newest_of(good),
         _verified(*max(restored, key=lambda both: both[0].time)) if restored else None,
         newest_of(bad),
+        failed_drill=_verified(*drill) if drill and rank(drill[1].level) < rank(drill[1].wanted) else None,
     )
 
 

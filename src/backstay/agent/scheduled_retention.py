@@ -19,13 +19,14 @@ from backstay.crypto.signatures import SigningKey
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.policy.retention.policy import Policy
 from backstay.repository.lineage.catalogue import Catalogue, readable_facts
+from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.notes.verification_results import Fact
 from backstay.repository.repository import Entropy, Repository
 from backstay.repository.retention.holds import read_holds
 from backstay.repository.retention.pins import pinned_points
 from backstay.retention import merge as retention_merge
 from backstay.retention import sweep as retention_sweep
-from backstay.retention.mark import apply
+from backstay.retention.mark import apply, undelete
 from backstay.retention.plan import make_plan
 from backstay.runtime.clock import Clock
 from backstay.runtime.quick_dataclass import dataclass
@@ -34,7 +35,8 @@ from backstay.telemetry import Progress
 RETENTION_WAITS = declare(
     "retention-waits",
     Severity.WARNING,
-    "backstay did not mark old backups for deletion, because a safety check found signs of a mistake or an attack.",
+    "backstay did not mark old backups for deletion, because a safety check wants a person to confirm the plan. That "
+    "is expected once after you have shortened the retention.",
     "read the output of `backstay retention plan REPO`; if these backups may be deleted, run `backstay retention "
     "apply REPO --plan HASH` with the hash from that output, and with --allow CHECK for each safety check that failed",
 )
@@ -51,6 +53,9 @@ class Done:
     count: int = 0
     freed_bytes: int = 0
     findings: tuple[Finding, ...] = ()
+    points: int = 0
+    """How many backups a sweep has deleted. Its `count` is that of the objects."""
+    waiting: tuple[tuple[str, str], ...] = ()
 
 
 def mark(
@@ -62,6 +67,7 @@ def mark(
     *,
     cluster: str,
     now: datetime,
+    state: WriterState,
     copied: Collection[str] | None = None,
 ) -> Done:
     """Mark the points of `cluster` that `policy` no longer keeps, and drop the history of old ones.
@@ -93,9 +99,22 @@ def mark(
     if not plan.decision.drop and not plan.fading:
         return Done()
     try:
-        return Done(len(apply(repository, plan, key, now=now).points))
+        applied = apply(repository, plan, key, now=now)
     except _BUSY:
         return Done()
+    state.remember_marks(applied.manifests)
+    return Done(len(applied.points))
+
+
+def recall(
+    repository: Repository, catalogue: Catalogue, points: Sequence[Manifest], key: SigningKey, *, clock: Clock
+) -> Done:
+    """Remove the marks of `points`, which the policy keeps since it has changed."""
+    try:
+        undelete(repository, catalogue, points, "the retention rules keep it now", key, now=clock.now(), clock=clock)
+    except _BUSY:
+        return Done()
+    return Done(len(points))
 
 
 def merge(
@@ -149,4 +168,4 @@ def sweep(
         state.remember_merges(swept.merges.rows)
     except _BUSY:
         return Done()
-    return Done(swept.removed, swept.freed_bytes, swept.merges.findings)
+    return Done(swept.removed, swept.freed_bytes, swept.merges.findings, len(swept.points), swept.waiting)

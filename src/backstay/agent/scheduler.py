@@ -16,10 +16,11 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import replace
 from datetime import datetime, timedelta
+from functools import partial
 from typing import Generic, TypeVar
 
 from backstay import errors
-from backstay.agent.destination import Care, Copy, Stored, compared
+from backstay.agent.destination import Care, Copy, OwnMaintenance, Stored, compared
 from backstay.agent.journal import CopyMemory, RunMemory
 from backstay.agent.objectives import LEAST_PATIENCE, Promised
 from backstay.backup.companions.collect import LACKS
@@ -55,11 +56,19 @@ class CopyOutcome:
     care: Care | None = None
     care_failure: errors.BackstayError | None = None
     seconds: float = 0.0
+    maintenance: OwnMaintenance | None = None
 
     @property
     def findings(self) -> tuple[Finding, ...]:
         """The findings about the new point, and about the older points that were verified."""
-        return (*(self.stored.findings if self.stored else ()), *(self.care.findings if self.care else ()))
+        parts = (self.stored, self.care, self.maintenance)
+        return tuple(finding for part in parts if part is not None for finding in part.findings)
+
+    @property
+    def later_failures(self) -> tuple[errors.BackstayError, ...]:
+        """The errors of verifying, drilling and deleting."""
+        own = self.maintenance or OwnMaintenance()
+        return tuple(filter(None, (self.care_failure, own.drill_failure, own.delete_failure)))
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,12 +89,17 @@ class AgentReport:
     copies: tuple[str, ...]
 
     @property
+    def has_saved(self) -> bool:
+        """Whether any copy got a point."""
+        return any(outcome.stored is not None for outcome in self.outcomes)
+
+    @property
     def exit_status(self) -> ExitStatus:
         """The status of the worst failure; 3 if some copies have their point and others do not."""
         if self.source_failure is not None:
             return self.source_failure.kind.exit_status
         failures = [outcome.failure for outcome in self.outcomes if outcome.failure is not None]
-        others = [outcome.care_failure for outcome in self.outcomes if outcome.care_failure is not None]
+        others = [failure for outcome in self.outcomes for failure in outcome.later_failures]
         statuses = [failure.kind.exit_status for failure in (*failures, *others)]
         severity = worst(found for outcome in self.outcomes for found in outcome.findings)
         if severity is Severity.ERROR:
@@ -201,6 +215,8 @@ class Agent(Generic[Source]):
 
     def _joins(self, name: str, away: timedelta) -> bool:
         """Whether a copy that is due after the time `away` already gets its point in this run."""
+        if self._promised.schedule is not None:
+            return False
         interval = self._promised.interval_of(name)
         return interval <= self._promised.interval or away < interval / _JOINS_EARLY
 
@@ -288,7 +304,8 @@ class Agent(Generic[Source]):
 
     def _is_care_due(self, memory: CopyMemory, now: datetime) -> bool:
         # If `cared` is in the future, the clock was wrong when it was stored.
-        return memory.cared is None or memory.cared > now or now - memory.cared >= self._promised.care_every
+        early = timedelta(0) if self._promised.schedule is None else self._promised.care_every / _JOINS_EARLY
+        return memory.cared is None or memory.cared > now or now - memory.cared >= self._promised.care_every - early
 
 
 def plans_of(promised: Promised, copies: Mapping[str, CopyMemory], now: datetime) -> Mapping[str, NextRun]:
@@ -299,7 +316,14 @@ def plans_of(promised: Promised, copies: Mapping[str, CopyMemory], now: datetime
     if is_fresh:
         timing = replace(timing, longest_retry=min(promised.catch_up, promised.interval))
     return {
-        name: next_run(promised.every_of(name), promised.rpo_of(name), copy.runs, now, timing)
+        name: next_run(
+            promised.every_of(name),
+            promised.rpo_of(name),
+            copy.runs,
+            now,
+            timing,
+            None if promised.schedule is None else partial(promised.scheduled, name),
+        )
         for name, copy in copies.items()
     }
 

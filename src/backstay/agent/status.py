@@ -13,7 +13,7 @@ from datetime import datetime, timedelta
 
 from backstay import errors
 from backstay.agent.destination import POINTS_DISPUTED, CopyState, Verified
-from backstay.agent.objectives import Promised
+from backstay.agent.objectives import OVERDUE_AFTER, Promised
 from backstay.errors import ExitStatus
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.policy.schedule import Run
@@ -21,6 +21,14 @@ from backstay.policy.three_two_one import CopyStorage, missing
 from backstay.repository.points.name_conflicts import NAME_SHARED
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.text.values import span_text
+
+_LET_MAINTAIN = (
+    "add the line `maintain = true` below [clusters.NAME] in backstay.toml: then `backstay run` tests restores and deletes "
+    "expired backups; or let another host do both with `backstay run --identity FILE`"
+)
+_ASK_RUN = (
+    "run `backstay run --now` on the host that makes the backups: it tests and deletes, or prints why it does not"
+)
 
 RPO_BREACHED = declare(
     "rpo-breached",
@@ -40,9 +48,27 @@ RTO_UNMEASURED = declare(
     "rto-unmeasured",
     Severity.WARNING,
     "No restore of this cluster was ever tested, so nobody knows how long a restore takes. With a built-in tier, "
-    "this finding is only a note during the first month.",
-    "test a restore with `backstay verify REPO --level rebuilt --identity FILE`, or regularly with `backstay run "
-    "--once --cluster NAME --identity FILE`",
+    "this finding is only a note during the first three days.",
+    _LET_MAINTAIN,
+)
+DRILL_OVERDUE = declare(
+    "drill-overdue",
+    Severity.WARNING,
+    "Backups are made, but none was restored as a test for days.",
+    _LET_MAINTAIN,
+)
+DRILL_FAILED = declare(
+    "drill-failed",
+    Severity.ERROR,
+    "The last test restore from one storage has failed. Until one passes, a host with `maintain = true` deletes nothing there.",
+    "run `backstay run --now` on the host that makes the backups, or `backstay verify REPO --level drilled --identity FILE`: "
+    "both repeat the test, and print what is wrong",
+)
+DELETION_OVERDUE = declare(
+    "deletion-overdue",
+    Severity.WARNING,
+    "Backups expired days ago, and nobody has deleted them. The storage will fill up.",
+    _LET_MAINTAIN,
 )
 NOTHING_SAVED = declare(
     "nothing-saved",
@@ -122,11 +148,12 @@ ARCHIVE_GAP = declare(
     "A file of the archive is missing, damaged or forged. The changes after it cannot be restored until the next backup.",
     "run `backstay backup REPO` on the host that keeps the archive: if it still has the changes, the new backup contains them",
 )
-_ARCHIVE_PAUSE = timedelta(minutes=2)
+ARCHIVE_PAUSE = timedelta(minutes=2)
 
 _STATUSES = (
     (COPY_TAMPERED.code, ExitStatus.TAMPERED),
     (VERIFICATION_FAILED.code, ExitStatus.VERIFICATION_FAILED),
+    (DRILL_FAILED.code, ExitStatus.VERIFICATION_FAILED),
     (RPO_BREACHED.code, ExitStatus.NOT_RESTORABLE),
     (RTO_BREACHED.code, ExitStatus.NOT_RESTORABLE),
     (NOTHING_SAVED.code, ExitStatus.NOT_RESTORABLE),
@@ -190,7 +217,7 @@ class ClusterStatus:
         """The time since the newest backup or archived change, whose writes a lost cluster would cost; None without a backup."""
         if self.newest is None:
             return None
-        if self.archived is None or self.archived - self.now > _ARCHIVE_PAUSE:
+        if self.archived is None or self.archived - self.now > ARCHIVE_PAUSE:
             return self.now - self.newest
         return self.now - max(self.newest, min(self.archived, self.now))
 
@@ -273,7 +300,7 @@ def _newest(copies: Sequence[CopyStatus]) -> datetime | None:
 
 
 def _keeps_up(copy: CopyStatus, promised: Promised, newest: datetime | None) -> bool:
-    return is_current(copy.state.newest if copy.state is not None else None, newest, promised.interval_of(copy.name))
+    return is_current(copy.state.newest if copy.state is not None else None, newest, promised.tolerance_of(copy.name))
 
 
 def is_current(own: datetime | None, newest: datetime | None, interval: timedelta) -> bool:
@@ -302,15 +329,23 @@ def _of_copy(copy: CopyStatus, promised: Promised | None, newest: datetime | Non
                 f"highest verification level that the backup {state.failed.point} passed: {state.failed.level}",
             )
         )
+    if state.failed_drill is not None:
+        drill = state.failed_drill
+        found.append(
+            DRILL_FAILED.at(copy.name, f"the backup {drill.point} failed on {drill.time:%Y-%m-%d}, with {drill.engine}")
+        )
     if state.archive_gap:
         found.append(ARCHIVE_GAP.at(copy.name, state.archive_gap))
-    if state.archived is not None and state.archived - now > _ARCHIVE_PAUSE:
+    if state.archived is not None and state.archived - now > ARCHIVE_PAUSE:
         ahead = (
             f"the newest archived second lies {span_text(state.archived - now)} in the future, so its age is unknown"
         )
         found.append(ARCHIVE_BEHIND.at(copy.name, ahead, remedy="correct the clock of the host that keeps the archive"))
     if promised is None or newest is None:
         return found
+    if state.overdue:
+        evidence = f"expired backups that still exist: {state.overdue}"
+        found.append(DELETION_OVERDUE.at(copy.name, evidence, remedy=_remedy(promised)))
     if not _keeps_up(copy, promised, newest):
         since = (
             "there is no backup"
@@ -323,7 +358,7 @@ def _of_copy(copy: CopyStatus, promised: Promised | None, newest: datetime | Non
             found.append(ARCHIVE_FAILING.at(copy.name, state.archive_problem))
         elif state.archived is None:
             found.append(ARCHIVE_BEHIND.at(copy.name, "no changes were ever archived"))
-        elif now - state.archived > _ARCHIVE_PAUSE:
+        elif now - state.archived > ARCHIVE_PAUSE:
             found.append(
                 ARCHIVE_BEHIND.at(copy.name, f"the newest archived second was {span_text(now - state.archived)} ago")
             )
@@ -335,7 +370,7 @@ def _of_copy(copy: CopyStatus, promised: Promised | None, newest: datetime | Non
 
 def _of_promise(status: ClusterStatus, promised: Promised) -> list[Finding]:
     found: list[Finding] = []
-    lost, rebuilt = status.lost_now, status.rebuilt
+    lost, rebuilt, patience = status.lost_now, status.rebuilt, OVERDUE_AFTER * promised.rebuild_every
     # The tier promises backups, so a fresh archive does not excuse missing ones.
     if lost is not None and status.newest is not None and (age := status.now - status.newest) > promised.rpo:
         what = f"the writes of {span_text(lost)} would be lost"
@@ -346,11 +381,21 @@ def _of_promise(status: ClusterStatus, promised: Promised) -> list[Finding]:
         if status.newest is not None:
             states = [copy.state for copy in status.copies if copy.state is not None]
             first = min((state.oldest for state in states if state.oldest is not None), default=None)
-            is_new = first is not None and status.now - first <= promised.verified_within
-            unmeasured = RTO_UNMEASURED.at(status.cluster, "no backup was ever restored as a test")
+            is_new = first is not None and status.now - first <= patience
+            unmeasured = RTO_UNMEASURED.at(
+                status.cluster, "no backup was ever restored as a test", remedy=_remedy(promised)
+            )
             found.append(_graded(unmeasured, is_advice=is_new and not promised.is_own_tier))
     elif rebuilt.seconds > promised.rto.total_seconds():
         took = span_text(timedelta(seconds=rebuilt.seconds))
         evidence = f"{rebuilt.point} took {took} on {rebuilt.time:%Y-%m-%d}, the tier allows {span_text(promised.rto)}"
         found.append(RTO_BREACHED.at(status.cluster, evidence))
+    if rebuilt is not None and status.newest is not None and status.newest - rebuilt.time > patience + promised.every:
+        evidence = f"the last test restore was on {rebuilt.time:%Y-%m-%d}"
+        found.append(DRILL_OVERDUE.at(status.cluster, evidence, remedy=_remedy(promised)))
     return found
+
+
+def _remedy(promised: Promised) -> str:
+    """What to do if nobody drills or deletes."""
+    return _ASK_RUN if promised.maintains else _LET_MAINTAIN.replace("NAME", promised.cluster)

@@ -11,6 +11,7 @@
     STATE/<repository>/trust-<number>                           SHA-256 of the newest trust document that a backup used
     STATE/maintainer/<repository>/signing.key                   the key of a maintainer, if this host has one
     STATE/<repository>/merge-<row>                              a merged run that this host has proven (see `point_states`)
+    STATE/<repository>/mark-<second>-<sha256>                   a commit with which this host has marked backups for deletion
 
 No file is changed in place: a new one is written completely, then older ones are removed; the newest counts. Without the directory,
 a host cannot sign backups. Without the file of the last point, its next backup is a full one.
@@ -22,7 +23,7 @@ import contextlib
 import fcntl
 import os
 import re
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -47,6 +48,8 @@ _SEEN = re.compile(rf"seen-({object_names.LINEAGE})-([0-9]{{16}})")
 _TRUST = re.compile(r"trust-([0-9]{16})")
 _EPOCH = re.compile(r"epoch-([0-9]{8})-([0-9a-f]{16})")
 _MERGE = re.compile(rf"merge-({object_names.SHA256})")
+_MARK = re.compile(rf"mark-[0-9]{{12}}-({object_names.SHA256})")
+_MOST_MARKS = 100
 _DIRECTORY_MODE = 0o700
 
 
@@ -260,6 +263,19 @@ class WriterState:
             self._make()
         for row in sorted(new):
             self._note(self._directory / f"merge-{row}", "")
+
+    def own_marks(self) -> frozenset[str]:
+        """The SHA-256 of the last commits with which this host has marked backups. A thief with its key leaves none here."""
+        return frozenset(path.name.rpartition("-")[2] for path in self._files(_MARK))
+
+    def remember_marks(self, commits: Iterable[Manifest]) -> None:
+        """Remember commits that mark backups, so that they are not reported as somebody else's. They permit no deletion."""
+        with contextlib.suppress(errors.BackstayError):  # the marks exist, and without the note they are only reported
+            self._make()
+            for commit in commits:
+                self._note(self._directory / f"mark-{int(commit.time.timestamp()):012d}-{commit.sha256}", "")
+            for old in self._files(_MARK)[:-_MOST_MARKS]:
+                self._remove(old)
 
     def require_seen(self, repository: Repository) -> None:
         """Raise `REPOSITORY_ROLLED_BACK` unless the root key, the trust and each newest manifest known to this host still exist."""

@@ -55,6 +55,7 @@ AZURE = ServiceCodes(
     ),
     busy=frozenset({"ServerBusy", "InternalError", "OperationTimedOut", "ContainerBeingDeleted"}),
     full=frozenset({"RequestBodyTooLarge", "BlockCountExceedsLimit"}),
+    archived=frozenset({"BlobArchived", "BlobBeingRehydrated"}),
     next_steps={
         "AuthorizationPermissionMismatch": "give this identity the role `Storage Blob Data Contributor` for the container; `Owner` "
         "and `Contributor` do not include the data, and a new role needs some minutes",

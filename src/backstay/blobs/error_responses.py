@@ -38,6 +38,7 @@ class ServiceCodes:
     busy: frozenset[str]
     full: frozenset[str]
     next_steps: Mapping[str, str] = field(default_factory=dict)  # the next step for a code, if known
+    archived: frozenset[str] = frozenset()  # the object must be brought back before it can be read
     credentials: str = ""  # the next step if no credentials were found
 
 
@@ -63,6 +64,9 @@ def refusal(problem: Exception, service: ServiceCodes, asked: Asked) -> errors.B
         return errors.STORAGE_ABSENT.error(what, where=where, next_step=next_step)
     if code in service.taken:
         return taken
+    if code in service.archived:
+        why = f"`{asked.name}` is in an archive class of the storage, probably because of a lifecycle rule"
+        return errors.STORAGE_ARCHIVED.error(asked.what, where=where, why=why)
     if code in service.full or status == 507 or (status != 429 and is_about_quota(text)):
         return errors.STORAGE_FULL.error(asked.what, where=where, why=why)
     if _NO_KEY in text:

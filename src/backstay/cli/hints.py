@@ -80,7 +80,7 @@ _SAME_OPTIONS = {
     "--username": "--user",
     "--identity-file --private-key": "--identity",
     "--keep-last": "--minimum-points --keep",
-    _RETENTION: "--keep --tier",
+    _RETENTION: "--keep --keep-daily --tier",
     "--name --snapshot-name --label --comment --description": "--tag --writer --cluster",
     "--stanza --cluster-name": "--cluster",
     "--include-namespaces": "--namespace",

@@ -42,11 +42,14 @@ _OTHER_WORDS = {
     "ca_file": "cacert", "ca_cert": "cacert", "trusted_ca_file": "cacert", "certificate": "cert", "cert_file": "cert",
     "client_cert": "cert", "key_file": "key", "client_key": "key", "private_key": "key", "username": "user",
     "hosts": "endpoints", "servers": "endpoints", "members": "endpoints", "copies": "repositories",
-    "targets": "repositories", "schedule": "every", "interval": "every", "frequency": "every", "cron": "every",
+    "targets": "repositories", "interval": "every", "frequency": "every", "cron": "schedule", "at": "schedule",
+    "time": "schedule", "start": "schedule", "start_time": "schedule", "time_of_day": "schedule", "time_zone": "timezone",
+    "tz": "timezone", "zone": "timezone", "prune": "maintain", "maintenance": "maintain",
     "retention": "keep", "base": "like", "extends": "like", "datacenter": "site", "region": "site", "policy": "tier",
     "encrypt_to": "recipients", "object_lock": "lock", "locked": "lock", "immutable": "lock", "worm": "lock",
     "requires": "requires_copy", "identity_file": "identity", "state": "state_dir", "state_directory": "state_dir",
-    "ttl": "keep", "max_backups": "keep", "count": "keep", "alerts": "alert", "notify": "alert", "notifications": "alert",
+    "ttl": "keep", "max_backups": "keep_last", "count": "keep_last",
+    "alerts": "alert", "notify": "alert", "notifications": "alert",
     "mail": "alert", "email": "alert", "smtp": "alert", "slack": "alert", "webhook": "alert", "on_failure": "alert",
     "on_error": "alert",
 }  # fmt: skip
@@ -56,7 +59,7 @@ _OTHER_TABLES = {
 }  # fmt: skip
 """Names of tables in the files of other programs, and the tables of `backstay.toml` that have the same purpose."""
 _KEPT = re.compile(r"(?:repo\d+_)?(?:keep|retention|retain)_\w+")
-"""`keep_daily`, `retention_days`, `repo1_retention_full`."""
+"""`keep_days`, `retention_days`, `repo1_retention_full`."""
 _UNITS = (
     ("hour", "h", 1),
     ("day", "d", 24),
@@ -71,7 +74,6 @@ _PARTS = (
     "bucket", "container", "prefix", "region", "endpoint", "endpoint_url", "account", "path_style", "ca", "ca_file", "cacert",
 )  # fmt: skip
 _PLAIN_PART = re.compile(r"[\w.:/-]+", re.ASCII)
-_NO_HOUR = 'backups have no fixed hour, and with every = "1d" in a tier, one is made each day'
 _NOT_NEEDED = {
     "compression compress": "every backup is compressed",
     "encryption encrypt encrypted": "every repository is encrypted, unless `backstay init` gets --plaintext",
@@ -81,10 +83,9 @@ _NOT_NEEDED = {
     "hooks commands before_backup after_backup pre_backup post_backup on_success":
         "`backstay run` starts no other program than the one in `alert`",
     "healthchecks healthcheck heartbeat ping ping_url":
-        "a timer can call this address as long as `backstay status` ends with 0",
-    "check checks verify consistency prune": "`backstay run` verifies backups, and deletes those that are too old",
+        "`alert` takes the address of Healthchecks, and calls it after each good backup",
+    "check checks verify consistency": "`backstay run` verifies backups, and with maintain = true it tests restores",
     "retry retries lock_wait timeout": "`backstay run` repeats a failed backup by itself",
-    "at time start start_time time_of_day timezone time_zone tz window": _NO_HOUR,
     "version": "the file has no version",
     "name": "the name is in the line above, such as [clusters.NAME]",
     "insecure insecure_skip_tls_verify skip_verify": "`cacert` takes the CA certificate of etcd",
@@ -137,7 +138,7 @@ def instead_of(path: KeyPath, key: str, table: Mapping[str, Any], keys: Mapping[
     if not meant and (reason := next((why for words, why in _NOT_NEEDED.items() if plain in words.split()), "")):
         return Instead(f"remove the key: {reason}")
     if not meant and isinstance(value, str) and is_time_of_day(value):
-        return Instead(f"remove the key: {_NO_HOUR}")
+        return Instead('write schedule = "02:00", with your time, below a line [tiers.NAME]')
     if not meant and section and isinstance(value, Mapping):
         return Instead(f"remove this line, and write its keys directly below [{'.'.join(path)}]")
     if meant := meant or nearest(plain, known):
@@ -197,7 +198,7 @@ def _example(meant: str, value: object, table: Mapping[str, Any]) -> str:
     if meant == "every" and isinstance(value, str) and (every := interval_of(value)):
         return f' Write every = "{every}"'
     if meant == "keep" and isinstance(value, int):
-        # With keep_hourly, keep_daily and keep_monthly in one table, only the longest time keeps all that they kept.
+        # With keep_days and keep_months in one table, only the longest time keeps all that they kept.
         spans = [
             (number * hours, f"{number}{unit}")
             for key, number in table.items()
@@ -206,5 +207,5 @@ def _example(meant: str, value: object, table: Mapping[str, Any]) -> str:
         ]
         if spans:
             return f' Write keep = "{max(spans)[1]}"'
-        return ' Backups are kept by age, and not by number: for example, write keep = "30d"'
+        return f" For a number of backups, write keep_last = {value}"
     return ""

@@ -48,7 +48,7 @@ class RepositoryEntry:
 
     def retention(self, tier: Tier) -> Policy:
         """The retention policy for backups of a cluster with this tier."""
-        return retention_of(tier.every, self.keeps(tier), tier.archive)
+        return tier.retention if self.keep is None else retention_of(tier.every, self.keep, tier.archive, tier.zone)
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,7 +56,7 @@ class Cluster:
     """A cluster, how to reach it, and where its copies go. Passwords come from the environment.
 
     `companions` are layouts and paths whose files are stored with each backup. If `companion_recipients` are given, only they can
-    read these files.
+    read these files. With `maintain`, the host that makes the backups also tests restores and deletes expired backups.
     """
 
     name: str
@@ -70,6 +70,7 @@ class Cluster:
     site: str = ""
     companions: tuple[str, ...] = ()
     companion_recipients: tuple[str, ...] = ()
+    maintain: bool = False
 
     @property
     def places(self) -> Mapping[str, str]:

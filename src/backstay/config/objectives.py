@@ -58,7 +58,10 @@ class Promise:
 def promise_of(cluster: Cluster) -> Promise:
     """The promise to `cluster`."""
     copies = tuple(_copy(repository) for repository in cluster.repositories)
-    interval = usual_interval(cluster.tier.every.length, cluster.tier.rpo.length)
+    tier = cluster.tier
+    interval = (
+        usual_interval(tier.every.length, tier.rpo.length) if tier.schedule is None else tier.schedule.longest_pause
+    )
     return Promise(cluster.name, cluster.tier, interval, copies, missing(cluster.site, [copy.place for copy in copies]))
 
 

@@ -1,10 +1,10 @@
 """The tables of `backstay.toml`, read into a `Configuration`.
 
-    [tiers.payments]               a tier of your own: like (a built-in tier), every, keep, rto, rpo, archive
+    [tiers.payments]               a tier of your own: like (a built-in tier), every or schedule, keep or keep_daily, ... (`tiers`)
     state_dir = "/..."             the state directory; limit_upload, limit_download: KiB per second
     alert = "ops@example.org"      who is told when backups fail
     [repositories.near]            location; identity; site; keep; lock; requires_copy; form = "plain" with recipients, every
-    [clusters.eu]                  endpoints, tier, repositories; cacert, cert, key, user, site, companions
+    [clusters.eu]                  endpoints, tier, repositories; cacert, cert, key, user, site, companions, maintain
 
 Reading does not stop at the first mistake. A wrong value is reported once and left out, and values that depend on it are not
 reported again.
@@ -22,9 +22,9 @@ from backstay.blobs.location import parse_location
 from backstay.config import values
 from backstay.config.model import Cluster, Configuration, Form, RepositoryEntry
 from backstay.config.problems import PAGE, KeyPath, Mistake, Wrong, Wrongs, element, one_of, shown
+from backstay.config.tiers import COUNTS, Contradiction, required_keys, tier_of
 from backstay.config.toml_lines import line_of
-from backstay.policy.retention.periods import Period
-from backstay.policy.tiers import BUILT_IN, SHORTEST_RPO, Tier
+from backstay.policy.tiers import BUILT_IN, Tier
 
 Reader = Callable[[Any], Any]
 Keys = Mapping[str, Reader]
@@ -37,10 +37,10 @@ _OF_HOST: Keys = {
 _SECTIONS = ("clusters", "repositories", "tiers", *_OF_HOST)
 _TIER: Keys = {
     "like": lambda value: values.choice(value, tuple(BUILT_IN)),
-    **dict.fromkeys(("every", "keep", "rto", "rpo", "archive"), values.period),
-}
-_PROMISES = ("every", "keep", "rto", "rpo")
-"""The keys that a tier must have, unless `like` names a built-in tier that has them."""
+    **dict.fromkeys(("every", "rto", "rpo", "archive"), values.period),
+    "schedule": values.schedule, "timezone": values.zone, "keep": values.kept,
+    **dict.fromkeys(COUNTS, values.count),
+}  # fmt: skip
 _REPOSITORY: Keys = {
     "location": values.location, "form": values.form, "site": values.site, "recipients": values.recipients,
     "identity": values.identity, "every": values.period, "keep": values.period,
@@ -48,6 +48,7 @@ _REPOSITORY: Keys = {
 }  # fmt: skip
 _CLUSTER_KEYS = (
     "endpoints", "tier", "repositories", "cacert", "cert", "key", "user", "site", "companions", "companion_recipients",
+    "maintain",
 )  # fmt: skip
 _KEYS = {"": _SECTIONS, "tiers": tuple(_TIER), "repositories": tuple(_REPOSITORY), "clusters": _CLUSTER_KEYS}
 """The known keys of each section."""
@@ -108,19 +109,14 @@ class DocumentReader:
             hint = f'name the tier own-{name}, and write like = "{name}" in it'
             self.note(path, Wrong(f"`{name}` is a built-in tier, which cannot be changed", "another name", hint))
             return None
-        fields = self.keys(path, table, _TIER, required=() if "like" in table else _PROMISES)
-        base = BUILT_IN.get(fields.get("like", ""))
-        parts: dict[str, Period] = {} if base is None else {key: getattr(base, key) for key in _PROMISES}
-        parts |= {key: period for key, period in fields.items() if key != "like"}
-        if base is not None and "rpo" not in table and parts["every"].length > base.rpo.length:
-            parts["rpo"] = parts["every"]
-        if not parts.keys() >= set(_PROMISES) or any(key not in fields for key in table if key in _TIER):
+        required = required_keys(table)
+        fields = self.keys(path, table, _TIER, required=required)
+        if any(key not in fields for key in (*required, *table) if key in _TIER):
             return None
         try:
-            return Tier(name, **parts)
-        except ValueError as problem:
-            key, hint = _contradiction(parts)
-            self.note((*path, key), Wrong(str(problem), "times that fit together", hint))
+            return tier_of(name, fields)
+        except Contradiction as problem:
+            self.note((*path, problem.key), Wrong(str(problem), "values that fit together", problem.hint))
             return None
 
     def repository(self, path: KeyPath, table: Mapping[str, Any]) -> RepositoryEntry | None:
@@ -160,7 +156,7 @@ class DocumentReader:
     def places(self, repositories: Mapping[str, RepositoryEntry | None]) -> None:
         first: dict[tuple[object, ...], str] = {}
         for name, entry in repositories.items():
-            if entry is not None and (other := first.setdefault(_location_key(entry.location), name)) != name:
+            if entry is not None and (other := first.setdefault(location_key(entry.location), name)) != name:
                 problem = f"the repository `{other}` has the same location, so the two are only one copy"
                 hint = f"remove one of the two repositories, or give `{name}` another location"
                 self.note(
@@ -186,6 +182,7 @@ class DocumentReader:
             "site": values.site,
             "companions": values.companions,
             "companion_recipients": values.companion_recipients,
+            "maintain": values.flag,
         }
         fields = self.keys(path, table, keys, required=("endpoints", "tier", "repositories"))
         for given, other in (("cert", "key"), ("key", "cert")):
@@ -280,23 +277,11 @@ class DocumentReader:
         self.mistakes.append(Mistake(line, _dotted(path), wrong.problem, wrong.expected, wrong.suggestion))
 
 
-def _location_key(location: str) -> tuple[object, ...]:
+def location_key(location: str) -> tuple[object, ...]:
     """A value that is equal for all spellings of one location."""
     where = parse_location(location)
     other = tuple(where.parameters.get(parameter, "") for parameter in ("endpoint", "account"))
     return (where.scheme, where.host, where.port, where.path.rstrip("/"), *other)
-
-
-def _contradiction(parts: Mapping[str, Period]) -> tuple[str, str]:
-    """How to correct a tier: the key to change, and the advice."""
-    every, keep, rpo = parts["every"], parts["keep"], parts["rpo"]
-    if rpo.length < SHORTEST_RPO:
-        return "rpo", 'write rpo = "5m" or longer'
-    if every.length > rpo.length:
-        return "every", f'write every = "{rpo}" or shorter, or accept a longer loss with rpo = "{every}"'
-    if "archive" in parts and keep.length >= every.length:
-        return "archive", f'write archive = "{keep}" or shorter'
-    return "keep", f'write keep = "{every if keep.length < every.length else keep}" or longer'
 
 
 def _dotted(path: KeyPath) -> str:

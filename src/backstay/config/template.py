@@ -4,14 +4,19 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from backstay.policy.tiers import BUILT_IN, Tier
+
+OWN_TIER = "own"
 
 
 @dataclass(frozen=True, slots=True)
 class ClusterSettings:
-    """The settings of one cluster for the file. `repositories` are locations by name; `companions` are names of layouts."""
+    """The settings of one cluster for the file. `repositories` are locations by name; `companions` are names of layouts.
+
+    `changes` are the keys in which the cluster's own tier differs from `tier`. If there are none, the cluster has `tier` itself.
+    """
 
     cluster: str
     endpoints: Sequence[str]
@@ -25,6 +30,7 @@ class ClusterSettings:
     companions: Sequence[str] = ()
     alert: str = ""
     state_directory: str = ""
+    changes: Mapping[str, str | int] = field(default_factory=dict)
 
 
 def text_of(options: ClusterSettings) -> str:
@@ -40,6 +46,10 @@ def _lines(options: ClusterSettings) -> Iterator[str]:
         yield '# alert = "ops@example.org"  # is told when backups fail; also https://HOOK, or the path of a program'
     if options.state_directory:
         yield f"state_dir = {_text(options.state_directory)}  # has the key that signs the backups of this host"
+    if options.changes:
+        yield f"\n[tiers.{OWN_TIER}]"
+        yield f"like = {_text(options.tier)}  # for all that the following lines leave open"
+        yield from (f"{key} = {_text(value)}" for key, value in options.changes.items())
     for name, location in options.repositories.items():
         yield f"\n[repositories.{_key(name)}]"
         yield f"location = {_text(location)}"
@@ -54,9 +64,11 @@ def _lines(options: ClusterSettings) -> Iterator[str]:
     for key in ("cacert", "cert", "key", "user"):
         if value := getattr(options, key):
             yield f"{key} = {_text(value)}"
-    tier = BUILT_IN.get(options.tier)
-    yield f"tier = {_text(options.tier)}" + (f"  # {promise_text(tier)}" if tier is not None else "")
+    tier_name = OWN_TIER if options.changes else options.tier
+    tier = BUILT_IN.get(tier_name)
+    yield f"tier = {_text(tier_name)}" + (f"  # {promise_text(tier)}" if tier is not None else "")
     yield f"repositories = {_list(list(options.repositories))}"
+    yield "maintain = true  # this host also tests a restore each day, and deletes expired backups"
     if options.companions:
         yield f"companions = {_list(options.companions)}  # stores certificates, manifests and tokens with each backup"
 
@@ -73,7 +85,7 @@ def _key(name: str) -> str:
     return name if name.isascii() and name.replace("-", "").replace("_", "").isalnum() else _text(name)
 
 
-def _text(value: str) -> str:
+def _text(value: str | int) -> str:
     return json.dumps(value, ensure_ascii=False)  # a JSON string is also a valid TOML string
 
 

@@ -9,6 +9,7 @@ import os
 import re
 import unicodedata
 from collections.abc import Callable, Collection, Sequence
+from datetime import tzinfo
 from pathlib import Path
 from typing import TypeVar
 
@@ -22,13 +23,18 @@ from backstay.crypto.recipients import read_recipients
 from backstay.errors import BackstayError
 from backstay.etcd.connection_options import Endpoint, meant_endpoint
 from backstay.formats.cron import interval_of
+from backstay.policy.cron_schedule import CronSchedule
 from backstay.policy.retention.periods import Period
+from backstay.policy.retention.policy import Rule
+from backstay.text.time_zones import read_zone
 
 Value = TypeVar("Value")
 
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,62}")
 _SITE_HINT = "the name of a site, such as a data centre"
 _PERIOD = "a period such as 15m, 6h, 30d"
+_RULES = "rules such as 1d:30d, which keeps one backup of each day for 30 days"
+_LARGEST_COUNT = 1000
 _ENDPOINT = "endpoints such as https://10.0.0.11:2379"
 _RECIPIENT = "public recipients such as age1..., ssh-ed25519 ..."
 _COMPANION = "names of layouts such as kubeadm, and absolute paths"
@@ -78,12 +84,62 @@ def period(value: object) -> Period:
         return Period.parse(written)
     except ValueError as problem:
         if every := interval_of(written):
-            hint = f'write "{every}", because backups have no fixed hour'
+            hint = f'write "{every}"; for fixed times, a tier has schedule = "0 2 * * *" instead of `every`'
             raise Wrong(f"{shown(written)} is a schedule", _PERIOD, hint) from None
         if written.strip().lower() in _ENDLESS:
             raise Wrong(f"{shown(written)} is not a period", _PERIOD, 'write a long time, such as "10y"') from None
         _, _, hint = str(problem).partition(": ")
         raise Wrong(f"{shown(written)} is not a period", _PERIOD, hint or "write whole minutes, such as 2m") from None
+
+
+def kept(value: object) -> Period | tuple[Rule, ...]:
+    """`keep` of a tier: a length of time, or rules such as "1d:30d"."""
+    if isinstance(value, list):
+        return list_of(value, _rule, _RULES)
+    return (_rule(value),) if isinstance(value, str) and ":" in value else period(value)
+
+
+def _rule(written: str) -> Rule:
+    try:
+        return Rule.parse(written.strip())
+    except ValueError as problem:
+        raise Wrong(str(problem), _RULES, 'write ["1h:2d", "1d:30d"], or counts such as keep_daily = 7') from None
+
+
+def count(value: object) -> int:
+    """A number of backups. With 0, a count keeps none."""
+    if isinstance(value, bool) or not isinstance(value, int) or not 0 <= value <= _LARGEST_COUNT:
+        meant = value.strip() if isinstance(value, str) and value.strip().isdecimal() else "7"
+        hint = "write 100 to keep practically all" if value == -1 else f"write a number without quotes, such as {meant}"
+        raise Wrong(f"{shown(value)} is not a number of backups", f"a number from 0 to {_LARGEST_COUNT}", hint)
+    return value
+
+
+def schedule(value: object) -> CronSchedule:
+    """The times at which backups start, in UTC until the tier adds its zone."""
+    expected = 'the five fields of cron, such as "0 2 * * *", or a time such as "02:00"'
+    written = text(value, expected)
+    setting, _, rest = written.strip().partition(" ")
+    if "=" in setting:
+        hint = f'write schedule = "{rest}" and timezone = "{setting.partition("=")[2]}"'
+        raise Wrong("the schedule contains a time zone", expected, hint)
+    try:
+        return CronSchedule.parse(written)
+    except ValueError as problem:
+        every = interval_of(written) or (written.strip() if re.fullmatch(r" *[0-9]+ ?[mhdw] *", written) else "")
+        is_interval = every and ":" not in written
+        hint = f'write every = "{every}" instead' if is_interval else 'write "0 2 * * *" for every night at 02:00'
+        raise Wrong(f"{shown(written)} is not a schedule: {problem}", expected, hint) from None
+
+
+def zone(value: object) -> tzinfo:
+    """A time zone."""
+    expected = "the name of a time zone"
+    try:
+        return read_zone(text(value, expected))
+    except ValueError:
+        hint = 'write a name that `timedatectl list-timezones` prints, such as "Europe/Berlin", or "UTC"'
+        raise Wrong(f"this host has no time zone called {shown(value)}", expected, hint) from None
 
 
 def location(value: object) -> str:

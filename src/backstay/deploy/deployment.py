@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from datetime import timedelta
 from pathlib import PurePosixPath
 
+from backstay.formats.cron import Cron
 from backstay.policy.schedule import LATENESS
 
 _NOT_IN_A_NAME = re.compile(r"[^a-z0-9]+")
@@ -25,7 +26,8 @@ class Deployment:
     `pki`: certificates and key for etcd. `authorities`: the CA certificates of storages. `places`: the directories of copies.
     `credentials`: the schemes of copies that need credentials (`s3`, `az`, `gs`, `sftp`). `companions`: files to store with each
     backup, as paths or layouts. `longest`: the time after which a run is stopped. `has_archive`: a second process stores every
-    change, and never ends. `rpo`: how much the tier allows to lose. `interval`: a backup is due this long after the last one.
+    change, and never ends. `rpo`: how much the tier allows to lose. `interval`: a backup is due this long after the last one,
+    unless the tier has a `schedule`, which is given here in words. `maintains`: the agent also drills, and needs an etcd program.
     """
 
     cluster: str
@@ -43,6 +45,8 @@ class Deployment:
     has_archive: bool = False
     rpo: timedelta = timedelta(hours=1)
     interval: timedelta = timedelta(0)
+    schedule: str = ""
+    maintains: bool = False
 
     @property
     def name(self) -> str:
@@ -101,6 +105,16 @@ def minutes_between_looks(interval: timedelta, rpo: timedelta) -> int:
         if -(-interval // step) * step <= interval + LATENESS:
             return minutes
     return 1
+
+
+def timing_of(cron: Cron) -> tuple[int, timedelta]:
+    """For a tier with a schedule: how many minutes apart the checks are, and the time after which a run is stopped.
+
+    The timer does not get the schedule itself. `run` reads it, so it means the same everywhere, a failed backup is repeated soon,
+    and a change needs no new units. Every time zone differs from UTC by a multiple of five minutes.
+    """
+    is_round = len(cron.minutes) == 1 and min(cron.minutes) % 5 == 0
+    return 5 if is_round else 1, timedelta(hours=4 if len(cron.hours) == len(cron.minutes) == 1 else 1)
 
 
 def cron_text(minutes: int) -> str:

@@ -62,7 +62,7 @@ def cronjob_objects(deployment: Deployment, options: PodOptions) -> list[Kuberne
 def _agent(deployment: Deployment, options: PodOptions) -> KubernetesObject:
     schedule = options.schedule or cron_text(deployment.minutes)
     starts_within = max(60 * deployment.minutes, _LEAST_DEADLINE_SECONDS)
-    pod = pod_spec(deployment, options, command_of(deployment, options))
+    pod = pod_spec(deployment, options, command_of(deployment, options), drills=deployment.maintains)
     return _cronjob(deployment, options, "agent", pod, schedule, starts_within, deployment.longest)
 
 

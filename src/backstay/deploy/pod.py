@@ -33,6 +33,8 @@ IDENTITY = PurePosixPath("/run/secrets/backstay-identity/operator.key")
 SCRATCH = PurePosixPath("/scratch")
 _HIDDEN_FROM_KUBELET = PurePosixPath("/system")
 """Talos has etcd's certificates below this directory. Its kubelet runs in a container without it; the container runtime sees it."""
+_IMAGES, _IMAGES_OF_RKE2 = PurePosixPath("/var/lib/containerd"), PurePosixPath("/var/lib/rancher/rke2/agent/containerd")
+"""Our image has no etcd. A drill runs the program in the image of the cluster's own etcd, which containerd keeps here."""
 _GRACE_SECONDS = 30
 _ROLE = "node-role.kubernetes.io"
 _ETCD, _CONTROL_PLANE, _MASTER = (f"{_ROLE}/{role}" for role in ("etcd", "control-plane", "master"))
@@ -113,10 +115,18 @@ def _host_volume(path: PurePosixPath, kind: str) -> dict[str, Any]:
 
 
 def pod_spec(
-    deployment: Deployment, options: PodOptions, command: Sequence[str], *, maintains: bool = False
+    deployment: Deployment,
+    options: PodOptions,
+    command: Sequence[str],
+    *,
+    maintains: bool = False,
+    drills: bool = False,
 ) -> KubernetesObject:
-    """The pod that runs `command`. One that maintains gets the identity, and no access to etcd."""
-    volumes, mounts = _volumes(deployment, options, maintains=maintains)
+    """The pod that runs `command`. One that maintains gets the identity, and no access to etcd.
+
+    One that `drills` can read the images of its node.
+    """
+    volumes, mounts = _volumes(deployment, options, maintains=maintains, drills=drills)
     container: KubernetesObject = {
         "name": "backstay",
         "image": options.image,
@@ -164,7 +174,7 @@ def pod_spec(
 
 
 def _volumes(
-    deployment: Deployment, options: PodOptions, *, maintains: bool
+    deployment: Deployment, options: PodOptions, *, maintains: bool, drills: bool
 ) -> tuple[list[KubernetesObject], list[KubernetesObject]]:
     volumes: list[KubernetesObject] = []
     mounts: list[KubernetesObject] = []
@@ -190,6 +200,9 @@ def _volumes(
     add_host("pki", [path for path in files if path in outermost([path, *seen])], "File", is_read_only=True)
     for number, companion in enumerate(companions):
         add(f"companions-{number}", companion.path, _host_volume(*companion), is_read_only=True)
+    images = _IMAGES_OF_RKE2 if "rke2" in deployment.companions else _IMAGES
+    if drills and images in outermost([images, *seen]) and images not in seen:
+        add_host("images", [images], "DirectoryOrCreate", is_read_only=True)
     add_host("state", [deployment.state], "DirectoryOrCreate")
     # With the type `Directory`, the pod fails if the disk is not mounted. Otherwise it would fill the root file system of the host.
     inside = outermost([*deployment.places, deployment.state])

@@ -40,8 +40,7 @@ Wants=network-online.target
 {kind}
 {before}ExecStart={command}
 # Keys of object stores and BACKSTAY_PASSWORD, one VARIABLE=value a line, readable by root alone.
-EnvironmentFile=-/etc/backstay/{name}.env
-# Status 75: another run of this cluster is active.
+{variables}# Status 75: another run of this cluster is active.
 SuccessExitStatus=75
 {limit}
 UMask=0077
@@ -173,7 +172,10 @@ def _service(
     # If a place is on its own disk, systemd must mount the disk first. Otherwise the run would write into the empty mount point.
     requires = "".join(f"RequiresMountsFor={_path(path)}\n" for path in deployment.places)
     return _SERVICE.format(
-        name=name,
+        # The variables of a later file replace those of an earlier one: maintenance may have keys that can delete.
+        variables="".join(
+            f"EnvironmentFile=-/etc/backstay/{file}.env\n" for file in dict.fromkeys((deployment.name, name))
+        ),
         what=what,
         cluster=deployment.cluster.replace("%", "%%"),
         command=" \\\n    ".join(map(quoted, words)),

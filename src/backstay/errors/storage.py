@@ -35,6 +35,14 @@ STORAGE_DENIED = declare(
     "The storage refused the credentials, or they do not allow this operation.",
     "check the key or password, its permissions, and the clock of this host",
 )
+STORAGE_ARCHIVED = declare(
+    "storage-archived",
+    ExitStatus.STORAGE,
+    Side.YOU,
+    "The storage has moved files of the repository to an archive class, such as Glacier, in which they cannot be read.",
+    "exempt the prefix of the repository from the lifecycle rules of the bucket; then bring its objects back to a class that can "
+    "be read at once, with the tools of the storage: that can take hours",
+)
 STORAGE_HOST_UNKNOWN = declare(
     "storage-host-unknown",
     ExitStatus.KEY_OR_PERMISSION,

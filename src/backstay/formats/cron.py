@@ -7,6 +7,7 @@ from collections import Counter
 from collections.abc import Iterator
 from datetime import date, timedelta
 from itertools import islice, pairwise
+from typing import NamedTuple
 
 _WORDS = ("@yearly", "@annually", "@monthly", "@weekly", "@daily", "@midnight", "@hourly")
 _FIELDS = (("minute", 0, 59), ("hour", 0, 23), ("day", 1, 31), ("month", 1, 12), ("weekday", 0, 7))
@@ -14,6 +15,7 @@ _PART = re.compile(r"(\*|\?|([0-9]+|[a-z]+)(-([0-9]+|[a-z]+))?)(/[1-9][0-9]{0,3}
 _EVERY = re.compile(r"@every (?=[0-9]*[1-9])(?:([0-9]{1,4})h)?(?:([0-9]{1,4})m)?")
 _CLOCK = re.compile(r"(\*-\*-\* )?[0-9]{1,2}:[0-9]{2}(:[0-9]{2})?")
 """A time of each day, as systemd and many other programs write it."""
+_HOUR_AND_MINUTE = re.compile(r"([0-9]{1,2}):([0-9]{2})")
 _HALF_DAY = re.compile(r"[0-9]{1,2}(:[0-9]{2})? ?[ap]m", re.IGNORECASE)
 _SHOWN = 4
 
@@ -30,6 +32,44 @@ _NAMES = {
 }
 _LOOKED_AT = 200
 """So many starts show the usual interval of a schedule."""
+
+
+class Cron(NamedTuple):
+    """The numbers that the five fields stand for. Sunday is 0. `text` is the schedule as `read_schedule` returns it."""
+
+    text: str
+    minutes: frozenset[int]
+    hours: frozenset[int]
+    days: frozenset[int]
+    months: frozenset[int]
+    weekdays: frozenset[int]
+    is_either: bool
+    """If both the day and the weekday are restricted, cron starts on days that match one of them."""
+
+    @property
+    def times(self) -> list[timedelta]:
+        """The starts of a day as times since midnight, in order."""
+        return [timedelta(hours=hour, minutes=minute) for hour in sorted(self.hours) for minute in sorted(self.minutes)]
+
+    def matches(self, day: date) -> bool:
+        """Whether the schedule starts on `day`."""
+        by_day, by_weekday = day.day in self.days, day.isoweekday() % 7 in self.weekdays
+        return day.month in self.months and ((by_day or by_weekday) if self.is_either else (by_day and by_weekday))
+
+
+def parse_cron(text: str) -> Cron:
+    """The schedule in `text`, which may also be a time of each day, such as `02:00`. Raises `ValueError` with the reason."""
+    if found := _HOUR_AND_MINUTE.fullmatch(text.strip()):
+        text = f"{int(found[2])} {int(found[1])} * * *"
+    plain = read_schedule(text)
+    if _EVERY.fullmatch(plain):
+        raise ValueError("it has no fixed times")
+    fields = _SPELT.get(plain, plain).split()
+    minutes, hours, days, months, weekdays = (
+        frozenset(_numbers(field, *spec)) for field, spec in zip(fields, _FIELDS, strict=True)
+    )
+    is_either = fields[2][0] not in "*?" and fields[4][0] not in "*?"
+    return Cron(plain, minutes, hours, days, months, frozenset(weekday % 7 for weekday in weekdays), is_either)
 
 
 def read_schedule(text: str) -> str:
@@ -101,9 +141,8 @@ def first_times(schedule: str) -> str:
     """The first starts of a day, such as `00:00, 00:35, 01:00, ...`; empty if the schedule has no fixed times."""
     if _EVERY.fullmatch(schedule):
         return ""
-    fields = _SPELT.get(schedule, schedule).split()
-    minutes, hours = (sorted(_numbers(fields[at], *_FIELDS[at])) for at in (0, 1))
-    times = [f"{hour:02}:{minute:02}" for hour in hours for minute in minutes]
+    cron = parse_cron(schedule)
+    times = [f"{hour:02}:{minute:02}" for hour in sorted(cron.hours) for minute in sorted(cron.minutes)]
     return ", ".join(times if len(times) <= _SHOWN else (*times[:_SHOWN], "..."))
 
 
@@ -114,16 +153,10 @@ def is_time_of_day(text: str) -> bool:
 
 def _starts(schedule: str) -> Iterator[timedelta]:
     """The starts within thirteen months, so that they include the turn of a year. Each is a time since the first day."""
-    fields = _SPELT.get(schedule, schedule).split()
-    minutes, hours, days, months, weekdays = (_numbers(text, *spec) for text, spec in zip(fields, _FIELDS, strict=True))
-    weekdays = {weekday % 7 for weekday in weekdays}
-    times = [timedelta(hours=hour, minutes=minute) for hour in sorted(hours) for minute in sorted(minutes)]
+    cron = parse_cron(schedule)
+    times = cron.times
     for number in range(397):
-        day = date(2024, 1, 1) + timedelta(days=number)
-        by_day, by_weekday = day.day in days, day.isoweekday() % 7 in weekdays
-        # If both fields are restricted, cron starts on days that match one of them.
-        is_either = fields[2][0] not in "*?" and fields[4][0] not in "*?"
-        if day.month in months and ((by_day or by_weekday) if is_either else (by_day and by_weekday)):
+        if cron.matches(date(2024, 1, 1) + timedelta(days=number)):
             yield from (timedelta(days=number) + time_of_day for time_of_day in times)
 
 

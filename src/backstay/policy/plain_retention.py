@@ -4,7 +4,7 @@
 
 * It is a backup of the cluster that is cleaned up. Several clusters may share a directory, and one of them may be lost.
 * backstay made it, or `remove_unrecorded` includes files of other programs.
-* It is older than `keep`.
+* It is older than `keep`, and no rule of `policy` keeps it.
 * A newer good backup stays. A backup with a date in the future does not count.
 * It is not one of the `keep_last` newest good backups.
 * It is not the good backup with the highest revision. Revisions always grow, so this backup is the newest even if a clock
@@ -21,6 +21,8 @@ from collections.abc import Iterable, Sequence
 from datetime import datetime, timedelta
 from enum import Enum
 
+from backstay.policy.retention.decide import kept_by_rules
+from backstay.policy.retention.policy import Policy
 from backstay.runtime.quick_dataclass import dataclass
 
 DEFAULT_KEEP_LAST = 3
@@ -41,6 +43,7 @@ class Reason(Enum):
     CLUSTER_UNKNOWN = "not known to be of this cluster"
     FUTURE = "from the future"
     YOUNG = "younger than --keep"
+    RULE = "a rule of the tier keeps it"
     LAST = "one of the newest good ones"
     HIGHEST_REVISION = "the highest revision"
     NOTHING_NEWER = "no newer good one"
@@ -59,6 +62,7 @@ class Retention:
     keep: timedelta
     keep_last: int = DEFAULT_KEEP_LAST
     remove_unrecorded: bool = False
+    policy: Policy | None = None
 
     def __post_init__(self) -> None:
         if self.keep < timedelta(0) or self.keep_last < 1:
@@ -113,6 +117,10 @@ def decide(files: Iterable[BackupFile], now: datetime, retention: Retention) -> 
     every = _Staying.of(good, retention.keep_last)
     why = {file.name: _reason(file, ours if file.ours else every, now, retention) for file in ordered}
     removals = (Reason.EXPIRED, Reason.EXPIRED_BAD)
+    times = {file.name: file.saved for file in reversed(good) if file.ours and file.whose is Whose.OWN}
+    if retention.policy is not None and times:
+        by_rules = kept_by_rules(times, list(times.values()), retention.policy)
+        why |= {name: Reason.RULE for name, _ in by_rules if why[name] in removals}
     relied_on = {name for stay in (ours, every) for name in (*stay.last, stay.highest)}
     return Decision(
         keep=tuple(file.name for file in ordered if why[file.name] not in removals),

@@ -7,6 +7,9 @@ time, the run starts earlier by the sum of
 * `allowance`, the time for a run: one and a half times the longest of the last good runs, and
 * `LATENESS`, the delay of a cron job that looks once a minute.
 
+With a schedule, a run starts at the first of its times after the last good start. So a missed run is made up once, however
+many were missed.
+
 A run "every 15 minutes" would break an RPO of 15 minutes each time. After a failure the next try is soon, and does not wait
 for the schedule. Runs from the future are ignored, because clocks can step.
 
@@ -15,7 +18,7 @@ for the schedule. Runs from the future are ignored, because clocks can step.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from enum import Enum
@@ -55,6 +58,7 @@ class Why(Enum):
 
     FIRST = "nothing is saved yet"
     INTERVAL = "the interval of the tier"
+    SCHEDULE = "the schedule of the tier"
     RPO = "it has to end within the RPO"
     RETRY = "the last run failed"
     CLOCK = "all saved backups are from the future"
@@ -108,14 +112,26 @@ def exposure(runs: Iterable[Run], now: datetime) -> timedelta | None:
     return None if newest is None else now - newest.started
 
 
-def next_run(every: timedelta, rpo: timedelta, runs: Iterable[Run], now: datetime, timing: Timing = USUAL) -> NextRun:
-    """When the next run starts; `start` is in the past if the run is overdue. `runs` are runs that have ended."""
+def next_run(
+    every: timedelta,
+    rpo: timedelta,
+    runs: Iterable[Run],
+    now: datetime,
+    timing: Timing = USUAL,
+    scheduled: Callable[[datetime], datetime] | None = None,
+) -> NextRun:
+    """When the next run starts; `start` is in the past if the run is overdue. `runs` are runs that have ended.
+
+    If runs have fixed times, `scheduled` returns the one that follows a start, and `every` is not used.
+    """
     known = tuple(runs)
     past = [run for run in known if run.ended <= now]
     good = _newest(run for run in past if run.good)
     deadline = None if good is None else good.started + rpo
     if good is None:
         start, why = now, Why.FIRST if len(past) == len(known) else Why.CLOCK
+    elif scheduled is not None:
+        start, why = scheduled(good.started), Why.SCHEDULE
     else:
         start = good.started + _interval(every, rpo, allowance(past, rpo, timing), timing)
         why = Why.INTERVAL if start == good.started + every else Why.RPO

@@ -8,12 +8,16 @@ Other modules measure whether the promise is kept.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from datetime import timedelta
+from datetime import UTC, timedelta, tzinfo
 from types import MappingProxyType
+from typing import TYPE_CHECKING
 
 from backstay.policy.retention.periods import Period
-from backstay.policy.retention.policy import Policy, Rule
+from backstay.policy.retention.policy import DAY, DEFAULT, Count, Policy, Rule
 from backstay.runtime.quick_dataclass import dataclass
+
+if TYPE_CHECKING:
+    from backstay.policy.cron_schedule import CronSchedule
 
 EVERY_POINT_WITHIN = timedelta(days=7)
 """Every point that is younger than this is kept."""
@@ -22,10 +26,29 @@ SHORTEST_RPO = timedelta(minutes=5)
 
 
 @dataclass(frozen=True, slots=True)
+class Thinning:
+    """The backups that a tier keeps if it does not keep all for one time: by `rules`, by `counts`, and the `last` ones."""
+
+    rules: tuple[Rule, ...] = ()
+    counts: tuple[Count, ...] = ()
+    last: int = 0
+
+    def reach(self, every: Period) -> Period:
+        """How far back the kept backups reach if one is made `every` so often."""
+        spans = [rule.within for rule in self.rules] + [count.within for count in self.counts]
+        return max([*spans, Period(every.count * max(self.last, 1), every.unit)], key=lambda period: period.length)
+
+    def __str__(self) -> str:
+        rules = (f"one of every {rule.every} for {rule.within}" for rule in self.rules)
+        return ", ".join([*([f"the last {self.last}"] if self.last else ()), *rules, *map(str, self.counts)])
+
+
+@dataclass(frozen=True, slots=True)
 class Tier:
     """A promise to a cluster. Raises `ValueError` with the reason if its values contradict each other.
 
-    `archive`: for how long any second can be restored; None without an archive.
+    `archive`: for how long any second can be restored; None without an archive. With a `schedule`, `every` is its shortest pause.
+    With `thinning`, `keep` is its reach. Days, weeks and months begin in `zone`.
     """
 
     name: str
@@ -34,12 +57,18 @@ class Tier:
     rto: Period
     rpo: Period
     archive: Period | None = None
+    schedule: CronSchedule | None = None
+    thinning: Thinning | None = None
+    zone: tzinfo = UTC
 
     def __post_init__(self) -> None:
         if self.rpo.length < SHORTEST_RPO:
             raise ValueError(
                 f"an RPO of {self.rpo} is too short: the shortest is {SHORTEST_RPO // timedelta(minutes=1)}m"
             )
+        if self.schedule is not None and self.schedule.longest_pause >= self.rpo.length:
+            pause = Period.of(self.schedule.longest_pause)
+            raise ValueError(f"up to {pause} pass between two starts, so the schedule cannot meet an RPO of {self.rpo}")
         if self.every.length > self.rpo.length:
             raise ValueError(f"a backup every {self.every} cannot meet an RPO of {self.rpo}")
         if self.keep.length < self.every.length:
@@ -53,16 +82,34 @@ class Tier:
     @property
     def retention(self) -> Policy:
         """The retention policy of this tier."""
-        return retention_of(self.every, self.keep, self.archive)
+        thinning = self.thinning
+        if thinning is None:
+            return retention_of(self.every, self.keep, self.archive, self.zone)
+        # A rule such as 1h:2d must be able to take effect, and a count promises no more than its backups.
+        youngest = (
+            min([EVERY_POINT_WITHIN, *(rule.within.length for rule in thinning.rules)]) if thinning.rules else DAY
+        )
+        return Policy(
+            thinning.rules,
+            all_within=max(youngest, DAY, DAY if self.archive is None else self.archive.length),
+            minimum_points=thinning.last or DEFAULT.minimum_points,
+            zone=self.zone,
+            counts=thinning.counts,
+        )
+
+    @property
+    def kept(self) -> str:
+        """Which backups are kept, in a few words."""
+        return str(self.thinning or self.keep)
 
 
-def retention_of(every: Period, keep: Period, archive: Period | None = None) -> Policy:
+def retention_of(every: Period, keep: Period, archive: Period | None = None, zone: tzinfo = UTC) -> Policy:
     """The policy that keeps one point per period `every` for the time `keep`, and all of the youngest points with their history.
 
     Within the time of the `archive`, no point is deleted: a restore of a moment between two points needs both.
     """
     youngest = EVERY_POINT_WITHIN if archive is None else max(EVERY_POINT_WITHIN, archive.length)
-    return Policy((Rule(every, keep),), all_within=min(youngest, keep.length))
+    return Policy((Rule(every, keep),), all_within=min(youngest, keep.length), zone=zone)
 
 
 def _tier(name: str, *, every: str, keep: str, rto: str, rpo: str) -> Tier:

@@ -77,7 +77,8 @@ def _of_cluster(cluster: Cluster, promise: Promised, wiring: Wiring) -> ClusterS
         next_start = min(plan.start for plan in plans.values())
     else:
         newest = max((status.state.newest for status in statuses if status.state and status.state.newest), default=None)
-        next_start = None if newest is None else newest + promise.interval
+        if newest is not None:
+            next_start = newest + promise.interval if promise.schedule is None else promise.schedule.after(newest)
     status = judge(cluster.name, promise, statuses, now, next_start)
     lacking = _lacking(cluster, memory, host_root(wiring.access.environment))
     return replace(status, findings=(*status.findings, *lacking), is_running=journal.is_running)

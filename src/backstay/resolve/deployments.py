@@ -10,7 +10,7 @@ from backstay.blobs.location import parse_location
 from backstay.config.model import Cluster
 from backstay.config.objectives import promise_of
 from backstay.config.parser import load
-from backstay.deploy.deployment import Deployment, minutes_between_looks
+from backstay.deploy.deployment import Deployment, minutes_between_looks, timing_of
 from backstay.resolve import repositories
 from backstay.resolve.repository_names import named_cluster
 from backstay.text.encoding import decode_text
@@ -24,13 +24,16 @@ def deployment_of(path: Path, cluster: str, *, state: str, metrics: str) -> Depl
     chosen = named_cluster(configuration, cluster, path)
     promise = promise_of(chosen)
     state = state or str(configuration.state_dir or repositories.SYSTEM_STATE)
-    rpo = chosen.tier.rpo.length
+    rpo, schedule = chosen.tier.rpo.length, chosen.tier.schedule
+    # A run that hangs must not delay the next run beyond the RPO.
+    minutes, longest = minutes_between_looks(promise.interval, rpo), min(rpo, _LONGEST_RUN)
+    if schedule is not None:
+        minutes, longest = timing_of(schedule.cron)
     return Deployment(
         cluster=chosen.name,
         configuration=decode_text(path.read_bytes()),
-        minutes=minutes_between_looks(promise.interval, rpo),
-        # A run that hangs must not delay the next run beyond the RPO.
-        longest=min(rpo, _LONGEST_RUN),
+        minutes=minutes,
+        longest=longest,
         state=host_path(state, "--state-dir"),
         pki=tuple(PurePosixPath(file) for file in (chosen.cacert, chosen.cert, chosen.key) if file is not None),
         authorities=_authorities(chosen),
@@ -42,6 +45,8 @@ def deployment_of(path: Path, cluster: str, *, state: str, metrics: str) -> Depl
         has_archive=chosen.tier.archive is not None,
         rpo=rpo,
         interval=promise.interval,
+        schedule=str(schedule or ""),
+        maintains=chosen.maintain,
     )
 
 

@@ -76,6 +76,7 @@ class Wiring:
                 opened_place,
                 LocalDisk(),
                 cluster.name,
+                promise.retention if entry.keep is None and cluster.tier.thinning is not None else None,
             )
 
         def opener(location: str) -> Callable[[], AbstractContextManager[Repository]]:
@@ -98,6 +99,8 @@ class Wiring:
             entry.lock,
             tuple(opener(repository_entry.location) for repository_entry in others) if entry.requires_copy else (),
             promise.keep,
+            promise.maintains,
+            promise.has_archive,
         )
 
     @contextmanager
@@ -113,7 +116,7 @@ class Wiring:
 
 def promised_to(cluster: Cluster, times: float = 1) -> Promised:
     """The promise to `cluster`. For a demonstration, its intervals are divided by `times`; the retention does not change."""
-    return promised(cluster.name, cluster.site, cluster.tier, times, cluster.paces)
+    return promised(cluster.name, cluster.site, cluster.tier, times, cluster.paces, maintains=cluster.maintain)
 
 
 def usual_tools(access: Access, reporter: Reporter, scratch: Path | None = None) -> Tools:

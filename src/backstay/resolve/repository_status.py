@@ -13,7 +13,7 @@ from backstay.repository.lineage.catalogue import Catalogue, read_catalogue
 from backstay.repository.notes.verification_results import read_facts
 from backstay.repository.points.name_conflicts import name_conflicts
 from backstay.repository.points.store_keys import newest_store_keys
-from backstay.resolve.repositories import Access, opened_repository
+from backstay.resolve.repositories import Access, opened_repository, state_of
 from backstay.retention.policy_check import leaving_points, notice
 from backstay.runtime.clock import SystemClock
 from backstay.telemetry import Reporter
@@ -32,7 +32,8 @@ def read_status(location: str, cluster: str, access: Access, reporter: Reporter)
     now = SystemClock().now()
     with opened_repository(location, access, reporter) as repository:
         catalogue, facts = read_catalogue(repository).require_sound(), read_facts(repository)
-        told, going = notice(repository, catalogue), leaving_points(repository, catalogue)
+        own_marks = state_of(access, repository).own_marks()
+        told, going = notice(repository, catalogue, own_marks), leaving_points(repository, catalogue)
         shared = name_conflicts(repository, catalogue.points)
         names = sorted({point.cluster for point in (*catalogue.points, *going) if cluster in ("", point.cluster)})
         points = {name: [point for point in catalogue.points if point.cluster == name] for name in names}

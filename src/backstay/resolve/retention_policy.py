@@ -3,15 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Collection
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
+from pathlib import Path
 
 from backstay import errors
 from backstay.config.model import Cluster, Form
+from backstay.config.parser import load
+from backstay.config.search_path import find
+from backstay.config.sections import location_key
 from backstay.policy.retention.policy import Policy
 from backstay.repository.lineage.catalogue import read_catalogue
 from backstay.repository.repository import Repository
 from backstay.resolve.repositories import Access, opened_repository
+from backstay.resolve.repository_names import Named
 from backstay.retention.other_copies import held_elsewhere
 from backstay.telemetry import Reporter
 
@@ -28,6 +33,21 @@ class ConfiguredPolicy:
     cluster: Cluster
     policy_source: str
     others: tuple[str, ...]
+
+
+def with_entry_of(location: str, access: Access) -> Access:
+    """`access` with the entry of backstay.toml that has this location, so that a repository has one policy under both its names."""
+    if access.named is not None:
+        return access
+    try:
+        file = find(access.config, access.environment, Path.cwd())
+        configuration = load(file)
+        wanted = location_key(location if "://" in location else str(Path(location).absolute()))
+    except (errors.BackstayError, OSError):
+        return access
+    entries = (entry for entry in configuration.repositories.values() if entry.form is Form.REPOSITORY)
+    entry = next((entry for entry in entries if location_key(entry.location) == wanted), None)
+    return access if entry is None else replace(access, named=Named(entry, configuration, file))
 
 
 def configured_policy(access: Access, cluster: str) -> ConfiguredPolicy | None:
@@ -57,9 +77,9 @@ def configured_policy(access: Access, cluster: str) -> ConfiguredPolicy | None:
     return ConfiguredPolicy(entry.retention(chosen.tier), chosen, policy_source, others if entry.requires_copy else ())
 
 
-def only_configured_policy(access: Access) -> ConfiguredPolicy | None:
-    """The policy if exactly one cluster has a copy in the repository, else None."""
-    return configured_policy(access, "") if len(_clusters(access, "")) == 1 else None
+def only_configured_policy(access: Access, cluster: str = "") -> ConfiguredPolicy | None:
+    """The policy of `cluster`, or of the only cluster that has a copy in the repository; else None."""
+    return configured_policy(access, cluster) if len(_clusters(access, cluster)) == 1 else None
 
 
 def _clusters(access: Access, cluster: str) -> tuple[Cluster, ...]:

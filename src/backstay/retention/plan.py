@@ -34,6 +34,9 @@ from backstay.runtime.quick_dataclass import dataclass
 HEAD_LEVEL = "coherent"
 """The newest point must be verified to this level before older points can be deleted."""
 
+_FEW = 3
+"""So many points are never too many for a scheduled plan: a daily, a weekly and a monthly backup can expire in the same night."""
+
 FADING_TOGETHER = timedelta(days=1)
 """Scheduled plans wait this long before they drop expired history, so that one commit drops the history of a whole day."""
 
@@ -105,7 +108,7 @@ def make_plan(
     another repository holds, or None if no copy is required. The newest point must have reached `head_level`.
 
     If a `gradual` plan would be refused only because it drops too many points, it drops just the oldest, up to a fifth of all
-    points. It drops history only when a whole day of history has expired, so that most scheduled runs need no commit.
+    points, or three. It drops history only when a whole day of history has expired, so that most scheduled runs need no commit.
 
     Raises the first damage of the catalogue, because a plan needs all points.
     """
@@ -135,8 +138,8 @@ def make_plan(
 
     guards = judged(decision)
     if gradual and refusing(guards, allowed) == (Guard.MANY_POINTS,):
-        decision = only_oldest(decision, int(LARGEST_SHARE * len(decision.points)))
-        guards = judged(decision)
+        decision = only_oldest(decision, max(int(LARGEST_SHARE * len(decision.points)), _FEW))
+        guards = tuple(guard for guard in judged(decision) if guard is not Guard.MANY_POINTS)
     merging = merges(tuple(run.name for run in _chain(manifest)) for manifest in _remaining(manifests, decision))
     linking = {name for run_names in merging for name in run_names}
     links = {run.name: run for manifest in manifests for run in _chain(manifest) if run.name in linking}
@@ -182,7 +185,7 @@ def promised_before(catalogue: Catalogue, cluster: str = "") -> Reach:
 def policy_text(policy: Policy) -> str:
     """A policy as one line of text. Equal policies have equal texts."""
     return (
-        f"rules {','.join(map(str, policy.rules))}; all within {policy.all_within}; points {policy.minimum_points}; "
+        f"rules {','.join(map(str, policy.every_rule))}; all within {policy.all_within}; points {policy.minimum_points}; "
         f"span {policy.minimum_span}; lineages {policy.lineage_grace}; zone {policy.zone}"
     )
 

@@ -3,6 +3,7 @@
 every_point      points that stay, marked points, and points that a sweep has named but not deleted
 leaving          only marked points, and points that a sweep has named but not deleted; they can be recalled
 judge            finds the points that the policy keeps, and those that keep their history
+overdue_points   points that should have been deleted days ago
 notice           a warning for commands that list points
 """
 
@@ -10,10 +11,12 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import datetime, timedelta
+from operator import attrgetter
 
 from backstay.blobs.interface import Blob
 from backstay.policy.retention.decide import Kept, decide, fading_points
+from backstay.policy.retention.expiry import kept_until
 from backstay.policy.retention.guards import LARGEST_SHARE
 from backstay.policy.retention.policy import Policy
 from backstay.repository import object_names
@@ -23,7 +26,10 @@ from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.lineage.point_states import still_readable
 from backstay.repository.notes.verification_results import Fact, newest_by_point, rank
 from backstay.repository.repository import Repository
+from backstay.repository.retention.holds import read_holds
 from backstay.retention.plan import point_of
+
+_TIME = attrgetter("time")
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,8 +81,9 @@ def judge(
     decision = decide(points, now, policy, kept)
     faded = {point.id for point in fading_points(decision)}
     reasons = decision.reasons
+    ends = {name: f", at least until {end:%Y-%m-%d %H:%M} UTC" for name, end in kept_until(decision, policy).items()}
     wanted = {
-        manifest.id: f"the policy keeps it: {reasons[manifest.id][0]}"
+        manifest.id: f"the policy keeps it: {reasons[manifest.id][0]}{ends.get(manifest.id, '')}"
         if manifest.id in reasons
         else "it belongs to another cluster"
         for manifest in every
@@ -97,16 +104,58 @@ def disputed_points(
     return tuple(manifest for manifest in going if manifest.id in judged.wanted)
 
 
-def notice(repository: Repository, catalogue: Catalogue) -> str:
+def marks_of(catalogue: Catalogue, commits: Collection[str]) -> Mapping[str, Manifest]:
+    """The commit that has marked a point, by the id of the point. Only commits whose SHA-256 is in `commits` are considered."""
+    return {
+        f"{lineage.id}-{sequence}": mark
+        for lineage in catalogue.lineages
+        for sequence, mark in lineage.states.marks.items()
+        if mark.sha256 in commits
+    }
+
+
+def overdue_points(
+    repository: Repository,
+    catalogue: Catalogue,
+    facts: Sequence[Fact],
+    policy: Policy,
+    after: timedelta,
+    *,
+    cluster: str,
+) -> tuple[Manifest, ...]:
+    """The points of `cluster` that `policy` dropped at least `after` ago; none if a sweep has deleted any point since then.
+
+    The time counts back from the second newest backup: after a pause, or between weekly backups, nobody had a chance to delete.
+    """
+    own = sorted((point for point in (*catalogue.points, *catalogue.expired) if point.cluster == cluster), key=_TIME)
+    if not own[1:]:
+        return ()
+    then = own[-2].time - after
+    commits = (
+        manifest for lineage in catalogue.lineages for manifest in lineage.manifests if manifest.cluster == cluster
+    )
+    if any(isinstance(commit.change, Sweep) and commit.change.points and commit.time >= then for commit in commits):
+        return ()
+    old = [point for point in own if point.time <= then]
+    wanted = judge(old, {}, facts, policy, then).wanted
+    if not (dropped := [point for point in old if point.id not in wanted]):
+        return ()
+    held = {point for hold in read_holds(repository) if hold.forbids_deletion(then, after) for point in hold.points}
+    return tuple(point for point in dropped if point.id not in held)
+
+
+def notice(repository: Repository, catalogue: Catalogue, own_marks: Collection[str] = ()) -> str:
     """A warning if the marked points, or those that a sweep has named, look like a mistake or an attack; else an empty string.
 
     Regular maintenance marks few points at a time. A regular sweep names only marked points, and deletes them at once. The warning
-    prevents no deletion, but each sweep judges the points again.
+    prevents no deletion, but each sweep judges the points again. `own_marks` are the commits that this host has made itself.
     """
     if not catalogue.expired and not catalogue.swept:
         return ""
     going = leaving_points(repository, catalogue)
     total = len(catalogue.points) + len(going)
+    own = marks_of(catalogue, own_marks)
+    going = tuple(manifest for manifest in going if manifest.id not in own)
     marks = {lineage.id: lineage.states.marks for lineage in catalogue.lineages}
     unmarked = [manifest for manifest in going if isinstance(marks[manifest.lineage][manifest.sequence].change, Sweep)]
     if len(going) <= LARGEST_SHARE * total and not unmarked:

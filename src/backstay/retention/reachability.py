@@ -163,13 +163,14 @@ def plan_lineage(lineage: Lineage, around: Circumstances) -> LineageSweep:
 
 def _why_it_waits(point: Manifest, mark: Manifest, around: Circumstances) -> str:
     if point.id in around.held:
-        return "held"
+        return "held, until a day after its hold has ended"
     if point.id in around.pinned:
-        return "in use"
+        return "in use, until the restore that reads it has ended"
     if point.id in around.protected:
         return around.protected[point.id]
     if around.age(mark) < around.grace:
-        return f"marked at {mark.time:%Y-%m-%d %H:%M}"
+        end = around.now - around.age(mark) + around.grace
+        return f"marked at {mark.time:%Y-%m-%d %H:%M}, and can be brought back until {end:%Y-%m-%d %H:%M} UTC"
     return ""
 
 

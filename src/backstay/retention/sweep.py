@@ -65,6 +65,11 @@ class SweepPlan:
     batches: tuple[Blob, ...] = ()
 
     @property
+    def waiting(self) -> tuple[tuple[str, str], ...]:
+        """The id of each marked point that stays, with the reason."""
+        return tuple(waiting for lineage_sweep in self.lineages for waiting in lineage_sweep.waiting)
+
+    @property
     def freed_bytes(self) -> int:
         """The size of all runs and batches to delete."""
         return sum(
@@ -86,6 +91,8 @@ class Swept:
     """The number of old manifests that were removed. `removed` includes them."""
     merges: Proven = field(default_factory=lambda: Proven(frozenset()))
     """The state of merged runs, which the host should remember."""
+    waiting: tuple[tuple[str, str], ...] = ()
+    """The id of each marked point that stays, with the reason."""
 
 
 def plan_sweep(
@@ -170,7 +177,7 @@ def sweep(
                     raise
         swept = _Deleting(repository, lease, watch, only_declared=key is None).run(plan)
         keep_room(repository.store)
-        return replace(swept, merges=plan.merges)
+        return replace(swept, merges=plan.merges, waiting=plan.waiting)
 
 
 def _commit(repository: Repository, plan: SweepPlan, key: SigningKey, lease: MaintenanceLease, clock: Clock) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import http.server
 import json
 import smtplib
+import socket
 import socketserver
 import threading
 from collections.abc import Iterator
@@ -15,9 +16,11 @@ from typing import Any
 import pytest
 
 from backstay import errors
-from backstay.agent.alert_delivery import Message, chat_body, send
-from backstay.agent.alert_receivers import Receiver, meant_receiver, read_receiver
-from backstay.agent.alerts import REMIND_AFTER, Alarm, LastAlert, Trouble, due_message
+from backstay.agent import alert_delivery
+from backstay.agent.alert_delivery import send
+from backstay.agent.alert_formats import Message, chat_body, hook_request
+from backstay.agent.alert_receivers import Receiver, Service, meant_receiver, read_receiver
+from backstay.agent.alerts import CHECKS, REMIND_AFTER, STALLED_ARCHIVE, Alarm, LastAlert, Topic, Trouble, due_message
 from backstay.durable import LocalDisk
 from backstay.errors import BackstayError
 
@@ -32,6 +35,8 @@ MESSAGE = Message("shop", "failing", "Backups of shop fail", "far: it is down\n"
         ("ops@example.org", Receiver(mail="ops@example.org")),
         (" mailto:ops@example.org?smtp=mail:587 ", Receiver(mail="ops@example.org", server="mail:587")),
         ("ops@example.org, boss@example.org", Receiver(mail="ops@example.org, boss@example.org")),
+        ("o@example.org?from=etcd+a@example.org", Receiver(mail="o@example.org", sender="etcd+a@example.org")),
+        ("ntfy+https://push.example.org/t", Receiver(hook="https://push.example.org/t", service=Service.NTFY)),
         ("https://hooks.example.org/a?b=c", Receiver(hook="https://hooks.example.org/a?b=c")),
         ("/usr/bin/page 'on call'", Receiver(command=("/usr/bin/page", "on call"))),
     ],
@@ -49,13 +54,12 @@ def test_an_invalid_alert_receiver_is_refused(text: str) -> None:
 @pytest.mark.parametrize(
     "text",
     [
-        "https://hc-ping.com/5f1c",
         "https://kuma.example/api/push/Qx?status=up&msg=OK&ping=",
         "https://cronitor.link/p/a/b",
     ],
 )
 def test_an_address_that_expects_good_news_is_refused(text: str) -> None:
-    """A service such as Healthchecks takes every request as a sign of success."""
+    """A service such as Uptime Kuma takes every request as a sign of success."""
     with pytest.raises(ValueError, match="after each good backup"):
         read_receiver(text)
     assert "as long as `backstay status` ends with 0" in meant_receiver(text)
@@ -88,14 +92,12 @@ def test_a_refused_receiver_gets_a_suggestion(text: str, hint: str) -> None:
         (FAILS, LastAlert(FAILS.codes, NOW - timedelta(hours=1)), None),
         (FAILS, LastAlert(FAILS.codes, NOW - REMIND_AFTER), "failing"),
         (FAILS, LastAlert(("near storage-full",), NOW), "failing"),
-        (None, LastAlert(FAILS.codes, NOW - timedelta(hours=1)), None),
-        (None, LastAlert(FAILS.codes, NOW - REMIND_AFTER), "failing"),
-        (None, LastAlert(), None),
+        (FAILS, LastAlert(FAILS.codes, NOW + timedelta(days=300)), "failing"),
         (Trouble(), LastAlert(FAILS.codes, NOW), "ok"),
     ],
 )
 def test_a_message_is_due_when_something_changes_and_once_a_day(
-    trouble: Trouble | None, told: LastAlert, state: str | None
+    trouble: Trouble, told: LastAlert, state: str | None
 ) -> None:
     message = due_message("shop", trouble, told, NOW)
     assert (message.state if message is not None else None) == state
@@ -105,9 +107,11 @@ class Hook(http.server.BaseHTTPRequestHandler):
     """Keeps what it gets; answers 500 below /broken."""
 
     got: list[Any]
+    agent: str
 
     def do_POST(self) -> None:
         self.got.append(json.loads(self.rfile.read(int(self.headers["Content-Length"]))))
+        Hook.agent = self.headers["User-Agent"]
         self.send_response(500 if self.path == "/broken" else 200)
         self.end_headers()
 
@@ -152,6 +156,7 @@ def test_a_web_hook_gets_text_that_chats_show(hook: str) -> None:
     (said,) = Hook.got
     assert said["text"] == said["content"] == "Backups of shop fail\nfar: it is down\n"
     assert (said["cluster"], said["state"]) == ("shop", "failing")
+    assert Hook.agent.startswith("backstay/")
     with pytest.raises(BackstayError, match="500") as raised:
         send(read_receiver(f"{hook}/broken"), MESSAGE, {})
     assert raised.value.kind is errors.ALERT_UNSENT
@@ -222,3 +227,82 @@ def test_sent_alerts_are_remembered_and_failed_alerts_are_retried(tmp_path: Path
         alarm.tell(trouble, NOW, {"PATH": "/usr/bin:/bin"})
     said = (tmp_path / "got").read_text()
     assert (said.count("far: it is down"), said.count("saved and verified everything")) == (2, 1)
+
+
+class Pager:
+    """A program that receives alerts, and the alarms of one cluster."""
+
+    def __init__(self, directory: Path) -> None:
+        self._directory = directory
+        self._receiver = read_receiver(
+            str(program(directory / "page", f'echo $BACKSTAY_ALERT_STATE >>"{directory}/got"'))
+        )
+
+    def tell(self, trouble: Trouble | None, minutes: float = 0, topic: Topic = CHECKS) -> list[str]:
+        """The states of the messages that this news causes."""
+        got = self._directory / "got"
+        got.write_text("")
+        alarm = Alarm(self._receiver, self._directory / "alert-x", "shop", LocalDisk(), topic)
+        alarm.tell(trouble, NOW + timedelta(minutes=minutes), {"PATH": "/usr/bin:/bin"})
+        return got.read_text().split()
+
+
+def test_a_trouble_of_a_copy_lasts_until_that_copy_was_checked_again(tmp_path: Path) -> None:
+    pager = Pager(tmp_path)
+    assert pager.tell(FAILS) == ["failing"]
+    assert pager.tell(Trouble(unchecked=("far",)), 60) == pager.tell(None, 120) == []
+    assert pager.tell(None, 24 * 60) == ["failing"]
+    assert pager.tell(Trouble(unchecked=("near",)), 25 * 60) == ["ok"]
+
+
+def test_a_trouble_that_an_earlier_release_has_told_is_not_told_twice_and_ends(tmp_path: Path) -> None:
+    pager = Pager(tmp_path)
+    (tmp_path / "alert-x").write_text(json.dumps({"codes": FAILS.codes, "time": NOW.isoformat()}))
+    assert [pager.tell(None, 1), pager.tell(FAILS, 2), pager.tell(Trouble(), 3)] == [[], [], ["ok"]]
+
+
+def test_an_archive_that_is_starting_causes_no_alert(tmp_path: Path) -> None:
+    pager = Pager(tmp_path)
+    news = ((FAILS, 0), (None, 11), (Trouble(), 12), (FAILS, 30), (FAILS, 40), (Trouble(), 50))
+    assert [pager.tell(*each, STALLED_ARCHIVE) for each in news] == [[], [], [], [], ["failing"], ["ok"]]
+
+
+@pytest.mark.parametrize(
+    "address",
+    [
+        "https://hc-ping.com/5f1c",
+        "https://checks.example.org/ping/d1665499-e827-441f-bf13-8f15e8f4c0b9",
+        "https://checks.example.org/ping/fqOOd6-F4MMNuCEnzTU01w/etcd",
+    ],
+)
+def test_healthchecks_gets_a_success_only_if_no_trouble_is_left(address: str) -> None:
+    receiver = read_receiver(f"{address}?create=1")
+    ends = {("failing", True): "/fail", ("test", True): "/log", ("ok", False): "/log", ("ok", True): ""}
+    for (state, is_last), end in ends.items():
+        request = hook_request(receiver.service, receiver.hook, Message("shop", state, "s", "t", is_last=is_last), NOW)
+        assert request.address == f"{address}{end}?create=1"
+
+
+def test_ntfy_gets_plain_text_with_a_title_and_slack_gets_no_markup() -> None:
+    receiver, long = (
+        read_receiver("https://ntfy.sh/topic"),
+        Message("shop", "failing", "It fails", "<a> & " + "é" * 3000),
+    )
+    request = hook_request(receiver.service, receiver.hook, long, NOW)
+    assert (request.headers["Title"], request.headers["Priority"]) == ("It fails", "high")
+    assert request.body.decode().startswith("<a> & é")
+    assert len(request.body) <= 4096
+    assert str(chat_body("hooks.slack.com", long)["text"]).startswith("It fails\n&lt;a&gt; &amp; é")
+
+
+def test_a_slow_receiver_is_given_up_and_its_token_is_not_shown(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(alert_delivery, "PATIENCE_SECONDS", 0.1)
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        port = silent.getsockname()[1]
+        slow = program(tmp_path / "slow", "exec sleep 60")
+        for text in (f"http://127.0.0.1:{port}/TOKEN", f"{slow} --token TOKEN"):
+            with pytest.raises(errors.AlertUnsent, match=r"within 0\.1 seconds") as raised:
+                send(read_receiver(text), MESSAGE, {"PATH": "/usr/bin:/bin"})
+            assert "TOKEN" not in f"{raised.value} {raised.value.__cause__}"

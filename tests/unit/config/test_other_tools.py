@@ -20,15 +20,25 @@ def answers(text: str) -> str:
 @pytest.mark.parametrize(
     ("text", "hint"),
     [
-        (TIER + "keep_daily = 7", 'keep = "7d"'),
-        (TIER + "keep-monthly = 12", 'keep = "12mo"'),
-        (TIER + "repo1-retention-full = 14", "by age, and not by number"),
+        (TIER + "retention_days = 7", 'keep = "7d"'),
+        (TIER + "keep-monthly = 12", "`keep_monthly`"),
+        (TIER + 'keep_daily = "7"', "without quotes, such as 7"),
+        (TIER + "keep_daily = 0", "no backup would be kept"),
+        (TIER + 'keep = ["30d:1d"]', "write 1d:30d"),
+        (TIER + "repo1-retention-full = 14", "keep_last = 14"),
         (TIER + "keep = 30", '"30d" if days'),
         (TIER + "keep = 0", 'such as "30d"'),
         (TIER + 'keep = "forever"', '"10y"'),
-        (TIER + 'schedule = "0 2 * * *"', 'every = "1d"'),
+        (TIER + 'cron = "0 2 * * *"', "`schedule`"),
+        (TIER + 'schedule = "6h"', 'every = "6h"'),
+        (TIER + 'schedule = "0 0 2 * * *"', "write `0 2 * * *`"),
+        (TIER + 'schedule = "0 0 30 2 *"', "none of its months"),
+        (TIER + 'schedule = "CRON_TZ=Asia/Tokyo 0 2 * * *"', 'timezone = "Asia/Tokyo"'),
+        (TIER + 'schedule = "02:00"\nevery = "1d"', "remove one of the two"),
+        (TIER + 'schedule = "02:00"\nrpo = "24h"', "follows an RPO of 25h"),
+        (CLUSTER + 'schedule = "02:00"', "below a line [tiers.own]"),
         (TIER + 'every = "*-*-* 02:00:00"', 'write "1d"'),
-        (TIER + 'timezone = "Europe/Berlin"', "no fixed hour"),
+        (TIER + 'timezone = "Berlin"', '"Europe/Berlin"'),
         ('[tiers.own]\nkeep = "60d"', 'like = "production"'),
         ("[retention]\nkeep_daily = 7", "[tiers.own]"),
         (CLUSTER + 'keep = "7d"', "below a line [tiers.own]"),
@@ -58,7 +68,7 @@ def test_a_setting_of_another_tool_is_answered_with_the_line_to_write(text: str,
 
 
 def test_of_several_times_the_longest_is_kept() -> None:
-    assert answers(TIER + "keep_hourly = 24\nkeep_daily = 7\nkeep_monthly = 12\n").count('keep = "12mo"') == 3
+    assert answers(TIER + "keep_hours = 24\nkeep_days = 7\nkeep_months = 12\n").count('keep = "12mo"') == 3
 
 
 def test_the_lines_of_the_answers_are_right() -> None:

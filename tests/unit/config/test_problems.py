@@ -92,7 +92,7 @@ OTHER_WORDS = [
         ("[repositories.near]", "region", "`site`"),
         ("[repositories.near]", "secret_key", "the environment"),
         ("[repositories.near]", "zzz", "remove the key"),
-        ("[tiers.payments]", "schedule", "`every`"),
+        ("[tiers.payments]", "interval", "`every`"),
         ("[tiers.payments]", "retention", "`keep`"),
         ("[tiers.payments]", "extends", "`like`"),
         ("[clusters.eu]", "trusted-ca-file", "`cacert`"),

@@ -104,3 +104,15 @@ def test_a_place_in_tmp_is_there_for_the_service_too(place: str, has_own: str) -
     assert parsed(text)["Service"]["PrivateTmp"] == has_own
     writable = [line.partition("=")[2] for line in text.splitlines() if line.startswith("ReadWritePaths=")]
     assert ({"/tmp", "/var/tmp"} <= set(writable)) == (has_own == "false"), "a backup needs temporary files"
+
+
+def test_every_service_reads_the_variables_that_start_has_written() -> None:
+    units = systemd_units(
+        deployment(has_archive=True),
+        ["/usr/bin/backstay"],
+        configuration=PurePosixPath("/etc/b.toml"),
+        identity=PurePosixPath("/k"),
+    )
+    services = [text for name, text in units.items() if name.endswith(".service")]
+    assert len(services) == 3
+    assert all("EnvironmentFile=-/etc/backstay/backstay-payments-fra.env\n" in text for text in services)

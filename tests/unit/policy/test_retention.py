@@ -228,7 +228,7 @@ def test_a_rule_with_its_halves_swapped_is_refused_with_the_right_one() -> None:
 
 def test_a_policy_that_would_keep_nothing_is_refused() -> None:
     with pytest.raises(ValueError, match="must keep at least one backup"):
-        Policy(())
+        Policy((), minimum_points=0)
     with pytest.raises(ValueError, match="must keep at least one backup"):
         replace(DEFAULT, minimum_points=0)
 

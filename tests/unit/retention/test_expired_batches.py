@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import re
 from datetime import timedelta
 from pathlib import Path
+
+import pytest
 
 from backstay.copy.plan import make_plan
 from backstay.crypto.object_encryption import ObjectClass
 from backstay.repository.lineage.catalogue import read_catalogue
+from backstay.repository.points.incremental import BaseRule
 from backstay.repository.points.selection import choose
 from backstay.restore.verify import verify
 from backstay.restore.verify_archive import ARCHIVE_DAMAGED, archive_findings
@@ -15,6 +19,7 @@ from backstay.retention.sweep import plan_sweep, sweep
 from backstay.snapshot.verify import Level
 from backstay.telemetry import SilentProgress
 from tests.support.followed_cluster import BatchWriter
+from tests.support.maintained_repository import MaintainedRepository
 from tests.support.memory_store import MemoryStore
 from tests.support.sample_repository import Cluster, SampleRepository, small_history
 
@@ -53,6 +58,30 @@ def test_without_an_identity_every_batch_stays() -> None:
     repo.back_up(cluster)
     repo.now += LONG
     assert not plan_sweep(repo.repository(readable=False), now=repo.now).batches
+
+
+@pytest.mark.parametrize("is_dated", [False, True], ids=["numbered", "of version 0.2"])
+def test_without_an_identity_batches_go_with_their_backup(is_dated: bool) -> None:
+    repo, cluster, names = MaintainedRepository(), small_history(), list[str]()
+    for _ in range(2):
+        name = changed(repo, cluster, BatchWriter(repo, repo.back_up(cluster, rule=BaseRule(timedelta(0)))))
+        if is_dated:
+            dated = re.sub(r"/log/[0-9/]{10}", f"/log/{repo.now:%Y/%m/%d}", name)
+            repo.store.put(dated, b"".join(repo.store.get(name)))
+            repo.store.delete(name)
+            name = dated
+        names.append(name)
+        repo.archived = lambda *_: None
+        repo.now += LONG
+
+    def swept() -> set[str]:
+        sweep(repo.repository(readable=False), repo.writer, clock=repo.clock, allow_many=True)
+        return set(names) - repo.run_names()
+
+    repo.expire(repo.catalogue().points[:1])
+    assert not swept(), "the mark can still be taken back"
+    repo.now += LONG
+    assert swept() | swept() == {names[0]}
 
 
 def test_a_copy_gets_the_batches_behind_the_last_backup() -> None:

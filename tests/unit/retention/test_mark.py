@@ -177,7 +177,7 @@ def test_a_promise_that_became_shorter_is_noticed_by_the_last_mark(tmp_path: Pat
     assert Guard.WINDOW_REDUCED in repo.plan(shorter, LATER).guards
 
 
-def test_a_gradual_plan_takes_a_fifth_and_the_oldest(tmp_path: Path) -> None:
+def test_a_gradual_plan_takes_the_oldest_fifth_or_three(tmp_path: Path) -> None:
     repo = DatedRepository(EVERY_HOUR, tmp_path)
     repository, others = repo.repository(), [each for each in Guard if each is not Guard.MANY_POINTS]
     plan = make_plan(
@@ -187,7 +187,7 @@ def test_a_gradual_plan_takes_a_fifth_and_the_oldest(tmp_path: Path) -> None:
     whole = repo.plan(DAILY, LATER)
     assert not plan.refused
     assert plan.decision.drop == whole.decision.drop[: len(plan.decision.drop)]
-    assert len(plan.decision.drop) == 2
+    assert len(plan.decision.drop) == 3 < len(whole.decision.drop)
 
 
 def test_a_hold_that_comes_after_the_mark_keeps_a_point_from_the_sweep(tmp_path: Path) -> None:

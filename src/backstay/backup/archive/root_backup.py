@@ -65,6 +65,12 @@ def archive_directory(state: Path, cluster: str) -> Path:
     return state / f"archive-{cluster}"
 
 
+def expect_archive(state: Path, cluster: str) -> None:
+    """Let the next backup become a root although no archive has run yet, so that the archive need not begin with another one."""
+    with contextlib.suppress(OSError):
+        archive_directory(state, cluster).mkdir(mode=0o700, exist_ok=True)
+
+
 def put_root(
     disk: Disk,
     directory: Path,

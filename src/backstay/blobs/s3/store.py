@@ -59,6 +59,7 @@ S3 = ServiceCodes(
             "EntityTooLarge",
         }
     ),
+    archived=frozenset({"InvalidObjectState"}),
     next_steps={
         "AccessDenied": "allow this key to list the bucket, and to get, put and delete objects in it",
         "InvalidAccessKeyId": "correct AWS_ACCESS_KEY_ID, or the endpoint in the location: this storage does not have the key",

@@ -5,9 +5,8 @@ from __future__ import annotations
 import os
 from contextlib import ExitStack
 from dataclasses import replace
-from datetime import UTC, tzinfo
+from datetime import tzinfo
 from pathlib import Path
-from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 import click
 
@@ -27,6 +26,7 @@ from backstay.errors import ExitStatus
 from backstay.repository.lineage.manifest import require_cluster
 from backstay.resolve.buckets import files_at, is_address
 from backstay.snapshot.opened.downloads import shown
+from backstay.text.time_zones import read_zone
 from backstay.text.values import size_text
 
 _MOST_NAMED = 5
@@ -136,8 +136,8 @@ def _say_what_else_is_there(report: ImportReport, reporting: Reporting) -> None:
 def zone_of(name: str) -> tzinfo:
     """The time zone that is called `name`. Raises `USAGE`."""
     try:
-        return UTC if name.upper() in ("UTC", "Z") else ZoneInfo(name)
-    except (ZoneInfoNotFoundError, ValueError, OSError) as problem:
+        return read_zone(name)
+    except ValueError as problem:
         raise errors.USAGE.error(
             f"`{name}` is not a time zone", where="--zone", next_step="write a time zone such as Europe/Berlin"
         ) from problem

@@ -61,7 +61,7 @@ def list_backups(call: RepositoryCall, *, cluster: str, expired: bool, archive: 
         spans = spans_of(opened, points, call.reporting) if call.output is Format.TABLE else None
         verified = newest_by_point(read_facts(opened))
         tags = tags_by_point(read_tags(opened))
-        told = notice(opened, catalogue)
+        told = notice(opened, catalogue, call.state(opened).own_marks())
         say_shared_names(opened, points, call.reporting)
         known = [
             (point, readable_facts(opened, point), verified.get(point.id), tags.get(point.id, ())) for point in points

@@ -6,19 +6,18 @@ A point with a time in the future does not count as the newest. Each cluster is 
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 
-from backstay.policy.retention.periods import Period
 from backstay.policy.retention.points import Point, corrected_times, families, grouped
-from backstay.policy.retention.policy import Policy
+from backstay.policy.retention.policy import Count, Policy
 
 HELD = "held"
 PINNED = "in use by a restore"
 FUTURE = "dated in the future"
 WITHIN = "all backups of this age are kept"
-BEFORE_WINDOW = "the newest from before the time in which every backup is kept"
+BEFORE_WINDOW = "the last one before the days in which all backups are kept"
 MINIMUM_POINTS = "one of the newest"
 MINIMUM_SPAN = "the newest that is older than the minimum span"
 LINEAGE = "the newest of its lineage"
@@ -126,17 +125,40 @@ def _decide_cluster(
                 keep(backup, WITHIN)
         keep_newest([point for point in own if times[point.id] < anchor - policy.all_within], BEFORE_WINDOW)
         keep_newest([point for point in own if times[point.id] <= anchor - policy.minimum_span], MINIMUM_SPAN)
-        if times[own[0].id] > anchor - policy.window:
+        if _is_filling([times[point.id] for point in own], anchor, policy):
             keep(own[0], OLDEST)
     # Each lineage separately: if lineage B falsely claims to continue lineage A, its points must not replace those of A.
+    every = [times[point.id] for point in past]
     for own in lineages.values():
-        for rule in policy.rules:
-            young = [point for point in own if times[point.id] > anchor - rule.within.length]
-            for backup in _last_of_buckets(young, times, rule.every, policy):
-                keep(backup, f"every {rule.every} for {rule.within}")
+        for name, reason in kept_by_rules({point.id: times[point.id] for point in own}, every, policy):
+            reasons[name].append(reason)
 
 
-def _last_of_buckets(
-    points: Sequence[Point], times: Mapping[str, datetime], every: Period, policy: Policy
-) -> Iterable[Point]:
-    return {every.bucket(times[point.id], policy.zone): point for point in points}.values()
+def kept_by_rules(own: Mapping[str, datetime], every: Sequence[datetime], policy: Policy) -> Iterator[tuple[str, str]]:
+    """The backups among `own` that a rule or a count keeps, each with the reason. `own` has their times by name, oldest first.
+
+    `every` has the times of all backups of the cluster: they decide where the windows end, and which periods are counted.
+    """
+    anchor = max(every)
+    for rule in policy.rules:
+        young = {name: time for name, time in own.items() if time > anchor - rule.within.length}
+        for name in {rule.every.bucket(time, policy.zone): name for name, time in young.items()}.values():
+            yield name, rule.reason
+    for count in policy.counts:
+        last = {count.every.bucket(time, policy.zone): name for name, time in own.items()}
+        for place, bucket in enumerate(_buckets(count, every, policy)[: count.number], 1):
+            if bucket in last:
+                yield last[bucket], count.reason(place)
+
+
+def _buckets(count: Count, times: Iterable[datetime], policy: Policy) -> list[int]:
+    """The periods of `count` that have a backup, the newest first."""
+    return sorted({count.every.bucket(time, policy.zone) for time in times}, reverse=True)
+
+
+def _is_filling(times: Sequence[datetime], anchor: datetime, policy: Policy) -> bool:
+    """Whether backups at `times` do not yet reach as far back as the policy does."""
+    if times[0] <= anchor - policy.window:
+        return False
+    longest = max(policy.every_rule, key=lambda rule: rule.within.length, default=None)
+    return not isinstance(longest, Count) or len(_buckets(longest, times, policy)) < longest.number

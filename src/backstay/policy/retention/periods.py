@@ -34,6 +34,12 @@ class Period:
             count, unit = count // _SECONDS["m"], "m"
         return cls(count, unit)
 
+    @classmethod
+    def of(cls, length: timedelta) -> Period:
+        """`length` in the largest unit up to days that divides it. Seconds are ignored."""
+        seconds = length // timedelta(minutes=1) * _SECONDS["m"]
+        return next(cls(seconds // _SECONDS[unit], unit) for unit in ("d", "h", "m") if seconds % _SECONDS[unit] == 0)
+
     @property
     def length(self) -> timedelta:
         """The greatest length of the period: a month has 31 days and a year 366, so that no window ends early."""
@@ -50,6 +56,15 @@ class Period:
         counted = time if self.unit in ("m", "h") else civil.replace(tzinfo=UTC)
         start = _MONDAY if self.unit == "w" else _EPOCH
         return (counted - start) // timedelta(seconds=self.count * _SECONDS[self.unit])
+
+    def start(self, bucket: int, zone: tzinfo = UTC) -> datetime:
+        """When the period with the number `bucket` begins."""
+        number = bucket * self.count
+        if self.unit in ("y", "mo"):
+            year, month = (number, 0) if self.unit == "y" else divmod(number, _MONTHS_OF_A_YEAR)
+            return datetime(year, month + 1, 1, tzinfo=zone).astimezone(UTC)
+        counted = (_MONDAY if self.unit == "w" else _EPOCH) + timedelta(seconds=number * _SECONDS[self.unit])
+        return counted if self.unit in ("m", "h") else counted.replace(tzinfo=zone).astimezone(UTC)
 
     def __str__(self) -> str:
         return f"{self.count}{self.unit}"

@@ -1,7 +1,8 @@
 """A retention policy: rules that keep some points of a window, and minimums that always hold.
 
-The rule `15m:7d` keeps the last point of every quarter of an hour for seven days. Rules count time and not points, so a
-thousand backups in one hour do not push an old one out. A point is kept if any rule keeps it.
+The rule `15m:7d` keeps the last point of every quarter of an hour for seven days. The count `7 daily` keeps the last point of each
+of the last seven days that have one, as restic does. Both count time and not points, so a thousand backups in one hour do not
+push an old one out. A point is kept if any rule or count keeps it.
 """
 
 from __future__ import annotations
@@ -13,6 +14,8 @@ from datetime import UTC, timedelta, tzinfo
 from backstay.policy.retention.periods import Period
 
 DAY = timedelta(days=1)
+CALENDAR = {"hourly": "h", "daily": "d", "weekly": "w", "monthly": "mo", "yearly": "y"}
+"""The words for counts, and their units."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,8 +43,38 @@ class Rule:
             )
         return rule
 
+    @property
+    def reason(self) -> str:
+        """Why the rule keeps a point, for people."""
+        return f"every {self.every} for {self.within}"
+
     def __str__(self) -> str:
         return f"{self.every}:{self.within}"
+
+
+@dataclass(frozen=True, slots=True)
+class Count:
+    """Keep the last point of each of the newest `number` periods that have a point. `word` is a key of `CALENDAR`."""
+
+    word: str
+    number: int
+
+    @property
+    def every(self) -> Period:
+        """The period."""
+        return Period(1, CALENDAR[self.word])
+
+    @property
+    def within(self) -> Period:
+        """How far back the count reaches if every period has a point."""
+        return Period(self.number, CALENDAR[self.word])
+
+    def reason(self, place: int) -> str:
+        """Why the count keeps the point of a period, for people. The newest period has the `place` 1."""
+        return f"{self.word} {place} of {self.number}"
+
+    def __str__(self) -> str:
+        return f"{self.number} {self.word}"
 
 
 def read_rules(text: str) -> tuple[Rule, ...]:
@@ -63,17 +96,23 @@ class Policy:
     minimum_span: timedelta = DAY
     lineage_grace: timedelta = 30 * DAY
     zone: tzinfo = UTC
+    counts: tuple[Count, ...] = ()
 
     def __post_init__(self) -> None:
-        if not self.rules or self.minimum_points < 1:
-            raise ValueError("a retention policy needs at least one rule, and must keep at least one backup")
+        if self.minimum_points < 1:
+            raise ValueError("a retention policy must keep at least one backup")
         if min(self.all_within, self.minimum_span, self.lineage_grace) < timedelta(0):
             raise ValueError("the times of a retention policy must not be negative")
 
     @property
     def window(self) -> timedelta:
         """The longest time for which the policy keeps any point."""
-        return max(self.all_within, *(rule.within.length for rule in self.rules))
+        return max([self.all_within, *(rule.within.length for rule in self.every_rule)])
+
+    @property
+    def every_rule(self) -> tuple[Rule | Count, ...]:
+        """The rules and the counts."""
+        return (*self.rules, *self.counts)
 
 
 DEFAULT = Policy(tuple(Rule.parse(spec) for spec in ("15m:7d", "1h:30d", "1d:90d", "1mo:1y")))

@@ -9,7 +9,8 @@ from __future__ import annotations
 
 from datetime import datetime, timedelta
 
-from backstay.repository import object_names
+from backstay import errors
+from backstay.crypto.object_encryption import HEADER_SIZE, EpochKey, decode_header
 from backstay.repository.lineage.catalogue import BROKEN, read_catalogue
 from backstay.repository.lineage.commit import read_following, require_seen
 from backstay.repository.lineage.maintenance_changes import Sweep
@@ -26,6 +27,8 @@ class BaseRule:
     max_age: timedelta = timedelta(hours=24)
     max_ratio: float = 8.0
     """The largest size of the state runs since the last base, as a multiple of the size of that base."""
+    is_readable: bool = False
+    """Whether the writer must be able to read the new point. It has only the key of today."""
 
     def reason(self, memory: WriterMemory, now: datetime) -> str:
         """Why a new base is due; empty if it is not."""
@@ -52,10 +55,23 @@ def swept_since(repository: Repository, memory: WriterMemory) -> str:
 
 def lost_run(repository: Repository, memory: WriterMemory) -> str:
     """Why the remembered runs cannot be continued; empty if all exist."""
-    there = {blob.name: blob.size for blob in repository.store.list(f"{object_names.RUNS}{memory.lineage}/")}
     wanted = _remembered(memory)
+    # Only the folders of these runs, because the lineage may have a hundred thousand batches.
+    folders = dict.fromkeys(f"{run.name.rpartition('/')[0]}/" for run in wanted)
+    there = {blob.name: blob.size for folder in folders for blob in repository.store.list(folder)}
     lost = [run for run in wanted if there.get(run.name) != run.size]
     return f"files of the last backup are missing in the storage: {len(lost)} of {len(wanted)}" if lost else ""
+
+
+def earlier_key(repository: Repository, memory: WriterMemory, epoch: EpochKey | None) -> str:
+    """Why a writer that has only the key `epoch` could not read a point that continues the last one; empty if it could."""
+    if epoch is None:
+        return ""
+    try:
+        header = decode_header(b"".join(repository.store.get(memory.base.name, length=HEADER_SIZE)), memory.base.name)
+    except (errors.BlobNotFound, errors.ObjectDamaged):
+        return "the last full backup cannot be read"
+    return "" if header.epoch == epoch.id else "it is the first one with today's key"
 
 
 def newest_lineage(repository: Repository, cluster: str, entropy: Entropy) -> str:

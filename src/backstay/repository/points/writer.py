@@ -24,7 +24,7 @@ from backstay.repository.lineage.manifest import (
     seal_facts,
 )
 from backstay.repository.points.draft import BackupDraft, CommittedPoint, LineageTip, Writer
-from backstay.repository.points.incremental import lost_run, newest_lineage, swept_since
+from backstay.repository.points.incremental import earlier_key, lost_run, newest_lineage, swept_since
 from backstay.repository.points.new_runs import NewRuns
 from backstay.repository.points.source import Classification, RecordSource
 from backstay.repository.points.writer_state import HistoryDiffersError, WriterMemory, vanished_since
@@ -83,6 +83,8 @@ def _back_up(
     if memory is not None:
         swept = swept_since(repository, memory)
         reason = writer.rule.reason(memory, writer.now) or swept or lost_run(repository, memory)
+        if not reason and writer.rule.is_readable:
+            reason = earlier_key(repository, memory, writer.epoch)
     since = head_number(repository, lineage) if memory is None or swept else memory.sequence
     if memory is not None:
         try:

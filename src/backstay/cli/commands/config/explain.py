@@ -16,6 +16,9 @@ from backstay.config.parser import load
 from backstay.resolve.repository_names import named_cluster
 from backstay.text.values import span_text
 
+_MAINTAINS = "the host that makes the backups; it also tests a restore each day"
+_DOES_NOT_MAINTAIN = "only `backstay run --identity`; with `maintain = true`, by the host that makes the backups"
+
 
 @own_command(
     examples="""
@@ -59,6 +62,10 @@ def _promise_plain(cluster: Cluster, promise: Promise) -> dict[str, Plain]:
         "rto": str(tier.rto),
         "rpo": str(tier.rpo),
         "archive": None if tier.archive is None else str(tier.archive),
+        "schedule": None if tier.schedule is None else tier.schedule.cron.text,
+        "timezone": str(tier.zone),
+        "kept": tier.kept,
+        "maintain": cluster.maintain,
         "interval_seconds": promise.interval.total_seconds(),
         "copies": [
             {
@@ -89,7 +96,8 @@ def _promise_text(cluster: Cluster, promise: Promise) -> str:
         ("Lost at most", f"{tier.rpo} (RPO)"),
         ("Back within", f"{tier.rto} (RTO)"),
         ("Runs start", _starts(promise)),
-        ("Kept", tier.keep),
+        ("Kept", tier.kept),
+        ("Deleted by", _MAINTAINS if cluster.maintain else _DOES_NOT_MAINTAIN),
         *((("Any second", f"of the last {tier.archive}"),) if tier.archive is not None else ()),
         *((copy.name, rules) for copy in promise.copies if (rules := _rules(copy, promise))),
         ("Missing", "; ".join(promise.missing) or "nothing; the 3-2-1 rule is met"),
@@ -104,7 +112,7 @@ def _rules(copy: Copy, promise: Promise) -> str:
     """The rules for this copy that differ from the tier of the cluster, or are not in the tier."""
     tier, rules = promise.tier, []
     if copy.every is not None or copy.keep is not None:
-        rules.append(f"one every {copy.every or tier.every}, kept {copy.keep or tier.keep}")
+        rules.append(f"one every {copy.every or tier.every}, kept {copy.keep or tier.kept}")
     if copy.requires_copy:
         rules.append("backups are deleted only if another copy has a verified one")
     if copy.lock:
@@ -114,6 +122,8 @@ def _rules(copy: Copy, promise: Promise) -> str:
 
 def _starts(promise: Promise) -> str:
     """When runs start. The interval is shorter than the tier's `every` if a run could otherwise end after the RPO."""
+    if promise.tier.schedule is not None:
+        return str(promise.tier.schedule)
     wanted, interval = promise.tier.every, promise.interval
     if interval == wanted.length:
         return f"{wanted} after the last start"

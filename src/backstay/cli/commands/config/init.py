@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 
@@ -14,29 +14,54 @@ from backstay import errors
 from backstay.agent.alert_receivers import read_receiver
 from backstay.backup.companions.gaps import gaps, layout_for
 from backstay.blobs.location import parse_location
+from backstay.cli.command_groups import Option
 from backstay.cli.commands.run.alerts import send_test
 from backstay.cli.context import Call, own_command
+from backstay.cli.options.option_groups import CommandBody, Family, attach
 from backstay.cli.options.shared import connection_options
 from backstay.cli.output.findings import findings_plain
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.reporter import Reporting
 from backstay.cli.output.tables import bullets, pairs
+from backstay.config import values
 from backstay.config.parser import read
+from backstay.config.problems import Wrong
 from backstay.config.search_path import NAME
 from backstay.config.template import ClusterSettings, text_of
+from backstay.config.tiers import COUNTS
 from backstay.durable import LocalDisk, write_durable
 from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import OWN, Command, fragment, options, suggest
 from backstay.host import systemd
-from backstay.policy.tiers import BUILT_IN
+from backstay.policy.tiers import BUILT_IN, Tier
 from backstay.resolve.clusters import Reached, host_root, reach
 from backstay.resolve.connection_options import ConnectionSettings
 from backstay.resolve.new_repository import Keys, make_repositories
 from backstay.resolve.repositories import Access
+from backstay.text.time_zones import local_zone_name
 
 PLACES = ("near", "far")
 """The default names of the first and the second repository."""
 _CLUSTER, _TIER = "etcd", "production"
+
+
+def _count_options(function: CommandBody) -> CommandBody:
+    """Add --keep-last, --keep-daily and the others; the body gets those that were given as `counts`."""
+    periods = ("", "hours", "days", "weeks", "months", "years")
+    parameters = [
+        Option([f"--{key.replace('_', '-')}"], type=click.IntRange(0), metavar="N", section="Retention",
+               help=f"Keep the last backup of each of N {period}." if period else "Keep the last N backups.")
+        for key, period in zip(COUNTS, periods, strict=True)
+    ]  # fmt: skip
+    return attach(function, parameters, Family("counts", _given_counts))
+
+
+def _given_counts(
+    *, keep_last: int | None, keep_hourly: int | None, keep_daily: int | None, keep_weekly: int | None,
+    keep_monthly: int | None, keep_yearly: int | None,
+) -> dict[str, int]:  # fmt: skip
+    numbers = (keep_last, keep_hourly, keep_daily, keep_weekly, keep_monthly, keep_yearly)
+    return {key: number for key, number in zip(COUNTS, numbers, strict=True) if number is not None}
 
 
 @own_command(
@@ -44,6 +69,7 @@ _CLUSTER, _TIER = "etcd", "production"
     sudo backstay config init
     backstay config init --to /mnt/backups
     backstay config init --to near=/mnt/backups --to far=s3://bucket/etcd --cluster payments --tier critical
+    backstay config init --to /mnt/backups --to s3://bucket/etcd --schedule 02:00 --keep-daily 7 --keep-weekly 4 --keep-monthly 6
     backstay config init --endpoints http://127.0.0.1:2379 --to /mnt/backups --dry-run
     """,
     changes=True,
@@ -64,6 +90,25 @@ _CLUSTER, _TIER = "etcd", "production"
     help=f"The tier: how often to back up, and how long to keep backups; {_TIER} unless given.",
 )
 @click.option(
+    "--schedule",
+    default="",
+    metavar="TIME|CRON",
+    help="When backups start, instead of the interval of the tier: 02:00 for every night, or the five fields of cron.",
+)
+@click.option(
+    "--timezone",
+    default="",
+    metavar="NAME",
+    help="The time zone of --schedule, such as Europe/Berlin; that of this host unless given.",
+)
+@click.option(
+    "--archive",
+    default="",
+    metavar="PERIOD",
+    help="Also store every change, so that any second of this time can be restored: 7d.",
+)
+@_count_options
+@click.option(
     "--keys",
     type=click.Path(path_type=Path),
     metavar="DIR",
@@ -83,12 +128,17 @@ def command(
     places: tuple[str, ...],
     cluster: str,
     tier: str,
+    schedule: str,
+    timezone: str,
+    archive: str,
+    counts: Mapping[str, int],
     keys: Path | None,
     alert: str,
     connection: ConnectionSettings,
 ) -> None:
     """Write FILE (backstay.toml unless given) for the etcd of this host, and create the repositories in it.
 
+    With this file, `backstay run` saves, verifies, tests a restore each day, and deletes expired backups.
     On a terminal, the command asks for missing options. It does not change existing files. It writes two kinds of keys. Move both
     away from this host, because each can open every backup. With --alert, it sends a first message as a test.
     """
@@ -104,19 +154,20 @@ def command(
             next_step="specify another FILE, or edit the existing file and run `backstay config check`",
         )
     environment = call.environment
+    changes = _changes(schedule, timezone, archive, counts, environment)
     reached = reach(connection, root=host_root(environment))
     for reason in reached.reasons:
         call.reporting.note(reason)
     if not places:
-        places, cluster, tier, alert = _asked(cluster, tier, alert)
+        places, cluster, tier, alert = _asked(cluster, tier or (_TIER if changes else ""), alert)
     repositories = _named(places)
     directory = (keys or file.parent).absolute()
     kept = Keys(directory / "operator.key", {name: directory / f"recovery-{name}.txt" for name in repositories})
     settings = _cluster_settings(reached, cluster or _CLUSTER, tier or _TIER, repositories, kept.operator)
     settings, lacking = _with_companions(settings, host_root(environment))
     access = Access.from_arguments((), environment)
-    text = text_of(replace(settings, alert=alert.strip(), state_directory=access.personal_state))
-    read(text.encode()).require(str(file))
+    text = text_of(replace(settings, alert=alert.strip(), state_directory=access.personal_state, changes=changes))
+    chosen = read(text.encode()).require(str(file)).clusters[settings.cluster].tier
     for path in (kept.operator, *kept.recovery.values()):
         if path.exists():
             raise errors.TARGET_EXISTS.error(
@@ -137,8 +188,26 @@ def command(
             call.reporting.warn(f"backups will be incomplete: {finding.sentence}; {finding.remedy}", code=finding.code)
     call.show(
         {**as_data(file, text, repositories, kept, dry_run=call.dry_run), "findings": findings_plain(lacking)},
-        lambda: as_text(file, text, repositories, kept, next_commands(file, cluster or _CLUSTER), dry_run=call.dry_run),
+        lambda: as_text(
+            file, text, chosen, repositories, kept, next_commands(file, cluster or _CLUSTER), dry_run=call.dry_run
+        ),
     )
+
+
+def _changes(
+    schedule: str, timezone: str, archive: str, counts: Mapping[str, int], environment: Mapping[str, str]
+) -> dict[str, str | int]:
+    """The keys of an own tier; none if the options change nothing. Raises `USAGE`."""
+    changes: dict[str, str | int] = {key: text for key, text in (("schedule", schedule), ("archive", archive)) if text}
+    if schedule or timezone or counts:
+        changes["timezone"] = timezone or local_zone_name(environment, host_root(environment))
+    for key, check in (("schedule", values.schedule), ("timezone", values.zone), ("archive", values.period)):
+        try:
+            if key in changes:
+                check(changes[key])
+        except Wrong as wrong:
+            raise errors.USAGE.error(wrong.problem, where=f"--{key}", next_step=wrong.suggestion) from None
+    return {**changes, **counts}
 
 
 def _asked(cluster: str, tier: str, alert: str) -> tuple[tuple[str, ...], str, str, str]:
@@ -243,13 +312,22 @@ def as_data(file: Path, text: str, repositories: dict[str, str], keys: Keys, *, 
 
 
 def as_text(
-    file: Path, text: str, repositories: dict[str, str], keys: Keys, following: Sequence[Command], *, dry_run: bool
+    file: Path,
+    text: str,
+    tier: Tier,
+    repositories: dict[str, str],
+    keys: Keys,
+    following: Sequence[Command],
+    *,
+    dry_run: bool,
 ) -> str:
     """The result for people: the files, the keys to move away, and the next commands."""
     if dry_run:
         preview = pairs([(f"Would make {name}", location) for name, location in repositories.items()])
         return f"{text}\n{preview}\nNothing was written."
     rows = [("Wrote", str(file)), *((f"Made {name}", location) for name, location in repositories.items())]
+    when = f"every {tier.every}" if tier.schedule is None else str(tier.schedule)
+    rows += [("Backups", when), ("Kept", f"{tier.kept}; this host deletes older ones, and tests a restore each day")]
     away = [
         f"{keys.operator} opens every backup: move it to where you restore, and keep a copy",
         *(f"{path} is for emergencies: print it and lock it away" for path in keys.recovery.values()),

@@ -188,10 +188,16 @@ def _schedule(text: str) -> str:
 
 def _tell_schedule(schedule: str, deployment: Deployment, reporting: Reporting) -> None:
     """Say what a schedule means: many read `*/35` as every 35 minutes, or expect a backup at every start."""
+    if deployment.schedule:
+        reporting.warn(
+            f"the tier starts backups {deployment.schedule}, and --schedule only says when the CronJob checks whether a backup "
+            "is due: backups can be late, and a failed one is repeated only at the next check; without --schedule, neither happens"
+        )
+        return
     if times := first_times(schedule):
         reporting.note(
             f"the CronJob starts at {times} in the time zone of the controller manager, which is usually UTC. It makes a backup "
-            f"only if the last one is at least {span_text(deployment.interval)} old; `every` in the tier changes this time"
+            f"only if the last one is at least {span_text(deployment.interval)} old; `schedule` in the tier sets fixed times"
         )
     if (pause := longest_pause(schedule, deployment.interval)) > deployment.rpo:
         reporting.warn(

@@ -34,6 +34,12 @@ def manifests_heading(deployment: Deployment, options: PodOptions) -> str:
         f"Written by `backstay deploy cronjob`: {deployment.cluster}, checked "
         + (f"at `{options.schedule}`." if options.schedule else f"every {_minutes(deployment.minutes)}.")
     ]
+    if deployment.schedule:
+        lines.append(f"Backups start {deployment.schedule}, as the tier in the ConfigMap says.")
+    if not deployment.maintains and not options.identity_secret:
+        lines.append(
+            "These pods neither test restores nor delete: for both, add `maintain = true` to the cluster in backstay.toml."
+        )
     if options.secret:
         literals = Command("".join(fragment(" --from-literal={}=...", name) for name in deployment.variables))
         lines += [

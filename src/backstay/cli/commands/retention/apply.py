@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from datetime import datetime
 
 import click
 
@@ -10,7 +11,10 @@ from backstay import errors
 from backstay.cli.commands.retention.plan import WHY_REFUSED, as_plain, as_text
 from backstay.cli.commands.retention.policy import RetentionOptions, policy_options
 from backstay.cli.options.repository import RepositoryCall, repository_command
+from backstay.policy.retention.decide import decide
+from backstay.resolve.retention_policy import ConfiguredPolicy, only_configured_policy, with_entry_of
 from backstay.retention.mark import apply
+from backstay.retention.plan import Plan
 
 _HASH = re.compile(r"[0-9a-f]{8,64}")
 
@@ -31,7 +35,7 @@ def apply_plan(call: RepositoryCall, *, retention: RetentionOptions, wanted: str
 
     The plan is computed again and refused with status 9 if it has changed. The first 8 digits of the hash are enough.
     Nothing is deleted yet: `retention undelete` removes the marks until `retention sweep` deletes the backups, a day
-    later at the earliest.
+    later at the earliest. If backstay.toml has the repository, backups that its tier keeps cannot be marked.
     """
     now, wanted = call.now(), wanted.strip().lower()
     if not _HASH.fullmatch(wanted):
@@ -42,7 +46,8 @@ def apply_plan(call: RepositoryCall, *, retention: RetentionOptions, wanted: str
             next_step="copy the hash from the last line of `backstay retention plan REPO`",
         )
     with call.opened() as opened:
-        plan, policy_source = retention.plan(opened, call.access, call.reporting, now)
+        access = with_entry_of(call.location, call.access)
+        plan, policy_source = retention.plan(opened, access, call.reporting, now)
         if not plan.hash.startswith(wanted):
             raise errors.RETENTION_CHANGED.error(
                 f"`{wanted}` is not the hash of the current plan",
@@ -55,8 +60,10 @@ def apply_plan(call: RepositoryCall, *, retention: RetentionOptions, wanted: str
                 where=call.location,
                 why="; ".join(f"{WHY_REFUSED[guard]} ({guard.value})" for guard in plan.refused),
             )
+        _require_one_policy(plan, only_configured_policy(access, retention.cluster), now)
         if not call.dry_run:
-            apply(opened, plan, call.state(opened).maintaining_key(), now=now)
+            state = call.state(opened)
+            state.remember_marks(apply(opened, plan, state.maintaining_key(), now=now).manifests)
     word = "Would mark" if call.dry_run else "Marked"
     count, fading = len(plan.decision.drop), len(plan.fading)
     faded = f", and {'would drop' if call.dry_run else 'dropped'} the history of {fading}" if fading else ""
@@ -64,3 +71,19 @@ def apply_plan(call: RepositoryCall, *, retention: RetentionOptions, wanted: str
         {**as_plain(plan, policy_source), "changed": not call.dry_run and count + fading > 0},
         lambda: f"{as_text(plan, policy_source)}\n{word} {count} backups{faded}",
     )
+
+
+def _require_one_policy(plan: Plan, configured: ConfiguredPolicy | None, now: datetime) -> None:
+    """Raise `RETENTION_REFUSED` if the plan drops backups that backstay.toml keeps: no sweep would delete them."""
+    if configured is None:
+        return
+    own = (point for point in plan.decision.points if point.cluster == configured.cluster.name)
+    reasons = decide(own, now, configured.policy).reasons
+    if kept := [point.id for point in plan.decision.drop if reasons.get(point.id)]:
+        raise errors.RETENTION_REFUSED.error(
+            f"backstay.toml keeps {len(kept)} of the backups that this plan drops, so nothing was marked for deletion",
+            where=configured.policy_source,
+            why=f"for example {kept[0]}: {reasons[kept[0]][0]}",
+            next_step='write your rules into the tier, such as keep_daily = 7 or keep = ["1d:30d"] below a line [tiers.NAME]; '
+            "then `run`, `status` and this command all use them",
+        )

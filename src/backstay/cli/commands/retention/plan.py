@@ -13,8 +13,10 @@ from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import columns
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import fragment
+from backstay.policy.retention.expiry import kept_until
 from backstay.policy.retention.guards import Guard
 from backstay.repository.lineage.catalogue import read_catalogue
+from backstay.resolve.retention_policy import with_entry_of
 from backstay.retention.plan import HEAD_LEVEL, Plan, lost_archive, policy_text
 from backstay.text.values import size_text
 
@@ -48,7 +50,7 @@ def plan(call: RepositoryCall, *, retention: RetentionOptions, now: str) -> int:
     """
     time = given_time(now, "--now") if now else call.now()
     with call.opened() as opened:
-        plan, policy_source = retention.plan(opened, call.access, call.reporting, time)
+        plan, policy_source = retention.plan(opened, with_entry_of(call.location, call.access), call.reporting, time)
         lost = lost_archive(opened, read_catalogue(opened), plan)
     archive = f"The archive loses these times, or a part of them:\n\n{spans_table(lost)}\n\n" if lost else ""
     if lost is None:
@@ -62,7 +64,7 @@ def plan(call: RepositoryCall, *, retention: RetentionOptions, now: str) -> int:
 def as_plain(plan: Plan, policy_source: str) -> dict[str, Plain]:
     """A plan for JSON and YAML."""
     decision = plan.decision
-    fading = {point.id for point in plan.fading}
+    fading, ends = {point.id for point in plan.fading}, kept_until(decision, plan.policy)
     return {
         "hash": plan.hash,
         "policy": policy_text(plan.policy),
@@ -74,6 +76,7 @@ def as_plain(plan: Plan, policy_source: str) -> dict[str, Plain]:
                 "time": time_plain(decision.times[point.id]),
                 "keep": bool(decision.reasons[point.id]),
                 "reasons": list(decision.reasons[point.id]),
+                "kept_until": time_plain(ends[point.id]) if point.id in ends else None,
                 "loses_history": point.id in fading,
             }
             for point in decision.points
@@ -96,25 +99,26 @@ def as_text(plan: Plan, policy_source: str) -> str:
     decision = plan.decision
     if not decision.points:
         return "No backups yet."
-    fading = {point.id for point in plan.fading}
+    fading, ends = {point.id for point in plan.fading}, kept_until(decision, plan.policy)
     rows = [
         (
             point.id,
             time_plain(decision.times[point.id]),
             point.cluster,
             "fade" if point.id in fading else "keep" if decision.reasons[point.id] else "drop",
+            f"{ends[point.id].astimezone(plan.policy.zone):%Y-%m-%d}" if point.id in ends else "",
             "; ".join(decision.reasons[point.id]),
         )
         for point in decision.points
     ]
     lines = [
-        columns(("ID", "TIME", "CLUSTER", "", "WHY"), rows),
+        columns(("ID", "TIME", "CLUSTER", "", "AT LEAST UNTIL", "WHY"), rows),
         "",
         f"{len(decision.keep)} backups stay, {f'{len(fading)} of them without their history, ' if fading else ''}"
         f"{len(decision.drop)} can be deleted; that frees {len(plan.frees)} objects, {size_text(plan.freed_bytes)}",
         *_links(plan),
         *(f"refused: {WHY_REFUSED[guard]} ({fragment('--allow {}', guard.value)})" for guard in plan.refused),
-        f"policy {', '.join(map(str, plan.policy.rules))}, from {policy_source}",
+        f"policy {', '.join(map(str, plan.policy.every_rule)) or f'the last {plan.policy.minimum_points}'}, from {policy_source}",
         f"plan {plan.hash}",
     ]
     return "\n".join(lines)

@@ -3,15 +3,14 @@
 @policy_options    -> retention: RetentionOptions     (--keep, --all-within, --minimum-points, --zone, --allow, --requires-copy)
 retention.plan(repository, access, reporting, now)    the plan, and where its policy comes from
 
-If REPO is a name in backstay.toml, the policy comes from the tier of its cluster, unless --keep is given.
+If backstay.toml has REPO, by its name or its location, the policy comes from the tier of its cluster, unless --keep is given.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection
 from dataclasses import dataclass, replace
-from datetime import UTC, datetime, timedelta, tzinfo
-from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
+from datetime import datetime, timedelta
 
 import click
 
@@ -32,6 +31,7 @@ from backstay.resolve.repositories import Access, opened_repository
 from backstay.resolve.retention_policy import ConfiguredPolicy, configured_policy, copied_points
 from backstay.retention.other_copies import held_by
 from backstay.retention.plan import Plan, make_plan
+from backstay.text.time_zones import read_zone
 
 POLICY = "Policy"
 
@@ -89,7 +89,7 @@ class RetentionOptions:
                 if self.all_within is None
                 else parse_period(self.all_within, "--all-within"),
                 minimum_points=base.minimum_points if self.minimum_points is None else self.minimum_points,
-                zone=base.zone if self.zone is None else _zone(self.zone),
+                zone=base.zone if self.zone is None else read_zone(self.zone),
             )
         except ValueError as problem:
             raise errors.USAGE.error("the retention rules are not valid", why=str(problem)) from problem
@@ -155,12 +155,3 @@ def parse_period(text: str, where: str) -> timedelta:
         raise errors.USAGE.error(
             f"`{text}` is not a length of time such as 24h or 7d", where=where, why=str(problem)
         ) from problem
-
-
-def _zone(name: str) -> tzinfo:
-    if name == "UTC":
-        return UTC
-    try:
-        return ZoneInfo(name)
-    except (ZoneInfoNotFoundError, OSError) as problem:
-        raise ValueError(f"this host has no time zone called {name!r}; write a name such as Europe/Berlin") from problem

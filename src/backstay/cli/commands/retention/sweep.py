@@ -10,7 +10,7 @@ from backstay.cli.options.shared import switch_option
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.reporter import Reporting
 from backstay.errors import ExitStatus
-from backstay.resolve.retention_policy import copied_points, only_configured_policy
+from backstay.resolve.retention_policy import copied_points, only_configured_policy, with_entry_of
 from backstay.retention.merge_proof import MERGE_WRONG, Proven
 from backstay.retention.sweep import SweepPlan, Swept, plan_sweep, sweep
 from backstay.text.values import size_text
@@ -56,7 +56,7 @@ def sweep_marked(call: RepositoryCall, *, grace: str, allow_many: bool, only_dec
 
     The command first records what it will delete in a signed commit. It never deletes what a remaining backup, a
     protection or a running restore needs, and leaves locked objects. It does not trust marks alone, because somebody
-    may have made them with a stolen key: if you call REPO by its name in backstay.toml, only backups that the tier
+    may have made them with a stolen key: if backstay.toml has REPO, only backups that the tier
     does not keep are deleted. Otherwise the exit status is 9 when more than a fifth of all backups would be deleted at once.
 
     No identity is needed, unless another host has merged files. The exit status is 11 while another host maintains
@@ -66,7 +66,7 @@ def sweep_marked(call: RepositoryCall, *, grace: str, allow_many: bool, only_dec
     clock, progress = call.clock, call.reporting.watch()
     try:
         with call.opened() as opened:
-            configured = only_configured_policy(call.access)
+            configured = only_configured_policy(with_entry_of(call.location, call.access))
             policy, cluster = (None, "") if configured is None else (configured.policy, configured.cluster.name)
             copied = None if configured is None else copied_points(opened, configured, call.access, call.reporting)
             state = call.state(opened)
@@ -95,7 +95,7 @@ def _plan_plain(plan: SweepPlan) -> dict[str, Plain]:
             point.id for lineage_sweep in plan.lineages for point in (*lineage_sweep.going, *lineage_sweep.again)
         ],
         "faded": [point.id for lineage_sweep in plan.lineages for point in lineage_sweep.fading],
-        "waiting": [{"id": name, "why": why} for lineage_sweep in plan.lineages for name, why in lineage_sweep.waiting],
+        "waiting": [{"id": name, "why": why} for name, why in plan.waiting],
         "runs": [blob.name for lineage_sweep in plan.lineages for blob in lineage_sweep.runs],
         "manifests": [name for lineage_sweep in plan.lineages for name in lineage_sweep.manifests],
         "batches": [blob.name for blob in plan.batches],
@@ -109,7 +109,7 @@ def _plan_text(plan: SweepPlan) -> str:
     runs = sum(len(lineage_sweep.runs) for lineage_sweep in plan.lineages)
     points = sum(len(lineage_sweep.going) + len(lineage_sweep.again) for lineage_sweep in plan.lineages)
     others = len(plan.orphans) + len(plan.leftovers)
-    waiting = [f"{name} waits: {why}" for lineage_sweep in plan.lineages for name, why in lineage_sweep.waiting]
+    waiting = [f"{name} waits: {why}" for name, why in plan.waiting]
     fading = sum(len(lineage_sweep.fading) for lineage_sweep in plan.lineages)
     history = f" and the history of {fading}" if fading else ""
     batches = f"{len(plan.batches)} files of the archive that no listed moment needs, " if plan.batches else ""
@@ -126,6 +126,7 @@ def _swept_plain(swept: Swept) -> dict[str, Plain]:
         "removed": swept.removed,
         "manifests": swept.manifests,
         "freed_bytes": swept.freed_bytes,
+        "waiting": [{"id": name, "why": why} for name, why in swept.waiting],
         "retained_by_lock": list(swept.locked),
         "changed": swept.removed > 0 or bool(swept.points),
     }
@@ -133,4 +134,11 @@ def _swept_plain(swept: Swept) -> dict[str, Plain]:
 
 def _swept_text(swept: Swept) -> str:
     text = f"{len(swept.points)} backups were deleted; removed {swept.removed} objects, {size_text(swept.freed_bytes)}"
-    return text if not swept.locked else f"{text}\n{len(swept.locked)} objects are retained by a lock of the storage"
+    lines = [text, *(f"{name} waits: {why}" for name, why in swept.waiting)]
+    if swept.locked:
+        lines.append(f"{len(swept.locked)} objects are retained by a lock of the storage, until a sweep after its end")
+    elif not swept.points and not swept.waiting:
+        lines.append(
+            "No backup is marked for deletion. `backstay retention plan` shows why each one stays, and until when."
+        )
+    return "\n".join(lines)

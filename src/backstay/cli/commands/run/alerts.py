@@ -5,13 +5,29 @@ If sending fails, the run only warns.
 
 from __future__ import annotations
 
+import socket
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
+from datetime import datetime
 
 from backstay import errors
-from backstay.agent.alert_delivery import Message, send
-from backstay.agent.alert_receivers import VARIABLE, Receiver, meant_receiver, read_receiver
-from backstay.agent.alerts import ARCHIVE, Alarm, Trouble, trouble_of, trouble_with
+from backstay.agent import troubles
+from backstay.agent.alert_delivery import send
+from backstay.agent.alert_formats import Message
+from backstay.agent.alert_receivers import VARIABLE, Receiver, Service, meant_receiver, read_receiver
+from backstay.agent.alerts import (
+    ARCHIVE,
+    BACKUPS,
+    CHECKS,
+    FILE_PREFIX,
+    MAINTENANCE,
+    RETENTION,
+    STALLED_ARCHIVE,
+    Alarm,
+    Topic,
+    Trouble,
+    has_trouble,
+)
 from backstay.agent.maintainer import MaintenanceReport
 from backstay.agent.scheduler import AgentReport
 from backstay.cli.output.reporter import Reporting
@@ -21,6 +37,21 @@ from backstay.errors import ExitStatus
 from backstay.resolve.repositories import Access
 from backstay.runtime.clock import SystemClock
 from backstay.runtime.workers import unexpected
+from backstay.text.values import span_text
+
+# Each topic has its own file, because the agent, the maintainer and the archive of a host are different processes.
+_FILES = {
+    BACKUPS: "agent",
+    CHECKS: "checks",
+    RETENTION: "retention",
+    MAINTENANCE: "maintainer",
+    ARCHIVE: "archive",
+    STALLED_ARCHIVE: "stalled-archive",
+}
+_INTERRUPTED = (
+    "the run ended during its test restore or while it deleted old backups\n"
+    "Next: if this host was not restarted, read the log of the run: it may need more memory or more time"
+)
 
 
 def chosen_receiver(configuration: Configuration, environment: Mapping[str, str]) -> Receiver | None:
@@ -50,35 +81,82 @@ def archive_alarm(
     configuration: Configuration, cluster: str, access: Access, reporting: Reporting
 ) -> Callable[[Trouble], None]:
     """The function that sends the due alert about the archives of `cluster`. Raises `USAGE`."""
-    receiver = chosen_receiver(configuration, access.environment)
-    file = access.state_directory / "clusters" / cluster / "alert-archive"
 
     def tell(trouble: Trouble) -> None:
-        if receiver is None:
-            return
-        try:
-            Alarm(receiver, file, cluster, LocalDisk(), ARCHIVE).tell(trouble, SystemClock().now(), access.environment)
-        except errors.BackstayError as problem:
-            reporting.warn(str(problem), code=problem.kind.code)
+        Alerts(configuration, cluster, access, reporting).tell(ARCHIVE, trouble)
 
+    chosen_receiver(configuration, access.environment)
     return tell
 
 
 class Alerts:
-    """Sends the alerts of one run."""
+    """Sends the alerts of one run. `status` is `WARNINGS` if a message could not be sent; then no further one is tried."""
 
     def __init__(
-        self, configuration: Configuration, cluster: str, access: Access, reporting: Reporting, *, is_silent: bool
+        self,
+        configuration: Configuration,
+        cluster: str,
+        access: Access,
+        reporting: Reporting,
+        *,
+        is_silent: bool = False,
     ) -> None:
-        receiver = None if is_silent else chosen_receiver(configuration, access.environment)
-        # The agent and the maintainer of this host have separate files, because the agent may fail while the maintainer works.
-        file = access.state_directory / "clusters" / cluster / f"alert-{'maintainer' if access.is_given else 'agent'}"
-        self._alarm = Alarm(receiver, file, cluster, LocalDisk()) if receiver is not None else None
-        self._environment, self._reporting = access.environment, reporting
+        self._receiver = None if is_silent else chosen_receiver(configuration, access.environment)
+        self._directory = access.state_directory / "clusters" / cluster
+        self._cluster, self._environment, self._reporting = cluster, access.environment, reporting
+        self._of_errors = MAINTENANCE if access.is_given else BACKUPS
+        self._is_expecting = False
+        self.status = ExitStatus.OK
 
-    def tell(self, report: AgentReport | MaintenanceReport) -> ExitStatus:
-        """Tell the receiver how a run has ended. Returns `WARNINGS` if the message could not be sent."""
-        return self._tell(trouble_of(report))
+    def tell_backups(self, report: AgentReport, missed_since: datetime | None) -> None:
+        """Tell whether the backups were made. `missed_since` is the time of the backup before, if that is older than the RPO."""
+        is_told = self.tell(BACKUPS, troubles.of_backups(report))
+        if missed_since is not None and report.has_saved and not is_told:
+            # Nobody was told, so no run has failed: none was started.
+            text = (
+                f"No backup was made for {span_text(report.started - missed_since)}: {socket.gethostname()} was off, or its "
+                "timer did not run. The backup has now been made.\n"
+            )
+            self._send_good_news(f"Backups of {self._cluster} were missed, and work again", text)
+
+    def expect_maintenance(self, report: AgentReport) -> None:
+        """Note a trouble that the next run tells, unless this one lives to call `tell_results`."""
+        if (alarm := self._alarm(CHECKS)) is not None:
+            self._is_expecting = True
+            alarm.note(Trouble(("interrupted",), (_INTERRUPTED,), report.copies), SystemClock().now())
+
+    def tell_results(self, report: AgentReport | MaintenanceReport) -> None:
+        """Tell how verification and maintenance have ended. Healthchecks also gets a message after each good backup."""
+        if isinstance(report, MaintenanceReport):
+            self.tell(MAINTENANCE, troubles.of_maintenance(report))
+            return
+        checks = troubles.of_checks(report)
+        self.tell(CHECKS, Trouble(unchecked=report.copies) if checks is None and self._is_expecting else checks)
+        self.tell(RETENTION, troubles.of_retention(report))
+        if self._receiver is not None and self._receiver.service is Service.HEALTHCHECKS and report.has_saved:
+            self._send_good_news(f"A backup of {self._cluster} was made", "")
+
+    def tell_stalled_archive(self, look: Callable[[], Trouble]) -> None:
+        """Tell whether the archives have stopped. `look` may ask the storages, so most runs do not call it."""
+        if (alarm := self._alarm(STALLED_ARCHIVE)) is not None:
+            checked, now = alarm.last.checked, SystemClock().now()
+            is_due = checked is None or not checked <= now < checked + STALLED_ARCHIVE.patience
+            self.tell(STALLED_ARCHIVE, look() if is_due else None)
+
+    def tell(self, topic: Topic, trouble: Trouble | None) -> bool:
+        """Send the message that is due about `topic`. Returns whether one was due. `trouble` is None if there is no news."""
+        alarm, now = self._alarm(topic), SystemClock().now()
+        if alarm is None:
+            return False
+        if self.status is not ExitStatus.OK:  # the receiver has just failed, and each attempt can take half a minute
+            if trouble is not None:
+                alarm.note(trouble, now)
+            return False
+        try:
+            return alarm.tell(trouble, now, self._environment)
+        except errors.BackstayError as problem:
+            self._warn(problem)
+            return True
 
     @contextmanager
     def guarding(self) -> Iterator[None]:
@@ -88,15 +166,20 @@ class Alerts:
         except Exception as defect:  # any error, because perhaps nobody reads the log of this run
             problem = defect if isinstance(defect, errors.BackstayError) else unexpected(defect)
             if problem.kind is not errors.RUN_AT_WORK:
-                self._tell(trouble_with(problem))
+                self.tell(self._of_errors, troubles.of_error(problem))
             raise
 
-    def _tell(self, trouble: Trouble | None) -> ExitStatus:
-        if self._alarm is None:
-            return ExitStatus.OK
-        try:
-            self._alarm.tell(trouble, SystemClock().now(), self._environment)
-        except errors.BackstayError as problem:
-            self._reporting.warn(str(problem), code=problem.kind.code)
-            return ExitStatus.WARNINGS
-        return ExitStatus.OK
+    def _alarm(self, topic: Topic) -> Alarm | None:
+        file = self._directory / f"{FILE_PREFIX}{_FILES[topic]}"
+        return None if self._receiver is None else Alarm(self._receiver, file, self._cluster, LocalDisk(), topic)
+
+    def _send_good_news(self, subject: str, text: str) -> None:
+        if self._receiver is not None and self.status is ExitStatus.OK and not has_trouble(self._directory):
+            try:
+                send(self._receiver, Message(self._cluster, "ok", subject, text, BACKUPS.name), self._environment)
+            except errors.BackstayError as problem:
+                self._warn(problem)
+
+    def _warn(self, problem: errors.BackstayError) -> None:
+        self._reporting.warn(str(problem), code=problem.kind.code)
+        self.status = ExitStatus.WARNINGS

@@ -122,15 +122,17 @@ class Archives(Closing):
 def _trouble_of(archives: Sequence[_Reports], before: float) -> Trouble | None:
     """The problems that began `before` that time. None if there are none, but not every archive is known to work."""
     failing = [reports for reports in archives if reports.failing_since <= before]
-    lines = [
-        line
+    found = [
+        (
+            f"{reports.copy} archive-failing",
+            f"the archive in {reports.copy} fails: {problem}\nNext: {problem.next_step}",
+        )
         for reports in failing
         if (problem := reports.problem) is not None
-        for line in (f"the archive in {reports.copy} fails: {problem}", f"Next: {problem.next_step}")
     ]
-    if not lines and not all(reports.is_working for reports in archives):
+    if not found and not all(reports.is_working for reports in archives):
         return None
-    return Trouble(tuple(f"{reports.copy} archive-failing" for reports in failing if lines), tuple(lines))
+    return Trouble.of(found)
 
 
 class _Reports:

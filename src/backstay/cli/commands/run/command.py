@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import functools
 import os
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import replace
 from datetime import datetime
@@ -19,8 +19,10 @@ from backstay.agent.maintainer import MaintenanceReport, maintain, wants_rebuild
 from backstay.agent.metrics import AGENT, LAST_SUCCESS, MAINTAINER, exposition, samples
 from backstay.agent.metrics_export import push, series_beside, write_textfile
 from backstay.agent.objectives import Promised
-from backstay.agent.repository_destination import Tools
+from backstay.agent.own_maintenance import is_due, maintain_own
+from backstay.agent.repository_destination import RepositoryCopy, Tools
 from backstay.agent.scheduler import Agent, AgentReport
+from backstay.agent.stalled_archives import stalled_archives
 from backstay.backup.archive.status_files import ArchiveReport, read_reports
 from backstay.backup.live_snapshot import CompanionOptions, ReadCluster, read_cluster
 from backstay.cli.commands.run.alerts import Alerts, archive_alarm
@@ -50,7 +52,7 @@ from backstay.errors import ExitStatus
 from backstay.policy.three_two_one import CopyStorage
 from backstay.resolve.clusters import host_root
 from backstay.resolve.connection_options import ConnectionSettings
-from backstay.resolve.destinations import Wiring, promised_to, usual_tools
+from backstay.resolve.destinations import ConfiguredCopy, Wiring, promised_to, usual_tools
 from backstay.resolve.etcd_program import etcd_for_drills
 from backstay.resolve.repositories import Access
 from backstay.resolve.repository_names import named_cluster
@@ -129,7 +131,7 @@ if TYPE_CHECKING:
     "--etcd",
     type=click.Path(path_type=Path),
     metavar="FILE",
-    help="The etcd program that tests restored backups; used only together with --identity.",
+    help="The etcd program that tests restored backups; by default the etcd of this host.",
 )
 @click.option(
     "--scale",
@@ -158,9 +160,9 @@ def command(
     --once it checks once and ends, for a timer.
 
     Without an identity it works as an agent: it reads etcd once, saves to every place that is due, verifies the new
-    backups, and marks old ones for deletion. If the tier has an `archive`, it also stores every change within seconds,
-    unless --once is given. With --identity it maintains: it restores backups as a test, and deletes what was marked a day
-    ago; it makes no backup.
+    backups, and marks old ones for deletion. With `maintain = true` in backstay.toml, it also restores a new backup as a
+    test each day, and deletes what was marked a day ago. If the tier has an `archive`, it stores every change within
+    seconds, unless --once is given. With --identity it only tests and deletes, for the agents of other hosts.
 
     The exit status is 3 when only some places got their backup, 8 when none did, 12 when etcd could not be read, and
     75 while another run of the cluster is active.
@@ -204,7 +206,7 @@ def _run(
                 next_step="leave out --identity, and unset BACKSTAY_IDENTITY and BACKSTAY_PASSPHRASE",
             )
         if is_maintainer:
-            tools = replace(tools, drill=_drill_with(etcd, access, tools))
+            tools = replace(tools, drill=_drill_with(etcd, configured, access, tools))
             _tell_role(access, reporting)
         wiring = Wiring(access, reporting, tools, signing_keys(signing_key, access.environment))
         copies = wiring.copies(configured, promise)
@@ -237,15 +239,26 @@ def _run(
                 else:
                     report = agent.run(before, at_once=tests or is_requested or journal.is_requested)
                 memory, remembered = _remember(journal, report, before, reporting)
-                status = _worse(report.exit_status, remembered)
-                if not is_maintainer:
+                if isinstance(report, AgentReport):
                     journal.fulfil()
+                    alerts.tell_backups(report, _missed_since(promise, before, report.started))
+                    if promise.maintains and any(map(is_due, report.outcomes)):
+                        alerts.expect_maintenance(report)
+                        drilling = replace(tools, drill=_drill_with(etcd, configured, access, tools))
+                        own = _repositories(replace(wiring, tools=drilling).copies(configured, promise))
+                        before, report = report.memory, maintain_own(promise, own, report, tools.clock)
+                        memory, remembered = _remember(journal, report, before, reporting)
+                alerts.tell_results(report)
+                status = _worse(report.exit_status, remembered)
         finally:
             tools.progress.finish()
         if archives is not None and not is_maintainer and configured.tier.archive is not None:
             reached = functools.partial(reached_options, configured, connection, access)
             tell = archive_alarm(configuration, configured.name, access, reporting)
             archives.keep(configured.name, copies, reached, access.state_directory, tell)
+        if promise.has_archive and not is_maintainer:
+            state, name = access.state_directory, configured.name
+            alerts.tell_stalled_archive(lambda: stalled_archives(state, name, _repositories(copies), tools.clock.now()))
         data, text = (
             (agent_plain(report, *restored), agent_text(report, *restored))
             if isinstance(report, AgentReport)
@@ -260,7 +273,17 @@ def _run(
         storages = {copy.name: copy.place for copy in promise_of(configured).copies}
         reports = read_reports(access.state_directory, configured.name) if role == AGENT else {}
         sent = _publish(promise, storages, memory, tools.clock.now(), role, reports, metrics_file, push_to, reporting)
-        return _worse(_worse(status, sent), alerts.tell(report))
+        return _worse(_worse(status, sent), alerts.status)
+
+
+def _repositories(copies: Sequence[ConfiguredCopy]) -> list[RepositoryCopy]:
+    return [copy for copy in copies if isinstance(copy, RepositoryCopy)]
+
+
+def _missed_since(promise: Promised, memory: RunMemory, now: datetime) -> datetime | None:
+    """The time of the last backup of this host, if it is so old that at least one later backup was missed."""
+    last = max((run.started for copy in memory.copies.values() if (run := copy.last_good) is not None), default=None)
+    return last if last is not None and now - last > promise.rpo + promise.interval / 2 else None
 
 
 def _tell_role(access: Access, reporting: Reporting) -> None:
@@ -364,7 +387,7 @@ def _worse(status: ExitStatus, other: ExitStatus) -> ExitStatus:
     return other if status is ExitStatus.OK else status
 
 
-def _drill_with(etcd: Path | None, access: Access, tools: Tools) -> Drill | None:
+def _drill_with(etcd: Path | None, cluster: Cluster, access: Access, tools: Tools) -> Drill | None:
     """The function that tests a restored backup with a real etcd; None if no etcd program was found.
 
     Raises `ETCD_PROGRAM_MISSING` if the program `etcd` does not work.
@@ -373,6 +396,7 @@ def _drill_with(etcd: Path | None, access: Access, tools: Tools) -> Drill | None
         return None
     # The agent runs for months, and an upgrade replaces etcd's image. So each drill looks for the program again.
     return lambda point: drill_point(
-        point, etcd_for_drills(etcd, access.environment), scratch=tools.spill, user="", password="", disk=LocalDisk(),
+        point, etcd_for_drills(etcd, access.environment), scratch=tools.spill, user=cluster.user,
+        password=access.environment.get("BACKSTAY_PASSWORD", "") if cluster.user else "", disk=LocalDisk(),
         clock=SystemClock(), entropy=os.urandom, progress=tools.progress,
     )  # fmt: skip

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from backstay import errors
+from backstay.agent.destination import OwnMaintenance
 from backstay.agent.maintainer import MaintenanceOutcome, MaintenanceReport
 from backstay.agent.scheduler import AgentPlan, AgentReport, CopyOutcome
 from backstay.cli.output.backups import time_plain
@@ -13,6 +14,8 @@ from backstay.cli.output.findings import findings_plain
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import columns
 from backstay.errors.findings import Severity
+from backstay.repository.notes.verification_results import DRILLED
+from backstay.text.plural import counted
 from backstay.text.values import size_text
 
 if TYPE_CHECKING:
@@ -78,7 +81,7 @@ def _restored_plain(restored: RestoredPoint) -> dict[str, Plain]:
 
 def _outcome_plain(outcome: CopyOutcome) -> dict[str, Plain]:
     stored, care = outcome.stored, outcome.care
-    problem = outcome.failure or outcome.care_failure
+    problem, own = outcome.failure or next(iter(outcome.later_failures), None), outcome.maintenance
     return {
         "name": outcome.name,
         "point": None if stored is None else stored.point,
@@ -86,9 +89,40 @@ def _outcome_plain(outcome: CopyOutcome) -> dict[str, Plain]:
         "note": "" if stored is None else stored.note,
         "verified": None if care is None else care.verified,
         "marked": None if care is None else care.removed,
+        "maintenance": None if own is None else _own_plain(own),
         "findings": findings_plain(outcome.findings),
         "problem": None if problem is None else _problem_plain(problem),
     }
+
+
+def _own_plain(own: OwnMaintenance) -> dict[str, Plain]:
+    drilled = own.drilled
+    return {
+        "restored": None
+        if drilled is None
+        else {"point": drilled.point, "level": drilled.level, "engine": drilled.engine, "seconds": drilled.seconds},
+        "deleted": own.deleted,
+        "freed_bytes": own.freed_bytes,
+        "waiting": [{"id": name, "why": why} for name, why in own.waiting],
+    }
+
+
+def _own_lines(own: OwnMaintenance | None) -> list[str]:
+    if own is None:
+        return []
+    lines = [] if own.drill_failure is None else [f"not restored as a test: {own.drill_failure}"]
+    if (drilled := own.drilled) is not None:
+        server = drilled.engine.rpartition(", ")[2]
+        how = f"{server} started on it and has all data" if drilled.level == DRILLED else "compared without an etcd"
+        lines.append(f"restored as a test in {drilled.seconds:.1f} s: {how}")
+    if own.delete_failure is not None:
+        lines.append(f"nothing deleted: {own.delete_failure}")
+    elif own.deleted or own.freed_bytes:
+        lines.append(f"deleted: {counted(own.deleted, 'backup')}, {size_text(own.freed_bytes)}")
+    if own.waiting:
+        name, why = own.waiting[0]
+        lines.append(f"not deleted yet: {len(own.waiting)}; the oldest, {name}: {why}")
+    return [f"    {line}" for line in lines]
 
 
 def _problem_plain(problem: errors.BackstayError) -> dict[str, Plain]:
@@ -122,12 +156,18 @@ def agent_text(report: AgentReport, restored: RestoredPoint | None = None) -> st
     for outcome in report.outcomes:
         if outcome.failure is not None:
             lines.append(f"  {outcome.name}: not saved: {outcome.failure}")
+            lines += _own_lines(outcome.maintenance)
             continue
         assert outcome.stored is not None
         note = f" ({outcome.stored.note})" if outcome.stored.note else ""
         lines.append(f"  {outcome.name}: {outcome.stored.point}, {size_text(outcome.stored.bytes)}{note}")
         if outcome.care is not None:
             lines.append(f"    verified: {outcome.care.verified}; old ones marked for deletion: {outcome.care.removed}")
+            if outcome.care.recalled:
+                lines.append(
+                    f"    no longer marked, because the retention rules keep them now: {outcome.care.recalled}"
+                )
+        lines += _own_lines(outcome.maintenance)
         lines += [f"    {found}" for found in outcome.findings if found.severity > Severity.NOTE]
         if outcome.care_failure is not None:
             lines.append(f"    saved, but not verified, and no old one marked: {outcome.care_failure}")

@@ -1,0 +1,85 @@
+"""Makes a `Tier` from the valid values of a table [tiers.NAME], and finds values that contradict each other.
+
+when        `every`, or `schedule` with `timezone`
+kept        `keep` as a time or as rules, and the counts `keep_last`, `keep_daily`, ...; a backup stays if any of them keeps it
+promised    `rpo`, which otherwise follows from when backups start, and `rto`
+like        a built-in tier, for what the table leaves open
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+from datetime import UTC, timedelta
+from typing import Any
+
+from backstay.policy.cron_schedule import CronSchedule
+from backstay.policy.retention.periods import Period
+from backstay.policy.retention.policy import CALENDAR, Count, Rule
+from backstay.policy.tiers import BUILT_IN, SHORTEST_RPO, Thinning, Tier
+
+COUNTS = ("keep_last", *(f"keep_{word}" for word in CALENDAR))
+_USUAL_RTO = BUILT_IN["development"].rto
+
+
+class Contradiction(ValueError):
+    """Values that do not fit together. `key` is the one to change, and `hint` says how."""
+
+    def __init__(self, problem: str, key: str, hint: str) -> None:
+        super().__init__(problem)
+        self.key, self.hint = key, hint
+
+
+def required_keys(table: Mapping[str, Any]) -> tuple[str, ...]:
+    """The keys that `table` must have, beside those that replace them."""
+    if "like" in table:
+        return ()
+    kept = () if any(key in table for key in COUNTS) else ("keep",)
+    return kept if "schedule" in table else ("every", *kept, "rto", "rpo")
+
+
+def tier_of(name: str, fields: Mapping[str, Any]) -> Tier:
+    """The tier with these values, which include the required ones. Raises `Contradiction`."""
+    base, zone = BUILT_IN.get(fields.get("like", "")), fields.get("timezone", UTC)
+    inherited = {} if base is None else {"every": base.every, "keep": base.keep, "rto": base.rto, "rpo": base.rpo}
+    parts: dict[str, Any] = {"rto": _USUAL_RTO, **inherited, **fields}
+    schedule: CronSchedule | None = replace(fields["schedule"], zone=zone) if "schedule" in fields else None
+    every, rpo = parts.get("every"), parts.get("rpo")
+    if schedule is not None:
+        if "every" in fields:
+            raise Contradiction("the tier has both `every` and `schedule`", "every", "remove one of the two")
+        every, rpo = Period.of(schedule.shortest_pause), Period.of(max(schedule.rpo, SHORTEST_RPO))
+    assert every is not None
+    assert rpo is not None
+    rpo = fields.get("rpo", every if every.length > rpo.length else rpo)
+    thinning = _thinning(fields, every)
+    keep = parts["keep"] if thinning is None else thinning.reach(every)
+    try:
+        return Tier(name, every, keep, parts["rto"], rpo, fields.get("archive"), schedule, thinning, zone)
+    except ValueError as problem:
+        raise Contradiction(str(problem), *_correction(every, keep, rpo, schedule)) from None
+
+
+def _thinning(fields: Mapping[str, Any], every: Period) -> Thinning | None:
+    """None if all backups are kept for one time."""
+    keep, given = fields.get("keep", ()), [key for key in COUNTS if key in fields]
+    if not given and (isinstance(keep, Period) or not keep):
+        return None
+    counts = tuple(Count(word, number) for word in CALENDAR if (number := fields.get(f"keep_{word}")))
+    thinning = Thinning((Rule(every, keep),) if isinstance(keep, Period) else keep, counts, fields.get("keep_last", 0))
+    if thinning == Thinning():
+        raise Contradiction("every count is 0, so no backup would be kept", given[0], f"write {given[0]} = 7")
+    return thinning
+
+
+def _correction(every: Period, keep: Period, rpo: Period, schedule: CronSchedule | None) -> tuple[str, str]:
+    """How to correct a tier: the key to change, and the advice."""
+    if rpo.length < SHORTEST_RPO:
+        return "rpo", f'write rpo = "{SHORTEST_RPO // timedelta(minutes=1)}m" or longer'
+    if schedule is not None and schedule.longest_pause >= rpo.length:
+        return "rpo", f"remove `rpo`: from this schedule follows an RPO of {Period.of(schedule.rpo)}"
+    if every.length > rpo.length:
+        return "every", f'write every = "{rpo}" or shorter, or accept a longer loss with rpo = "{every}"'
+    if keep.length >= every.length:
+        return "archive", f'write archive = "{keep}" or shorter'
+    return "keep", f'write keep = "{every}" or longer'

@@ -1,0 +1,93 @@
+"""A schedule of cron in a time zone: the moments at which backups start.
+
+Twice a year the clocks of many zones change, and a schedule still starts once for each time that it names:
+
+    02:30 does not exist    the backup starts at 03:30, which is 02:30 by the clock of the day before
+    02:30 exists twice      the backup starts at the first one; a schedule for every hour starts at both
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from datetime import UTC, date, datetime, timedelta, tzinfo
+from functools import cached_property
+from itertools import count, pairwise
+
+from backstay.formats.cron import Cron, parse_cron
+
+_DAY = timedelta(days=1)
+_HOURS_OF_A_DAY = 24
+_YEARS = range(2024, 2033)
+"""The years in which pauses are measured. They are fixed, so that a promise does not change with the date."""
+_LEAST_MARGIN, _MOST_MARGIN = timedelta(minutes=2), timedelta(hours=1)
+
+
+@dataclass(frozen=True)
+class CronSchedule:
+    """The starts that `cron` names, by the clocks of `zone`."""
+
+    cron: Cron
+    zone: tzinfo = UTC
+
+    @classmethod
+    def parse(cls, text: str, zone: tzinfo = UTC) -> CronSchedule:
+        """The schedule in `text`. Raises `ValueError`, also for a day that never comes."""
+        schedule = cls(parse_cron(text), zone)
+        if not schedule._pauses:
+            raise ValueError("none of its months has such a day")
+        return schedule
+
+    def after(self, time: datetime) -> datetime:
+        """The first start after `time`, in UTC."""
+        # A start of the day before can be moved into this day by a change of the clocks at midnight.
+        first = time.astimezone(self.zone).date() - _DAY
+        days = (first + number * _DAY for number in count())
+        starts = (min((start for start in self._starts(day) if start > time), default=None) for day in days)
+        return next(filter(None, starts))
+
+    @property
+    def shortest_pause(self) -> timedelta:
+        """The shortest time between two starts while the clocks do not change."""
+        return min(self._pauses)
+
+    @cached_property
+    def longest_pause(self) -> timedelta:
+        """The longest time between two starts, including the hour by which the clocks go back."""
+        if self._is_hourly and max(self._pauses) <= timedelta(hours=1):
+            return max(self._pauses)
+        offsets = [
+            datetime(_YEARS[-1], month, 1, tzinfo=self.zone).utcoffset() or timedelta(0) for month in range(1, 13)
+        ]
+        return max(self._pauses) + max(offsets) - min(offsets)
+
+    @property
+    def rpo(self) -> timedelta:
+        """The most that can be lost while nothing fails: the longest pause, and time for the backup that ends it."""
+        margin = min(max(self.longest_pause / 10, _LEAST_MARGIN), _MOST_MARGIN)
+        return self.longest_pause + timedelta(minutes=margin // timedelta(minutes=1))
+
+    def __str__(self) -> str:
+        cron = self.cron
+        if len(cron.times) == 1 and self._pauses == {_DAY}:
+            return f"every day at {min(cron.hours):02}:{min(cron.minutes):02} ({self.zone})"
+        return f"at {cron.text} ({self.zone})"
+
+    @property
+    def _is_hourly(self) -> bool:
+        return len(self.cron.hours) == _HOURS_OF_A_DAY
+
+    def _starts(self, day: date) -> Iterator[datetime]:
+        for since_midnight in self.cron.times if self.cron.matches(day) else ():
+            civil = datetime(day.year, day.month, day.day, tzinfo=self.zone) + since_midnight
+            yield civil.astimezone(UTC)
+            if self._is_hourly:
+                yield max(civil.astimezone(UTC), civil.replace(fold=1).astimezone(UTC))
+
+    @cached_property
+    def _pauses(self) -> frozenset[timedelta]:
+        times, numbers = self.cron.times, range(date(_YEARS[0], 1, 1).toordinal(), date(_YEARS[-1], 12, 31).toordinal())
+        days = [number for number in numbers if self.cron.matches(date.fromordinal(number))]
+        nights = {later - earlier for earlier, later in pairwise(days)}
+        within_a_day = [later - earlier for earlier, later in pairwise(times)] if days else []
+        return frozenset((*within_a_day, *(number * _DAY + times[0] - times[-1] for number in nights)))

@@ -1,0 +1,40 @@
+"""Predicts until when a backup stays at least. It may stay longer: when backups pause, or as the last one of its week."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from datetime import datetime
+
+from backstay.policy.retention.decide import LINEAGE, OLDEST, WITHIN, Decision
+from backstay.policy.retention.policy import Policy
+
+
+def kept_until(decision: Decision, policy: Policy) -> Mapping[str, datetime]:
+    """The earliest end of each point that a rule keeps for some time, by its id."""
+    newest = {point.cluster: decision.times[point.id] for point in decision.points}
+    ends = {
+        point.id: max(
+            _ends(decision.times[point.id], newest[point.cluster], decision.reasons[point.id], policy), default=None
+        )
+        for point in decision.keep
+    }
+    return {name: end for name, end in ends.items() if end is not None}
+
+
+def _ends(time: datetime, newest: datetime, reasons: Sequence[str], policy: Policy) -> Iterator[datetime]:
+    if WITHIN in reasons:
+        yield time + policy.all_within
+    if LINEAGE in reasons and time < newest:
+        yield time + policy.lineage_grace
+    if OLDEST in reasons and not policy.counts:
+        yield time + policy.window
+    # In the period of the newest backup, a later one may still replace this one.
+    for rule in policy.rules:
+        is_final = rule.every.bucket(time, policy.zone) < rule.every.bucket(newest, policy.zone)
+        if is_final and rule.reason in reasons:
+            yield time + rule.within.length
+    for count in policy.counts:
+        own, last = (count.every.bucket(moment, policy.zone) for moment in (time, newest))
+        for place in range(2, count.number + 1) if own < last else ():
+            if count.reason(place) in reasons:
+                yield count.every.start(last + count.number - place + 1, policy.zone)

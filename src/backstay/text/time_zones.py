@@ -1,0 +1,33 @@
+"""Time zones by their names, such as Europe/Berlin."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Mapping
+from datetime import UTC, tzinfo
+from pathlib import Path
+
+
+def read_zone(name: str) -> tzinfo:
+    """The time zone called `name`. Raises `ValueError`."""
+    if name.upper() in ("UTC", "Z"):
+        return UTC
+    from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
+
+    try:
+        return ZoneInfo(name)
+    except (ZoneInfoNotFoundError, ValueError, OSError) as problem:
+        raise ValueError(f"this host has no time zone called {name!r}; write a name such as Europe/Berlin") from problem
+
+
+def local_zone_name(environment: Mapping[str, str], root: Path) -> str:
+    """The name of the time zone of the host whose files are below `root`; UTC if it has no name."""
+    names = [environment.get("TZ", "").removeprefix(":")]
+    with contextlib.suppress(OSError):
+        names.append(str((root / "etc/localtime").readlink()).rpartition("zoneinfo/")[2])
+    with contextlib.suppress(OSError, ValueError):
+        names.append((root / "etc/timezone").read_text(encoding="ascii").strip())
+    for name in names:
+        with contextlib.suppress(ValueError):
+            return str(read_zone(name)).replace("Etc/UTC", "UTC")
+    return "UTC"
