@@ -59,7 +59,7 @@ class Units:
     def stop(self, unit: str) -> None:
         raise AssertionError("nothing is stopped here")
 
-    start = stop
+    start = restart = stop
 
     def reload(self) -> None:
         raise AssertionError

@@ -251,6 +251,10 @@ class PodHost(Host):
         manifest.write_text(manifest.read_text().replace(f"etcd:{self.plane.peer.version}", f"etcd:{peer.version}"))
         super().use(peer)
 
+    def lose_api_server(self) -> None:
+        """From now on, the kubelet behaves as after a boot without an API server."""
+        self._kubelet.has_api_server = False
+
     def start(self) -> None:
         self._control("start")
 
@@ -272,6 +276,7 @@ class PodHost(Host):
 
     def _control(self, verb: str) -> Printed:
         self._is_active = verb != "stop"
+        self._kubelet.restart()
         self._kubelet.go_on() if self._is_active else self._kubelet.pause()
         return Printed(0)
 

@@ -118,6 +118,10 @@ class UnitControl(Protocol):
         """Start the unit and wait until the manager reports success. Raises `HOST_REFUSED`."""
         ...
 
+    def restart(self, unit: str) -> None:
+        """Stop and start the unit in one job, which the manager finishes even if this process ends. Raises `HOST_REFUSED`."""
+        ...
+
     def reload(self) -> None:
         """Reload all unit files. Raises `HOST_REFUSED`."""
         ...

@@ -8,18 +8,20 @@ A move is a rename within one file system, and repeating a call has no further e
 from __future__ import annotations
 
 import os
-from collections.abc import Collection
+import signal
+from collections.abc import Collection, Iterable
 from pathlib import Path
 
 from backstay import errors
 from backstay.durable import Disk, LocalDisk, rewrite
 from backstay.durable.rename import move
-from backstay.host import Host
-from backstay.host.control_plane import Component
+from backstay.host import Host, Process, UnitState
+from backstay.host.control_plane import KUBELET, Component
 from backstay.host.discovery import discover
 from backstay.host.start_limits import is_without_probes, without_probes
 
-_STOP_SECONDS = 30
+GRACE_SECONDS = 30
+"""The time that the kubelet gives a pod to end."""
 
 
 def take_rivals_away(host: Host, component: Component, aside: Path) -> tuple[Path, ...]:
@@ -97,6 +99,31 @@ def put_back(component: Component, aside: Path) -> None:
         )
 
 
+def restart_kubelet(host: Host) -> bool:
+    """Let the kubelet forget the pods of earlier manifests, and its pauses between restarts. Running containers stay as they are.
+
+    Returns False if no kubelet runs under systemd.
+    """
+    if host.units is None or host.units.state(KUBELET) is not UnitState.ACTIVE:
+        return False
+    host.units.restart(KUBELET)
+    return True
+
+
+def end_old_pods(host: Host, processes: Iterable[Process]) -> bool:
+    """Tell the `processes` of static pods to end, whose manifests were just removed or changed.
+
+    A kubelet that has not reached an API server since its start does not do that: it deletes no pod until it has heard from all
+    its sources. Until it is restarted, it does not start the successor of such a pod either. That is the state of every dead
+    control plane after a reboot. Returns False if the kubelet cannot be restarted; the pods are then left to it.
+    """
+    if not restart_kubelet(host):
+        return False
+    for process in processes:
+        host.signal(process.pid, signal.SIGTERM)
+    return True
+
+
 def has_containers(host: Host, component: Component) -> bool:
     """Whether the container runtime still runs `component`."""
     return host.containers is not None and any(
@@ -104,7 +131,7 @@ def has_containers(host: Host, component: Component) -> bool:
     )
 
 
-def stop_containers(host: Host, component: Component, seconds: int = _STOP_SECONDS) -> None:
+def stop_containers(host: Host, component: Component, seconds: int = GRACE_SECONDS) -> None:
     """Stop containers that the kubelet did not stop in time; after `seconds` they are killed. Raises `HOST_REFUSED`."""
     if host.containers is not None:
         for container in host.containers.list(component.name):

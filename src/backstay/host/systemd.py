@@ -58,6 +58,9 @@ class Systemd:
     def start(self, unit: str) -> None:
         self._act("start", unit)
 
+    def restart(self, unit: str) -> None:
+        self._act("restart", unit)
+
     def reload(self) -> None:
         self._act("daemon-reload")
 

@@ -29,8 +29,7 @@ from backstay.durable.rename import move
 from backstay.errors import BackstayError
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions
-from backstay.host import Host, Process, UnitControl, UnitState
-from backstay.host.control_plane import KUBELET
+from backstay.host import Host, Process, UnitControl, UnitState, static_pods
 from backstay.runtime.child_processes import environment_for
 from backstay.runtime.clock import Clock
 from backstay.text.plural import counted
@@ -308,7 +307,7 @@ class RestartUnit(Restart):
 
 @dataclass(frozen=True)
 class RestartPod(Restart):
-    """Restart the static pod of `program`. The kubelet does that itself if the pod's manifest has changed.
+    """Restart the static pod of `program`; `is_changed` if its manifest has changed.
 
     For etcd, `data_dirs` are the ways to write its --data-dir, so that no other etcd is ended.
     """
@@ -326,13 +325,17 @@ class RestartPod(Restart):
         if self.is_changed:
             age = machine.clock.now().timestamp() - self.manifest.stat().st_mtime if self.manifest.exists() else 0.0
             running = [process for process in running if (process.started_seconds_ago or 0.0) > age]
-        for process in () if self.is_changed else running:
-            host.signal(process.pid, signal.SIGTERM)
-        _wait(machine.clock, lambda: not any(host.is_running(process.pid) for process in running))
-        if not running and host.units is not None and host.units.state(KUBELET) is UnitState.ACTIVE:
-            # The kubelet waits up to five minutes after repeated failures, also for the API server. Running pods are not affected.
-            host.units.stop(KUBELET)
-            host.units.start(KUBELET)
+        if self.is_changed or not running:
+            is_told = static_pods.end_old_pods(host, running)
+        else:
+            is_told = True
+            for process in running:
+                host.signal(process.pid, signal.SIGTERM)
+        seconds = static_pods.GRACE_SECONDS if is_told else END_SECONDS
+        _wait(machine.clock, lambda: not any(host.is_running(process.pid) for process in running), seconds)
+        for process in running if is_told else ():
+            if host.is_running(process.pid):
+                host.signal(process.pid, signal.SIGKILL)
 
     def _processes(self, host: Host) -> list[Process]:
         own = (process for process in host.processes() if not process.is_workload)
@@ -494,8 +497,8 @@ def _free_name(path: Path) -> Path:
     return next(name for name in names if not os.path.lexists(name))
 
 
-def _wait(clock: Clock, is_done: Callable[[], bool]) -> None:
-    deadline = clock.monotonic() + END_SECONDS
+def _wait(clock: Clock, is_done: Callable[[], bool], seconds: float = END_SECONDS) -> None:
+    deadline = clock.monotonic() + seconds
     while not is_done() and clock.monotonic() < deadline:
         clock.sleep(_POLL_SECONDS)
 

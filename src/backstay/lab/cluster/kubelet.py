@@ -5,7 +5,8 @@
 Like the real kubelet, it reads every file whose name does not begin with a dot. If two files define pods of the same name, the pod
 of the first file runs, and the other pod takes over when the first file is edited. The stand-in creates a missing hostPath if the
 volume's type allows it. It restarts a process that ends, and waits longer each time. After a restart, a container has lost all
-files outside its volumes.
+files outside its volumes. With `has_api_server` false it is a kubelet that has never reached an API server: it does not end a pod
+whose manifest is gone, and starts its successor only after a restart of the kubelet and the end of the old process.
 
 The stand-in does not support images, probes, more than one container, or anything about nodes. It reads the directory every three
 seconds; the real kubelet is notified of changes, or reads the directory every twenty seconds. Its longest pause before a restart is
@@ -22,7 +23,7 @@ import shutil
 import subprocess
 import threading
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
@@ -100,6 +101,9 @@ class Kubelet:
         self._environment = dict(environment) if environment is not None else _environment()
         self._look_seconds = look_seconds
         self._restart_seconds = restart_seconds
+        self.has_api_server = True
+        self._orphans: set[str] = set()
+        """The pods that have no manifest any more, and are older than the last restart of the kubelet."""
         self._queues: dict[str, list[str]] = {}
         """For each pod name, the identities of its manifests. The first manifest runs, the others wait."""
         self._running: dict[str, _Running] = {}
@@ -122,6 +126,11 @@ class Kubelet:
         """Follow the manifests again."""
         with self._lock:
             self._is_paused = False
+
+    def restart(self) -> None:  # used by: the tests, for `systemctl restart`
+        """Forget failures and old pods, as a new process of the kubelet does; running pods keep running."""
+        with self._lock:
+            self._forget()
 
     def process(self, name: str) -> subprocess.Popen[bytes] | None:
         """The process of a pod; None if it does not run."""
@@ -163,18 +172,29 @@ class Kubelet:
         except OSError:
             return
         self._is_paused = asked == "stop"
+        self._forget()
+
+    def _forget(self) -> None:
         self._failures.clear()
+        self._orphans |= self._old_pods({pod.identity for pod in read_pods(self.root / MANIFESTS)})
+
+    def _old_pods(self, identities: Collection[str]) -> set[str]:
+        return {name for name, running in self._running.items() if running.pod.identity not in identities}
 
     def _synchronize(self) -> bool:
         """Start and stop pods to match the manifests; returns whether anything changed."""
         pods = {pod.identity: pod for pod in read_pods(self.root / MANIFESTS)}
         has_changed = self._update_queues(pods)
         for name, running in list(self._running.items()):
-            if running.pod.identity != (self._queues.get(name) or [""])[0]:
+            is_gone = name in self._orphans and (running.process is None or running.process.poll() is not None)
+            is_old = running.pod.identity != (self._queues.get(name) or [""])[0]
+            if is_gone or (is_old and self.has_api_server):
                 self._end(name)
                 has_changed = True
         for name, queue in self._queues.items():
             current = self._running.get(name)
+            if current is not None and current.pod.identity != queue[0]:
+                continue
             if current is not None and (current.process is None or current.process.poll() is not None):
                 has_changed |= self._note_exit(name, current)
             if self._running.get(name) is None or self._is_due(name):
@@ -279,6 +299,7 @@ class Kubelet:
 
     def _end(self, name: str, *, kill: bool = False) -> None:
         running = self._running.pop(name)
+        self._orphans.discard(name)
         process, container = running.process, running.container
         if process is not None:
             if process.poll() is None and not kill:

@@ -5,6 +5,8 @@ Called by the steps of every plan. Each function may be called again after any i
 
 from __future__ import annotations
 
+import itertools
+import math
 import shutil
 import signal
 from collections.abc import Collection, Sequence
@@ -72,8 +74,15 @@ def stop(work: Work[HostPlan]) -> Result:
             static_pods.take_away(component, plan.aside)
         else:
             services.stop_unit(work.host, component)
+    running = [processes_of(work.host, pod) for pod in pods]
+    is_certain = bool(pods) and all(len(processes) <= 1 for processes in running)  # see `_kill`
+    is_ours = is_certain and static_pods.end_old_pods(work.host, itertools.chain(*running))
+    kill_at = work.clock.monotonic() + static_pods.GRACE_SECONDS if is_ours else math.inf
     for component in plan.components:
-        _wait_gone(work, component, is_in_use=is_in_use or component.name != API_SERVER)
+        # An API server without etcd answers nobody, but would take its whole grace period to end.
+        is_idle = component.name == API_SERVER and not is_in_use
+        last = kill_at if component in pods else math.inf
+        _wait_gone(work, component, work.clock.monotonic() + SETTLED_SECONDS if is_idle else last)
     _wait_settled(work, pods)
     refuse_locked(work)
     return {}
@@ -240,11 +249,10 @@ def _kill(work: Work[HostPlan], component: Component, processes: Sequence[Proces
         work.host.signal(processes[0].pid, signal.SIGKILL)
 
 
-def _wait_gone(work: Work[HostPlan], component: Component, *, is_in_use: bool = True) -> None:
-    """Wait until containers and processes are gone.
+def _wait_gone(work: Work[HostPlan], component: Component, kill_at: float = math.inf) -> None:
+    """Wait until containers and processes are gone. From the monotonic time `kill_at` on, they are killed.
 
-    After half the time, the container runtime is told to stop the containers that the kubelet leaves running. If the component is
-    not in use, it is killed: an API server without etcd answers nobody, but would take its whole grace period of 30 seconds to end.
+    After half the time, the container runtime is told to stop the containers that the kubelet leaves running.
     """
     work.progress.begin(f"waiting until {component.name} is gone", None)
     begun = work.clock.monotonic()
@@ -255,7 +263,7 @@ def _wait_gone(work: Work[HostPlan], component: Component, *, is_in_use: bool = 
         if not processes and not contained:
             return
         waited = work.clock.monotonic() - begun
-        if not is_in_use and waited > SETTLED_SECONDS:
+        if work.clock.monotonic() > kill_at:
             _kill(work, component, processes)
         if contained and not was_helped and waited > work.deadlines.stop / 2:
             static_pods.stop_containers(work.host, component)

@@ -146,8 +146,7 @@ def restart_kubelet(host: Host) -> None:
     """Let the kubelet read its new settings. Without them, it fails again and again, or was never started."""
     if host.units is not None:
         host.units.reload()
-        host.units.stop(KUBELET)
-        host.units.start(KUBELET)
+        host.units.restart(KUBELET)
 
 
 def _target(plan: HostPlan, file: HostFile) -> Path:

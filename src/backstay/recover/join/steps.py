@@ -214,8 +214,11 @@ def start_and_copy(
         return
     work.progress.begin("waiting until etcd has copied everything", None)
     _wait_copied(work, membership, look)
-    before = {process.pid for process in processes_of(work.host, component)}
+    copying = processes_of(work.host, component)
+    before = {process.pid for process in copying}
     control_plane.start(work, component)
+    if len(copying) == 1:
+        static_pods.end_old_pods(work.host, copying)
     deadline = work.clock.monotonic() + RESTART_SECONDS
     while (
         before & {process.pid for process in processes_of(work.host, component)} and work.clock.monotonic() < deadline
