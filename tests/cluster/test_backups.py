@@ -22,7 +22,7 @@ def set_up(host: Host) -> None:
 
 
 def backups(host: Host, repository: str = "near") -> list[str]:
-    return [point["id"] for point in host.backstay(f"list {repository}")["points"]]
+    return [point["id"] for point in host.backstay(f"list {repository}")]
 
 
 def test_a_snapshot_is_drilled_by_a_real_etcd_wherever_the_node_has_one(host: Host) -> None:
@@ -50,7 +50,7 @@ def test_a_snapshot_is_drilled_by_a_real_etcd_wherever_the_node_has_one(host: Ho
     assert "passed: a real etcd" in drill(), "with docker's image"
 
 
-def test_the_timer_saves_again_after_a_reboot(host: Host) -> None:
+def test_the_timer_saves_again_an_hour_later(host: Host) -> None:
     set_up(host)
     started = host.type(README, "sudo backstay deploy systemd --start")
     assert "saved to 2 of 2 places" in started.text
@@ -58,7 +58,7 @@ def test_the_timer_saves_again_after_a_reboot(host: Host) -> None:
     created = host.create("later")
 
     host.check("date -s '+61 minutes'")
-    host.until("test $(backstay list near -o json | grep -c '\"id\"') -ge 2")
+    host.until("test $(backstay list near | wc -l) -ge 3")
     assert first in backups(host)
     host.check("sudo backstay restore near --to back.db")
     assert created in host.check(f"backstay keys back.db {created}")
@@ -66,6 +66,7 @@ def test_the_timer_saves_again_after_a_reboot(host: Host) -> None:
 
 def test_the_cronjob_saves_and_the_chart_takes_it_over(host: Host) -> None:
     set_up(host)
+    host.import_backstay()
     host.check(f"backstay deploy cronjob --image {image_name()} | kubectl apply --validate=false -f -")
     host.until("kubectl get jobs -n kube-system -o jsonpath='{.items[*].status.succeeded}' | grep 1")
     assert len(backups(host)) == len(backups(host, "far")) == 1

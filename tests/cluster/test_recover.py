@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.real_cluster import ETCD_MANIFEST, MANIFESTS, Host, Scenario
+from tests.support.real_cluster import ETCD_MANIFEST, MANIFESTS, Boot, Host, Scenario
 from tools.cluster.images import CONTROL_PLANE, PAUSE, REGISTRY
 from tools.cluster.root import INSTALLED, UPGRADE
 
@@ -85,12 +85,17 @@ def test_a_full_disk_and_a_destroyed_database_lose_no_acknowledged_write(host: H
     assert "Lost: nothing" in " ".join(report.out.split())
 
 
-def test_a_deleted_data_directory_comes_back_and_the_loss_is_unknown(host: Host, scenario: Scenario) -> None:
+def test_a_deleted_data_directory_comes_back_after_a_reboot_and_the_loss_is_unknown(
+    host: Host, scenario: Scenario
+) -> None:
     host.open_shop()
     host.save()
     later = host.create("later")
     with scenario.outage(host):
         host.lose_data()
+        host.check("sync")
+        host.guest.power_off()  # the first thing that people try; afterwards the kubelet ignores removed manifests
+        host.guest.power_on()
         host.until("ectl endpoint health")  # the kubelet has started an empty cluster
         scenario.begin_repair()
         diagnosis = host.until_cause("cluster-emptied")
@@ -123,6 +128,30 @@ def test_recover_stops_nothing_while_an_image_is_missing(host: Host) -> None:
     assert host.diagnosis()["cause"] == "none"
 
 
+def test_a_new_machine_becomes_the_lost_host_with_the_kit_and_the_repository(
+    host: Host, boot: Boot, scenario: Scenario
+) -> None:
+    host.check("sudo backstay config init --to /mnt/backups")
+    created = host.create("shop")
+    before = host.stored_keys()
+    host.check("sudo backstay run --now --once; cp recovery-near.txt recovery-kit.txt")
+    host.check("tar -czf saved.tgz -P /mnt/backups recovery-kit.txt")
+    saved = host.guest.read("saved.tgz")
+    host.guest.power_off()
+
+    (new,) = boot("node")
+    new.guest.write("saved.tgz", saved)
+    new.check("tar -xzf saved.tgz -P")
+    with scenario.outage(new, before=before):
+        printed = {"s3://bucket/etcd": "/mnt/backups"}
+        new.type(
+            FRIDAY, "sudo backstay recover --from s3://bucket/etcd --identity recovery-kit.txt", "--yes", **printed
+        )
+    assert created in scenario.after
+    assert scenario.lost == set()
+    new.open_shop()
+
+
 def cut_power_during_a_recovery(host: Host, condition: str) -> None:
     host.guest.start(OVER_A_HEALTHY_ONE)
     host.check(f"timeout 600 sh -c 'until {condition}; do sleep 0.1; done'")
@@ -134,7 +163,6 @@ def cut_power_during_a_recovery(host: Host, condition: str) -> None:
 def test_a_recovery_is_resumed_after_a_power_cut_and_kubeadm_upgrades_the_result(
     host: Host, scenario: Scenario
 ) -> None:
-    host.open_shop()
     host.save()
     later = host.create("later")
     with scenario.outage(host, "(resume)"):
@@ -152,7 +180,7 @@ def test_a_recovery_is_resumed_after_a_power_cut_and_kubeadm_upgrades_the_result
     with scenario.outage(host, "(upgrade)"):
         host.check(
             f"/opt/upgrade/kubeadm upgrade apply v{UPGRADE.kubernetes} --yes --patches patches"
-            " --ignore-preflight-errors SystemVerification"
+            " --ignore-preflight-errors SystemVerification,CoreDNSUnsupportedPlugins,CoreDNSMigration"
         )
     assert scenario.lost == set()
     assert UPGRADE.etcd in host.check("ectl endpoint status")

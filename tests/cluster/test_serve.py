@@ -12,6 +12,7 @@ pytestmark = pytest.mark.cluster
 
 
 def test_kubernetes_runs_on_backstay_serve_and_then_on_etcd_again(host: Host, scenario: Scenario) -> None:
+    host.import_backstay()
     original = host.guest.read(ETCD_MANIFEST)
     pod = yaml.safe_load(original)
     (container,) = pod["spec"]["containers"]

@@ -39,7 +39,7 @@ def test_a_member_that_has_lost_its_data_joins_again(hosts: list[Host], scenario
         second.until("! pgrep -x etcd")
         scenario.begin_repair()
         assert "recover --join" in second.diagnosis()["next_command"]
-        second.type(GUIDE, f"sudo backstay recover --join {first.url}", "--yes")
+        second.type(GUIDE, "sudo backstay recover --join https://10.0.0.1:2379", "--yes")
     assert written in scenario.after
     assert scenario.lost == set()
     assert_three_equal_voters(hosts)
@@ -58,6 +58,8 @@ def test_the_last_disk_of_three_brings_the_quorum_back(hosts: list[Host], scenar
         report = first.type(GUIDE, "sudo backstay recover --from /var/lib/etcd", "--gone cp2 --gone cp3 --yes")
     assert written in scenario.after
     assert scenario.lost == set()
+
+    assert "a real etcd in quarantine" in report.out, "from the image, although its manifest waits elsewhere"
 
     (join,) = set(re.findall(r"sudo backstay recover --join .*", report.out))
     for host in others:

@@ -16,6 +16,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
+import backstay
 from tools.cluster.disks import READY
 from tools.cluster.guest import PATIENCE_SECONDS, Guest, Result
 from tools.cluster.images import PAUSE, REGISTRY
@@ -60,7 +61,6 @@ class Host:
     def __init__(self, guest: Guest) -> None:
         self.guest, self.name = guest, guest.name
         self.run, self.check, self.until = guest.run, guest.check, guest.until
-        self.url = f"https://{guest.address}:2379"
 
     def type(self, page: str, command: str, more: str = "", *, status: tuple[int, ...] = (0,), **own: str) -> Result:
         """Run a command that `page` prints, with the words `more` after it. `own` has (printed=ours) for files and names."""
@@ -71,12 +71,11 @@ class Host:
         assert result.status in status, result
         return result
 
-    def backstay(self, words: str, *, status: tuple[int, ...] = (0,)) -> dict[str, Any]:
+    def backstay(self, words: str, *, status: tuple[int, ...] = (0,)) -> Any:
         """The JSON of a command."""
         result = self.run(f"sudo backstay {words} -o json")
         assert result.status in status, result
-        document: dict[str, Any] = json.loads(result.out)
-        return document
+        return json.loads(result.out)
 
     def diagnosis(self) -> dict[str, Any]:
         """What `doctor` says now."""
@@ -97,6 +96,12 @@ class Host:
         """The keys in etcd that stay unless somebody deletes them."""
         listed = self.until("ectl get '' --prefix --keys-only")
         return {key for key in listed.split() if not _SHORT_LIVED.match(key)}
+
+    def import_backstay(self) -> None:
+        """Give the kubelet backstay's image."""
+        archive = f"backstay-{backstay.__version__}-image.tar"
+        self.check(f"mv backstay-image.tar {archive}")
+        self.type("docs/guide/install.md", f"sudo ctr -n k8s.io images import {archive}")
 
     def save(self, path: str = "/backup/etcd.db") -> str:
         """Save a snapshot."""
@@ -156,9 +161,12 @@ class Scenario:
         self._begun = time.monotonic()
 
     @contextmanager
-    def outage(self, host: Host, name: str = "") -> Iterator[None]:
-        """The block breaks the cluster and mends it. Afterwards the API server of `host` must become ready."""
-        self.before = host.stored_keys()
+    def outage(self, host: Host, name: str = "", *, before: set[str] | None = None) -> Iterator[None]:
+        """The block breaks the cluster and mends it. Afterwards the API server of `host` must become ready.
+
+        `before` has the keys of a cluster that is already lost.
+        """
+        self.before = before or host.stored_keys()
         self.begin_repair()
         yield
         host.until_ready()

@@ -5,5 +5,5 @@ guest.py        a running guest, and commands in it; `files/` has its agent and 
 switch.py       the only network of the guests: it joins them to each other, and to nothing else
 root.py         the files of a guest; images.py has its container images
 packages.py     the .deb, the image and the chart of this checkout
-disks.py        saved disks in the user's cache, each made from the one before
+disks.py        saved disks, each made from the one before; cache.py keeps them outside the tree
 """

@@ -1,4 +1,4 @@
-"""Saved disks in the user's cache. Each is made by booting copies of earlier ones, and gets its name only when it is whole.
+"""Saved disks in the user's cache. Each is made by booting copies of earlier ones.
 
     node            the guest of `root.py` with its images imported; kubeadm has not run
     control-plane   after `kubeadm init`
@@ -9,22 +9,19 @@ Tests start from a copy of one of these with backstay installed. Only this last 
 
 from __future__ import annotations
 
-import fcntl
-import hashlib
 import shutil
-import sys
 import tempfile
 import time
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 
 from tools.cluster import packages, root
+from tools.cluster.cache import Cache, digest
 from tools.cluster.guest import Guest
 from tools.cluster.hypervisor import Hypervisor
 from tools.cluster.images import CONTROL_PLANE, PAUSE
 from tools.cluster.switch import Switch
-from tools.peers import catalogue
 from tools.peers.sources import BUILD_SECONDS, run
 
 KINDS = ("node", "control-plane", "three-hosts")
@@ -33,8 +30,6 @@ READY = 'test "$(api /readyz)" = ok'
 _HERE = Path(__file__).resolve().parent
 _RECIPE = (_HERE / "files", *(_HERE / f"{name}.py" for name in ("root", "images", "disks")))
 _SIZE = "12G"
-_KEPT_SECONDS = 4 * 3600
-"""Another checkout may still use what was made so recently."""
 _JOIN = """\
 apiVersion: kubeadm.k8s.io/v1beta4
 kind: JoinConfiguration
@@ -47,19 +42,18 @@ timeouts: {{controlPlaneComponentHealthCheck: 15m, kubeletHealthCheck: 10m, kube
 
 
 class Disks:
-    """The cache of one recipe and one hypervisor. It is made anew each quarter, long before kubeadm's certificates expire."""
+    """The disks for one hypervisor. They are made anew each quarter, long before kubeadm's certificates expire."""
 
     def __init__(self, hypervisor: Hypervisor) -> None:
         now = time.gmtime()
         self._hypervisor = hypervisor
-        self._place = catalogue.cache_directory().parent / "cluster"
-        self._recipe = f"{hypervisor.name}-{now.tm_year}q{(now.tm_mon + 2) // 3}-{_digest(_RECIPE)}"
-        self._sources = _digest(packages.SOURCES)
+        self._cache = Cache(f"{hypervisor.name}-{now.tm_year}q{(now.tm_mon + 2) // 3}-{digest(_RECIPE)}")
+        self._sources = digest(packages.SOURCES)
 
     def with_backstay(self, kind: str) -> list[Path]:
-        """The disks of one of `KINDS`, one for each host, with backstay's .deb and image installed."""
+        """The disks of one of `KINDS`, one for each host, with backstay's .deb installed."""
         earlier, medium = self._saved(kind), self._packages()
-        made = self._cached(f"{kind}+backstay", lambda place: self._install(place, earlier, medium), self._sources)
+        made = self._cache.get(f"{kind}+backstay", lambda place: self._install(place, earlier, medium), self._sources)
         return _disks_in(made)
 
     @contextmanager
@@ -86,7 +80,7 @@ class Disks:
             earlier, make = self._saved("node"), self._initialise
         else:
             earlier, make = [*self._saved("control-plane"), *self._saved("node") * 2], self._join
-        return _disks_in(self._cached(kind, lambda place: make(place, earlier)))
+        return _disks_in(self._cache.get(kind, lambda place: make(place, earlier)))
 
     def _root(self) -> Path:
         def make(place: Path) -> None:
@@ -95,7 +89,7 @@ class Disks:
                 root.make_root(Path(scratch) / "root", place / "kernel", self._hypervisor, Path(scratch))
                 _make_disk(place / "disk.raw", Path(scratch) / "root", _SIZE)
 
-        return self._cached("root", make)
+        return self._cache.get("root", make)
 
     def _packages(self) -> Path:
         def make(place: Path) -> None:
@@ -104,7 +98,7 @@ class Disks:
                 packages.write_packages(files, Path(scratch))
                 _make_disk(place / "disk.raw", files, "512M", "-L", "packages")
 
-        return self._cached("packages", make, self._sources) / "disk.raw"
+        return self._cache.get("packages", make, self._sources) / "disk.raw"
 
     def _import_images(self, place: Path, disks: Sequence[Path]) -> None:
         names = [PAUSE.replace(":", "-"), f"etcd-{root.INSTALLED.etcd}-0"]
@@ -150,30 +144,8 @@ class Disks:
                 guest.power_on(WITHOUT_KUBELET)
                 guest.check("mount -L packages /media; cp -r /media/{*.deb,*.tar,chart} .; umount /media")
                 guest.check("dpkg --install backstay_*.deb")
-                guest.until("ctr version")
-                guest.check("ctr -n k8s.io images import backstay-image.tar")
                 guest.shut_down()
                 guest.disks.pop().unlink()
-
-    def _cached(self, name: str, make: Callable[[Path], None], version: str = "") -> Path:
-        """The directory that `make` fills, once. Older versions of it, and the disks of older recipes, make room for it."""
-        home = self._place / self._recipe / name
-        home.mkdir(parents=True, exist_ok=True)
-        done, partial = home / (version or "disks"), home / "partial"
-        with (home.parent / f"{name}.lock").open("w") as lock:
-            fcntl.flock(lock, fcntl.LOCK_EX)
-            if not done.exists():
-                shutil.rmtree(partial, ignore_errors=True)
-                for other in {*home.iterdir(), *self._place.iterdir()} - {home.parent}:
-                    if other.stat().st_mtime < time.time() - _KEPT_SECONDS:
-                        shutil.rmtree(other, ignore_errors=True)
-                _say(f"{name} ...")
-                begun = time.monotonic()
-                partial.mkdir()
-                make(partial)
-                partial.rename(done)
-                _say(f"{name} is ready after {time.monotonic() - begun:.0f} s")
-        return done
 
 
 def _disks_in(place: Path) -> list[Path]:
@@ -183,18 +155,3 @@ def _disks_in(place: Path) -> list[Path]:
 def _make_disk(path: Path, files: Path, size: str, *options: str) -> None:
     command = ["mke2fs", "-q", "-t", "ext4", "-E", "lazy_itable_init=0", *options, "-d", str(files), str(path), size]
     run(command, path.parent, BUILD_SECONDS)
-
-
-def _digest(paths: Iterable[Path]) -> str:
-    """Of the names and contents of these files and directories."""
-    digest = hashlib.sha256()
-    for path in paths:
-        for file in sorted(path.rglob("*")) if path.is_dir() else [path]:
-            if file.is_file() and "__pycache__" not in file.parts:
-                digest.update(str(file.relative_to(path)).encode() + b"\0" + hashlib.sha256(file.read_bytes()).digest())
-    return digest.hexdigest()[:12]
-
-
-def _say(line: str) -> None:
-    sys.stdout.write(f"cluster: {line}\n")
-    sys.stdout.flush()

@@ -26,6 +26,8 @@ PATIENCE_SECONDS = 900.0
 _CONFINED = ("setpriv", "--pdeathsig", "KILL", "unshare", "--net", "--pid", "--fork", "--kill-child")
 """The hypervisor has no network of the host, and all its processes end with ours."""
 _PAUSE_SECONDS = 3.0
+_PIECE_BYTES = 2000
+"""The serial line of user-mode Linux may stall after a request of more than 4 kB."""
 _BOOTED = 0
 """The number of the answer with which the agent says that it runs."""
 
@@ -143,10 +145,13 @@ class Guest:
 
     def write(self, path: str, content: bytes | str) -> None:
         """Create a small file in the guest, and its directory."""
-        encoded = base64.b64encode(content.encode() if isinstance(content, str) else content).decode()
-        self.check(
-            f"mkdir -p {shlex.quote(os.path.dirname(path) or '.')}; base64 -d >{shlex.quote(path)} <<<'{encoded}'"
-        )
+        data, file = content.encode() if isinstance(content, str) else content, shlex.quote(path)
+        self.check("mkdir -p /run/pieces; : >/run/pieces/file")
+        for start in range(0, len(data), _PIECE_BYTES):
+            self.check(
+                f"base64 -d >>/run/pieces/file <<<{base64.b64encode(data[start : start + _PIECE_BYTES]).decode()}"
+            )
+        self.check(f"mkdir -p $(dirname {file}); cat /run/pieces/file >{file}")
 
     def _expect(self, number: int, script: str) -> Future[Result]:
         answer = Future[Result]()
