@@ -12,6 +12,8 @@ from backstay.backup.companions.paths import ENCRYPTION, LAYOUTS
 from backstay.errors.findings import Finding, Severity
 from backstay.host.discovery import discover
 from tests.support.distribution_hosts import HOSTS
+from tests.support.host_layouts import pod
+from tests.support.kubespray import write
 
 PLACE = "/etc/kubernetes/enc/config.yaml"
 
@@ -94,6 +96,16 @@ def test_the_target_of_a_link_that_a_flag_names_is_stored(tmp_path: Path) -> Non
     found, findings = collect(tmp_path, ("kubeadm",), ())
     links = {file.listed.path: file.listed.link for file in found.files if file.listed.kind == ENCRYPTION}
     assert (links, findings) == ({"/opt/keys/enc.yaml": "/opt/second.yaml", "/opt/second.yaml": ""}, ())
+
+
+def test_keys_that_belong_to_no_certificate_are_not_stored(tmp_path: Path) -> None:
+    """A backup must not contain the keys that protect it."""
+    flags = ["--cert-file=/etc/etcd/server.crt", "--encryption-config=/etc/etcd/store.key"]
+    manifest = pod("etcd", ["backstay", "serve", *flags], {"/etc/etcd": "/etc/etcd"})
+    names = ("server.crt", "server.key", "client.crt", "client.key", "store.key", "operator.key")
+    write(tmp_path, {"/etc/kubernetes/manifests/etcd.yaml": manifest, **{f"/etc/etcd/{name}": "" for name in names}})
+    found, _ = collect(tmp_path, ("kubeadm",), ())
+    assert {Path(file.listed.path).name for file in found.files} == {"etcd.yaml", *names[:4]}
 
 
 def test_one_missing_path_costs_a_scheduled_backup_no_other_file(tmp_path: Path) -> None:

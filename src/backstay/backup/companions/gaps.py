@@ -8,7 +8,7 @@ from urllib.parse import urlsplit
 
 from backstay.backup.companions.collect import survey
 from backstay.backup.companions.paths import ENCRYPTION, PKI, TOKEN
-from backstay.backup.companions.places import authority_keys, layout_of
+from backstay.backup.companions.places import keys_of, layout_of
 from backstay.errors.findings import Finding, Severity, declare
 from backstay.host.discovery import EtcdHost, HostFiles, Installation, discover
 
@@ -82,6 +82,6 @@ def _of_authority(files: HostFiles, etcd: Installation, layout: str) -> tuple[Fi
     if authority is None or etcd.data_dir is None or layout == "openshift":  # OpenShift keeps that key in etcd itself
         return ()
     certificate = files.host_path(authority)
-    if any(files.may_exist(key) for key in authority_keys(certificate)):
+    if any(files.may_exist(key) for key in keys_of(certificate)):
         return ()
     return (AUTHORITY_KEY_ELSEWHERE.at(certificate, "the key of this certificate authority is not beside it"),)

@@ -33,7 +33,8 @@ STATIC_POD_RESOURCES = "/etc/kubernetes/static-pod-resources"
 
 _ENCRYPTION_FLAG = "encryption-provider-config"
 _ENCRYPTION_SETTING = re.compile(rf"""^[^#\n]*?{_ENCRYPTION_FLAG}["']?(?:=|:?\s+)["']?(/[^\s"',\]}}]+)""", re.MULTILINE)
-_FILE_FLAG = re.compile(r"(?!log-).*(?:file|config|-key|-certificate|-authority)")
+_FILE_FLAG = re.compile(r"(?!log-|encryption-(?!provider)).*(?:file|config|-key|-certificate|-authority)")
+"""The flags that name a file to store. Backups never contain the key with which `backstay serve` encrypts their values."""
 _PKI_ENDINGS = (".crt", ".key", ".pem", ".pub")
 _ETCD_ENVIRONMENT, _ETCD_CERTIFICATES = "/etc/etcd.env", "/etc/ssl/etcd/ssl"
 """Only kubespray has both."""
@@ -72,8 +73,8 @@ def layout_of(files: HostFiles, found: EtcdHost) -> str | None:
     return "kubeadm" if found.static_pods or found.chosen.kind is InstallationKind.KUBEADM_FILES else "etcd"
 
 
-def authority_keys(certificate: str) -> tuple[str, ...]:
-    """The usual paths of the key of a CA: as kubeadm and openssl name it, and as cfssl does."""
+def keys_of(certificate: str) -> tuple[str, ...]:
+    """The usual paths of the key of a certificate: as kubeadm and openssl name it, and as cfssl does."""
     stem = posixpath.splitext(certificate)[0]
     return f"{stem}.key", f"{stem}-key.pem"
 
@@ -234,9 +235,10 @@ def _of_etcd(files: HostFiles, etcd: Installation) -> Iterator[Place]:
             named = files.host_path(path)
             yield Place(named, PKI, f"--{flag} of etcd")
             if flag.endswith("trusted-ca-file"):
-                yield from (Place(key, PKI) for key in authority_keys(named))
+                yield from (Place(key, PKI) for key in keys_of(named))
             if "etcd" in (directory := posixpath.dirname(named)):  # not a directory such as /etc/ssl/certs
-                yield from (Place(f"{directory}/*{ending}", PKI) for ending in _PKI_ENDINGS)
+                for certificate in (*files.names(directory, "*.crt"), *files.names(directory, "*.pem")):
+                    yield from (Place(own, PKI) for own in (certificate, *keys_of(certificate)))
     for client in filter(None, (etcd.credentials.cert, etcd.credentials.key)):
         yield Place(files.host_path(Path(client)), PKI)
     for source in etcd.sources:
