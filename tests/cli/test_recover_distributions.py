@@ -30,6 +30,7 @@ from tests.support import distribution_hosts, golden
 from tests.support.distribution_hosts import HOSTS, RESOURCES
 from tests.support.kubespray import write
 from tests.support.peers import Peer
+from tests.support.repository_cli import RepositoryCli
 
 Capture = pytest.CaptureFixture[str]
 
@@ -291,6 +292,17 @@ def test_k0s_is_restored_on_a_new_host_from_the_companions(tmp_path: Path, snaps
     assert files["pki/ca.key"] == (tmp_path / "old/srv/k0s/pki/ca.key").read_bytes()
     assert files["k0s.yaml"] == (tmp_path / "old/opt/k0s.yaml").read_bytes()
     assert any("addresses of the old host" in note for note in way.notes)
+
+
+def test_a_backup_in_a_repository_is_enough_for_a_new_host(tmp_path: Path, snapshot: Path, capsys: Capture) -> None:
+    cli, old = RepositoryCli(tmp_path, capsys), HOSTS["k0s"]().write(tmp_path / "old")
+    cli.found()
+    assert (
+        cli.run("backup", cli.place, "--from", snapshot, "--with-companions", "k0s", BACKSTAY_HOST_ROOT=str(old)) == 0
+    )
+    words = ("recover", "--from", cli.place, "-i", cli.key, "--for", "k0s", "-o", "json")
+    assert cli.run(*words, BACKSTAY_HOST_ROOT=str(tmp_path / "new")) == ExitStatus.WARNINGS, cli.err
+    assert files_in(json.loads(cli.out)["file"]).keys() >= {"etcd-snapshot.db", "k0s.yaml", "pki/ca.key"}
 
 
 def test_a_controller_of_k0s_joins_with_a_token_and_without_a_connection(

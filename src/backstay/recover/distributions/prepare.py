@@ -88,7 +88,8 @@ def prepare(
         is_on_node = distribution_of(found) is distribution
         is_remote = not is_on_node and distribution in (Distribution.OPENSHIFT, Distribution.TALOS)
         nodes = _nodes(facts.members, None if is_remote else _this_node(found, files))
-        reset = Reset(distribution, identifier, source, companions, nodes, files, found, is_on_node)
+        original = options.choice.local.path if options.choice is not None else source  # before rolling forward
+        reset = Reset(distribution, identifier, original, companions, nodes, files, found, is_on_node)
         prepared, cluster = _PLANS[distribution](reset), snapshot_restore.new_cluster()
         changes = _WITHOUT_BUMP if distribution is Distribution.OPENSHIFT else CHANGES
         plan, keys = snapshot_restore.make_plan(facts, changes, cluster, ()), 0

@@ -78,7 +78,7 @@ class Node(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Reset:
-    """One restore. `id` makes the names of its files unique, and `source` is the file or data directory to restore.
+    """One restore. `id` makes the names of its files unique, and `source` is the backup's own file or directory.
 
     The first of `nodes` gets the data. `companions` are those of the backup; empty if it has none. `is_on_node` is false if this
     host does not belong to the distribution, or not yet.
