@@ -185,6 +185,8 @@ class ConnectionOptions:
     watch_resume_seconds: float = timeouts.WATCH_RESUME
     keepalive_interval_seconds: float = timeouts.KEEPALIVE_INTERVAL
     keepalive_timeout_seconds: float = timeouts.KEEPALIVE_TIMEOUT
+    requires_leader: bool = False
+    """Whether a member without a leader refuses calls and ends watches, instead of waiting for a leader."""
 
     def __post_init__(self) -> None:
         if not self.endpoints:

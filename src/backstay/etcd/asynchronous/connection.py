@@ -30,6 +30,7 @@ class AsyncConnection:
     def __init__(self, dialed: Dialed, options: ConnectionOptions) -> None:
         self._wire, self._session, self._authority = dialed
         self._interval_seconds = max(options.keepalive_interval_seconds, LEAST_KEEPALIVE_INTERVAL)
+        self._requires_leader = options.requires_leader
         self._patience_seconds = options.keepalive_timeout_seconds
         self._loop = asyncio.get_running_loop()
         self._unsent = b""
@@ -47,7 +48,14 @@ class AsyncConnection:
 
     def open(self, path: str, *, seconds: float | None, token: str) -> AsyncRunningCall:
         """Begin a call that must end within `seconds`."""
-        headers = request_headers(path, self._authority, is_tls=self._wire.is_tls, seconds=seconds, token=token)
+        headers = request_headers(
+            path,
+            self._authority,
+            is_tls=self._wire.is_tls,
+            seconds=seconds,
+            token=token,
+            requires_leader=self._requires_leader,
+        )
         call = AsyncRunningCall(self, headers, seconds)
         self._session.begin(call)
         return call

@@ -16,6 +16,7 @@ from backstay.etcd.services.watch import RETRY_SECONDS
 from backstay.runtime.clock import Clock
 
 _Stream = AsyncStream[rpc.WatchRequest, rpc.WatchResponse]
+_NO_LEADER = "etcdserver: no leader"
 
 
 class AsyncWatcher(AsyncIterator[WatchBatch]):
@@ -104,7 +105,7 @@ class AsyncWatcher(AsyncIterator[WatchBatch]):
             self._close_stream()
             return
         error = translate(problem, stream.link.endpoint, doing=methods.WATCH.name)
-        if not problem.is_worth_resuming:
+        if not problem.is_worth_resuming or (self._caller.options.requires_leader and problem.text == _NO_LEADER):
             self._close_stream()
             raise error from problem
         await self._pause(error)

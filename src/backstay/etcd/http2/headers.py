@@ -17,13 +17,17 @@ _NEW_NAME, _SECRET_NAME = b"\x00", b"\x10"
 """The first byte of a header whose name follows as text. With `_SECRET_NAME`, proxies must not store the value."""
 
 
-def request_headers(path: str, authority: str, *, is_tls: bool, seconds: float | None, token: str) -> bytes:
+def request_headers(
+    path: str, authority: str, *, is_tls: bool, seconds: float | None, token: str, requires_leader: bool
+) -> bytes:
     """The header block of a call. `seconds` tells the server when the client stops waiting."""
     block = _common_headers(path, authority, is_tls)
     if seconds is not None:
         block += _NEW_NAME + _text("grpc-timeout") + _text(_timeout(seconds))
     if token:
         block += _SECRET_NAME + _text("token") + _text(token)
+    if requires_leader:
+        block += _NEW_NAME + _text("hasleader") + _text("true")
     return block
 
 

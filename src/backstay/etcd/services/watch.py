@@ -19,6 +19,7 @@ from backstay.runtime.clock import Clock
 
 _Stream = Stream[rpc.WatchRequest, rpc.WatchResponse]
 
+_NO_LEADER = "etcdserver: no leader"
 RETRY_SECONDS = (0.05, 0.1, 0.2, 0.5, 1.0)
 """The pauses between attempts to reconnect a broken watch; the last one repeats."""
 
@@ -109,7 +110,7 @@ class Watcher(Iterator[WatchBatch]):
             self._close_stream()
             return
         error = translate(problem, stream.link.endpoint, doing=methods.WATCH.name)
-        if not problem.is_worth_resuming:
+        if not problem.is_worth_resuming or (self._caller.options.requires_leader and problem.text == _NO_LEADER):
             self._close_stream()
             raise error from problem
         self._pause(error)

@@ -31,6 +31,7 @@ class Connection:
     def __init__(self, dialed: Dialed, options: ConnectionOptions) -> None:
         self._wire, self._session, self._authority = dialed
         self._interval_seconds = max(options.keepalive_interval_seconds, LEAST_KEEPALIVE_INTERVAL)
+        self._requires_leader = options.requires_leader
         self._patience_seconds = options.keepalive_timeout_seconds
         self._lock = threading.Lock()
         self._sending = threading.Lock()
@@ -45,7 +46,14 @@ class Connection:
 
     def open(self, path: str, *, seconds: float | None, token: str) -> RunningCall:
         """Begin a call that must end within `seconds`."""
-        headers = request_headers(path, self._authority, is_tls=self._wire.is_tls, seconds=seconds, token=token)
+        headers = request_headers(
+            path,
+            self._authority,
+            is_tls=self._wire.is_tls,
+            seconds=seconds,
+            token=token,
+            requires_leader=self._requires_leader,
+        )
         call = RunningCall(self, headers, seconds)
         with self._lock:
             self._session.begin(call)

@@ -14,6 +14,7 @@ from __future__ import annotations
 import contextlib
 import sys
 from collections.abc import Callable, Iterator
+from dataclasses import replace
 from typing import Any, NoReturn, TypeVar
 
 import click
@@ -93,10 +94,10 @@ class Ctl:
             raise EtcdctlFailure("unsupported output format", BAD_FEATURE) from None
 
     @contextlib.contextmanager
-    def client(self) -> Iterator[Client]:
+    def client(self, *, requires_leader: bool = False) -> Iterator[Client]:
         """A client of all endpoints, which has logged in. It is closed at the end of the `with` block."""
         _ = self.form  # refuse a wrong format before sending anything
-        with Client(self._options()) as client:
+        with Client(replace(self._options(), requires_leader=requires_leader)) as client:
             log_in(client)
             yield client
 

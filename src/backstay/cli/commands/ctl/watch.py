@@ -168,12 +168,12 @@ def command(*, ctl: Ctl, words: tuple[str, ...], interactive: bool, **flags: Any
         sentence = f"{KEY_VARIABLE} is empty but got {RANGE_END_VARIABLE}={golang.quoted(range_end)}"
         raise EtcdctlFailure(sentence, BAD_ARGUMENTS)
     if interactive:
-        with ctl.client() as client:
+        with ctl.client(requires_leader=True) as client:
             _interactive(ctl, client, (key, range_end))
     program = click.get_current_context().meta.get(_PROGRAM)
     # This checks the words before the command connects.
     wanted = watched(words, program, variable_key=key, variable_range_end=range_end, prefix=flags["prefix"])
-    with interruptible(), ctl.client() as client, _watcher(client, wanted, **flags) as watcher:
+    with interruptible(), ctl.client(requires_leader=True) as client, _watcher(client, wanted, **flags) as watcher:
         try:
             Screen(ctl).follow(watcher, wanted.program)
         except ProgramFailed:
