@@ -6,12 +6,12 @@ Callers pass the environment variables as an argument.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from pathlib import Path
 from urllib.parse import urlsplit
 
 from backstay import errors
 from backstay.https.loopback import is_loopback
 from backstay.https.pem import tidy_pem
+from backstay.runtime.small_files import read_small
 
 _SWITCH = {"yes": True, "no": False, "true": True, "false": False}
 
@@ -62,7 +62,7 @@ def authority_of(parameters: Mapping[str, str], environment: Mapping[str, str], 
         return b""
     what = "`ca` in the location" if parameters.get("ca") else variables[0]
     try:
-        content = tidy_pem(Path(path).read_bytes())
+        content = tidy_pem(read_small(path))
     except OSError as problem:
         raise unreadable(what, path, problem) from problem
     if b"-----BEGIN CERTIFICATE-----" not in content:

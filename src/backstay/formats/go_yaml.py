@@ -18,6 +18,7 @@ import yaml
 from backstay.text.encoding import decode_text, odd_line
 
 _TAG = "tag:yaml.org,2002:"
+_MOST_VALUES = 1_000_000
 _WORDS: tuple[tuple[str, str, Sequence[str]], ...] = (
     ("bool", r"y|Y|yes|Yes|YES|on|On|ON|true|True|TRUE|n|N|no|No|NO|off|Off|OFF|false|False|FALSE", "yYnNtTfFoO"),
     ("null", r"~|null|Null|NULL|", ("~", "n", "N", "")),
@@ -38,11 +39,35 @@ for _name, _pattern, _first in _WORDS:
     Loader.add_implicit_resolver(_TAG + _name, re.compile(rf"(?:{_pattern})\Z"), list(_first))
 
 
+def require_few_aliases(document: yaml.Node) -> None:
+    """Raise `ValueError` if aliases multiply the document: eleven short lines can stand for billions of values."""
+    sizes: dict[int, int] = {}
+
+    def size(node: yaml.Node) -> int:
+        if isinstance(node, yaml.ScalarNode):
+            return 1
+        if id(node) not in sizes:
+            sizes[id(node)] = 1  # a node may contain itself
+            children = (
+                node.value if isinstance(node, yaml.SequenceNode) else (part for pair in node.value for part in pair)
+            )
+            sizes[id(node)] += sum(map(size, children))
+        return sizes[id(node)]
+
+    if size(document) > _MOST_VALUES:
+        raise ValueError(f"with its aliases, the YAML has more than {_MOST_VALUES:,} values")
+
+
 def load_yaml(content: bytes | str) -> Any:
     """The first document; None if there is none. Raises `ValueError` with the line of the fault."""
     text = decode_text(content) if isinstance(content, bytes) else content
     try:
-        return next(iter(yaml.load_all(text, Loader)), None)
+        loader = Loader(text)
+        node = loader.get_node() if loader.check_node() else None
+        if node is None:
+            return None
+        require_few_aliases(node)
+        return loader.construct_document(node)
     except yaml.MarkedYAMLError as problem:
         mark = problem.problem_mark or problem.context_mark
         line = mark.line + 1 if mark is not None else 1

@@ -30,6 +30,7 @@ from backstay.https.loopback import is_loopback
 from backstay.https.request import NoAnswer, exchange
 from backstay.https.signature_v4 import Credentials
 from backstay.runtime.clock import Clock
+from backstay.runtime.small_files import read_small
 from backstay.text.encoding import decode_leniently
 
 TASK_ADDRESS = "http://169.254.170.2"
@@ -170,7 +171,7 @@ class AwsCredentials:
 
 def _token(file: str) -> str:
     try:
-        return Path(file).read_text(encoding="ascii").strip()
+        return read_small(file).decode("ascii").strip()
     except (OSError, UnicodeDecodeError) as problem:
         raise NoCredentials(f"the token file {file} cannot be read: {type(problem).__name__}") from problem
 
@@ -220,7 +221,7 @@ def saved_key(environment: Mapping[str, str]) -> Credentials | None:
     section = environment.get(CHOICES[1]) or "default"
     parser = configparser.RawConfigParser(strict=False)
     try:
-        parser.read_file(decode_leniently(path.read_bytes()).splitlines())
+        parser.read_file(decode_leniently(read_small(path)).splitlines())
     except OSError as problem:
         raise ValueError(f"{path} cannot be read: {type(problem).__name__}") from None
     except configparser.MissingSectionHeaderError:

@@ -32,39 +32,57 @@ class Proxy(NamedTuple):
     headers: Mapping[str, str]
 
 
-def proxy_for(address: str, environment: Mapping[str, str] = os.environ) -> Proxy | None:
-    """The proxy for a URL; None for a direct connection. Raises `UnsupportedProxy`."""
+def named_proxy(address: str, environment: Mapping[str, str]) -> str:
+    """The URL of the proxy that the environment names for a URL; empty for a direct connection."""
     parts = urlsplit(address)
     host, port = (parts.hostname or "").rstrip("."), parts.port or _DEFAULT_PORTS.get(parts.scheme, 0)
     named = _value(f"{parts.scheme}_proxy", environment) or _value("all_proxy", environment)
     if not named or is_loopback(host) or _is_link_local(host) or _is_excepted(host, port, environment):
+        return ""
+    return named if "://" in named else f"http://{named}"
+
+
+def proxy_for(address: str, environment: Mapping[str, str] = os.environ) -> Proxy | None:
+    """The proxy for a URL; None for a direct connection. Raises `UnsupportedProxy`."""
+    named = named_proxy(address, environment)
+    if not named:
         return None
-    proxy = urlsplit(named if "://" in named else f"http://{named}")
+    proxy, scheme = urlsplit(named), urlsplit(address).scheme
     if proxy.scheme != "http" or not proxy.hostname:
-        raise UnsupportedProxy(f"the proxy for {parts.scheme} is not an address such as http://proxy.example.org:3128")
-    return Proxy(proxy.hostname, proxy.port or 80, _introduction(proxy))
+        raise UnsupportedProxy(f"the proxy for {scheme} is not an address such as http://proxy.example.org:3128")
+    return proxy_at(proxy, _DEFAULT_PORTS["http"])
+
+
+def proxy_at(url: SplitResult, usual_port: int) -> Proxy:
+    """The proxy with this URL."""
+    return Proxy(url.hostname or "", url.port or usual_port, _introduction(url))
 
 
 def tunnel(proxy: Proxy, address: str, seconds: float) -> socket.socket:
-    """A connection to `HOST:PORT` through the proxy (RFC 9110, 9.3.6). Raises `OSError`."""
-    lines = [f"CONNECT {address} HTTP/1.1", f"Host: {address}"]
-    lines += [f"{name}: {value}" for name, value in proxy.headers.items()]
+    """A connection to `HOST:PORT` through the proxy. Raises `OSError`."""
     plain = socket.create_connection((proxy.host, proxy.port), timeout=seconds)
     try:
-        plain.sendall("\r\n".join([*lines, "", ""]).encode())
-        answer = b""
-        while not answer.endswith(b"\r\n\r\n"):
-            byte = plain.recv(1)  # one at a time, because the bytes after the answer belong to the tunnel
-            if not byte or len(answer) > _LONGEST_ANSWER:
-                raise ConnectionAbortedError(f"the proxy {proxy.host}:{proxy.port} sent no complete answer")
-            answer += byte
-        status = answer.split(b"\r\n", 1)[0].decode("ascii", "replace")
-        if status.split(" ")[1:2] != ["200"]:
-            raise ConnectionRefusedError(f"the proxy {proxy.host}:{proxy.port} answered {status}")
+        request_tunnel(plain, proxy, address)
     except BaseException:
         plain.close()
         raise
     return plain
+
+
+def request_tunnel(connection: socket.socket, proxy: Proxy, address: str) -> None:
+    """Make a connection to the proxy lead to `HOST:PORT` (RFC 9110, 9.3.6). Raises `OSError`."""
+    lines = [f"CONNECT {address} HTTP/1.1", f"Host: {address}"]
+    lines += [f"{name}: {value}" for name, value in proxy.headers.items()]
+    connection.sendall("\r\n".join([*lines, "", ""]).encode())
+    answer = b""
+    while not answer.endswith(b"\r\n\r\n"):
+        byte = connection.recv(1)  # one at a time, because the bytes after the answer belong to the tunnel
+        if not byte or len(answer) > _LONGEST_ANSWER:
+            raise ConnectionAbortedError(f"the proxy {proxy.host}:{proxy.port} sent no complete answer")
+        answer += byte
+    status = answer.split(b"\r\n", 1)[0].decode("ascii", "replace")
+    if status.split(" ")[1:2] != ["200"]:
+        raise ConnectionRefusedError(f"the proxy {proxy.host}:{proxy.port} answered {status}")
 
 
 def _value(name: str, environment: Mapping[str, str]) -> str:

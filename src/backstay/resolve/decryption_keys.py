@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from backstay import errors
+from backstay.runtime.small_files import read_small
 from backstay.text.encoding import decode_text, line_at
 
 if TYPE_CHECKING:
@@ -43,7 +44,7 @@ def decryption_of(
 def read_text(path: Path) -> str:
     """The text of a file, in any usual encoding. Raises `SOURCE_UNREADABLE`, `ENCRYPTION_CONFIG_INVALID`."""
     try:
-        return decode_text(path.read_bytes())
+        return decode_text(read_small(path))
     except OSError as problem:
         is_missing = isinstance(problem, FileNotFoundError)
         raise errors.SOURCE_UNREADABLE.error(

@@ -12,6 +12,7 @@ from typing import Any
 from backstay import errors
 from backstay.errors import ErrorKind
 from backstay.errors.suggest import ROUTINE, suggest
+from backstay.runtime.small_files import read_small
 from backstay.snapshot.opened import Unpacking
 from backstay.telemetry import Progress, SilentProgress
 from backstay.text.encoding import decode_text
@@ -101,7 +102,7 @@ def with_recipient_files(texts: Sequence[str]) -> list[str]:
             found.append(text)
             continue
         try:
-            lines = [line.strip() for line in decode_text(path.read_bytes()).splitlines()]
+            lines = [line.strip() for line in decode_text(read_small(path)).splitlines()]
         except (OSError, UnicodeDecodeError) as problem:
             raise errors.RECIPIENT_INVALID.error(
                 "cannot read the file with the recipients",
@@ -149,7 +150,7 @@ def read_identity(path: Path, option: str = "--identity", kind: ErrorKind = erro
             next_step=f"write the key to a file, and name the file with {option}; or set {_VARIABLE} to a key of age",
         )
     try:
-        content = Path(os.path.expanduser(path)).read_bytes()
+        content = read_small(os.path.expanduser(path))
     except OSError as problem:
         why = problem.strerror or str(problem)
         raise kind.error(

@@ -22,6 +22,7 @@ from backstay import errors
 from backstay.blobs.interface import CHUNK_BYTES, not_found
 from backstay.errors.suggest import ROUTINE, suggest
 from backstay.https.pem import tidy_pem
+from backstay.runtime.small_files import read_small
 from backstay.text.encoding import decode_leniently
 
 T = TypeVar("T")
@@ -192,7 +193,7 @@ class SftpConnection:
             password=options.password or None,
             client_keys=self._keys() or None,
             agent_path=options.agent or None,
-            known_hosts=asyncssh.import_known_hosts(decode_leniently(options.known_hosts.read_bytes())),
+            known_hosts=asyncssh.import_known_hosts(decode_leniently(read_small(options.known_hosts, 16 << 20))),
             preferred_auth="publickey,password,keyboard-interactive",
             gss_host=None,
             connect_timeout=CONNECT_SECONDS,
@@ -235,7 +236,7 @@ class SftpConnection:
         keys = []
         for path in self.options.keys:
             try:
-                keys.append(asyncssh.import_private_key(tidy_pem(path.read_bytes()), self.options.passphrase or None))
+                keys.append(asyncssh.import_private_key(tidy_pem(read_small(path)), self.options.passphrase or None))
             except (OSError, asyncssh.KeyImportError, asyncssh.KeyEncryptionError) as problem:
                 if "passphrase" in str(problem).lower():
                     self._locked = str(path)

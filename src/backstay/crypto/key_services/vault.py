@@ -16,7 +16,6 @@ import binascii
 import json
 import re
 from collections.abc import Mapping
-from pathlib import Path
 from typing import Any
 
 from backstay import errors
@@ -24,6 +23,7 @@ from backstay.crypto.key_services.addresses import VAULT_TRANSIT, address_of
 from backstay.crypto.key_services.https import object_of, post, require_address
 from backstay.crypto.key_slots import SlotContext
 from backstay.runtime.clock import Clock
+from backstay.runtime.small_files import read_small
 
 _PART = r"[A-Za-z0-9_-][A-Za-z0-9_.-]*"  # no `..`, which would lead to another engine
 _ADDRESS = re.compile(rf"(https?://[^/\s?#]+)/({_PART}(?:/{_PART})*)/({_PART})")
@@ -104,7 +104,7 @@ class VaultTransit:
     def _token(self) -> str:
         if file := self._environment.get("VAULT_TOKEN_FILE", ""):
             try:
-                return Path(file).read_text(encoding="ascii").strip()
+                return read_small(file).decode("ascii").strip()
             except (OSError, UnicodeDecodeError) as problem:
                 raise errors.KEY_SERVICE_DENIED.error(
                     "cannot read the file with the Vault token",

@@ -57,6 +57,10 @@ class Served:
         """The endpoint of a type in this version; None if the server does not have it."""
         return self._types(api_version).get(kind)
 
+    def has(self, api_version: str) -> bool:
+        """Whether the server has any type in this version."""
+        return bool(self._types(api_version))
+
     def in_any_version(self, group: str, kind: str) -> Endpoint | None:
         """The endpoint of a type in the version that the server prefers."""
         return next((found for version in self._versions_of(group) if (found := self.find(version, kind))), None)

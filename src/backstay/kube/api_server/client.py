@@ -11,6 +11,7 @@ from __future__ import annotations
 import http.client
 import json
 import os
+import re
 import ssl
 import threading
 import time
@@ -22,6 +23,7 @@ from backstay import errors
 from backstay.https.connection import HTTP_FAILURES, http_connection
 from backstay.kube.api_server.credentials import Login
 from backstay.kube.api_server.kubeconfig import Access
+from backstay.kube.api_server.proxy import connect_through
 from backstay.kube.values import JsonObject
 from backstay.runtime.closeable import Closing
 
@@ -33,6 +35,7 @@ _TRIES = 5
 _PAUSE_SECONDS = 0.2
 _LONGEST_PAUSE_SECONDS = 10.0
 _PAGE_OBJECTS = 500
+_ESCAPED_BY_GO = re.compile("[<>&\u2028\u2029\ud800-\udfff]")
 
 
 class Answer(NamedTuple):
@@ -75,7 +78,7 @@ class ApiServer(Closing):
 
     def call(self, method: str, path: str, body: Any = None, *, content_type: str = "application/json") -> Answer:
         """Send one request. An answer with an error status is returned too, except for status 401, which raises an error."""
-        content = None if body is None else json.dumps(body).encode()
+        content = None if body is None else _encoded(body)
         pause, tries = _PAUSE_SECONDS, 0
         while True:
             tries += 1
@@ -184,6 +187,10 @@ class ApiServer(Closing):
             found = http_connection(host, port, timeout=_SECONDS, tls=context, server_name=self.access.server_name)
             self._own.connection, self._own.number = found, number
             self._opened.append(found)
+        if self.access.proxy and found.sock is None:
+            found.sock = connect_through(self.access.proxy, found.host, found.port, _SECONDS)
+            if context is not None:
+                found.sock = context.wrap_socket(found.sock, server_hostname=self.access.server_name or found.host)
         return found
 
     def _forget_connection(self) -> None:
@@ -192,3 +199,9 @@ class ApiServer(Closing):
             found.close()
             self._opened.remove(found)
         self._own.connection = None
+
+
+def _encoded(body: Any) -> bytes:
+    """JSON with the bytes that Go writes. The server stores `data` of a ControllerRevision as it arrives, and compares bytes."""
+    text = json.dumps(body, ensure_ascii=False, separators=(",", ":"))
+    return _ESCAPED_BY_GO.sub(lambda found: f"\\u{ord(found[0]):04x}", text).encode()

@@ -14,10 +14,10 @@ import subprocess
 import tempfile
 import threading
 from collections.abc import Iterator, Mapping
-from pathlib import Path
 
 from backstay import errors
 from backstay.kube.api_server.kubeconfig import Access, Plugin
+from backstay.runtime.small_files import read_small
 
 _PLUGIN_SECONDS = 60.0
 
@@ -53,7 +53,7 @@ class Login:
         access = self._access
         certificate, key = access.certificate, access.key
         if access.token_file:
-            self._token = Path(access.token_file).read_text("utf-8").strip()
+            self._token = _token_in(access.token_file)
         elif access.plugin is not None:
             status = _ask(access.plugin, self._environment)
             self._token = str(status.get("token") or "")
@@ -62,6 +62,18 @@ class Login:
         if access.server.startswith("https://"):
             self._context = _tls(access, certificate, key)
         self._age += 1
+
+
+def _token_in(file: str) -> str:
+    try:
+        return read_small(file).decode("utf-8", "replace").strip()
+    except OSError as problem:
+        raise errors.API_FORBIDDEN.error(
+            "the token file of the kubeconfig cannot be read",
+            where=file,
+            why=problem.strerror or "",
+            next_step="correct `tokenFile` in the kubeconfig",
+        ) from problem
 
 
 def _tls(access: Access, certificate: str, key: str) -> ssl.SSLContext:
@@ -120,7 +132,7 @@ def _ask(plugin: Plugin, environment: Mapping[str, str]) -> Mapping[str, object]
     try:
         ended = subprocess.run(
             [plugin.command, *plugin.arguments],
-            env={**environment, **dict(plugin.variables), "KUBERNETES_EXEC_INFO": json.dumps(told)},
+            env={**environment, **dict(plugin.variables), "KUBERNETES_EXEC_INFO": json.dumps(told, default=str)},
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,  # its stderr goes to the user, who may have to log in again
             timeout=_PLUGIN_SECONDS,

@@ -15,9 +15,15 @@ from typing import Any
 
 from backstay import errors
 from backstay.formats.go_yaml import load_yaml
+from backstay.kube.api_server.proxy import proxy_of
+from backstay.kube.safe_access import text
 from backstay.runtime.quick_dataclass import dataclass
+from backstay.runtime.small_files import read_small
 
 _USUAL = ".kube/config"
+_LARGEST_BYTES = 8 << 20
+"""Enough for a thousand clusters with their certificates."""
+_EXTENSION = "client.authentication.k8s.io/exec"
 _LISTS = ("clusters", "users", "contexts")
 
 
@@ -53,6 +59,8 @@ class Access:
     plugin: Plugin | None = None
     acts_as: tuple[tuple[str, str], ...] = ()
     """Headers that make the server treat the caller as somebody else."""
+    proxy: str = ""
+    """The URL of the proxy; empty for a direct connection."""
 
 
 def read_access(environment: Mapping[str, str], *, file: Path | None = None, context: str = "") -> Access:
@@ -89,7 +97,7 @@ def read_access(environment: Mapping[str, str], *, file: Path | None = None, con
             )
     cluster, user = (entries[f"{section}s"].get(str(chosen.get(section)), {}) for section in ("cluster", "user"))
     try:
-        return _access(current, cluster, user)
+        return _access(current, cluster, user, environment)
     except (OSError, ValueError) as problem:
         raise _unusable(
             f"the context {current!r} cannot be used",
@@ -111,7 +119,7 @@ def _usual_files(environment: Mapping[str, str]) -> Iterator[Path]:
 
 def _read(file: Path) -> dict[str, Any]:
     try:
-        document = load_yaml(file.read_bytes())
+        document = load_yaml(read_small(file, _LARGEST_BYTES))
     except (OSError, ValueError) as problem:
         raise _unusable("the kubeconfig cannot be read", [file], why=str(problem)) from problem
     if not isinstance(document, dict):
@@ -129,10 +137,15 @@ def _absolute(entry: object, directory: Path) -> dict[str, Any]:
     if not isinstance(entry, dict):
         return {}
     paths = ("certificate-authority", "client-certificate", "client-key", "tokenFile")
-    return {name: str(directory / value) if name in paths and value else value for name, value in entry.items()}
+    made = {name: str(directory / str(value)) if name in paths and value else value for name, value in entry.items()}
+    if os.sep in (command := text(entry, "exec", "command")):  # a bare name is searched in $PATH
+        made["exec"] = {**entry["exec"], "command": str(directory.absolute() / command)}
+    return made
 
 
-def _access(context: str, cluster: Mapping[str, Any], user: Mapping[str, Any]) -> Access:
+def _access(
+    context: str, cluster: Mapping[str, Any], user: Mapping[str, Any], environment: Mapping[str, str]
+) -> Access:
     server = str(cluster.get("server") or "")
     if not server.startswith(("https://", "http://")):
         raise ValueError(
@@ -140,12 +153,13 @@ def _access(context: str, cluster: Mapping[str, Any], user: Mapping[str, Any]) -
             if server
             else "the context's cluster has no `server`"
         )
-    for name in ("proxy-url", "auth-provider", "username"):
+    for name in ("auth-provider", "username"):
         if cluster.get(name) or user.get(name):
             raise ValueError(f"backstay does not support `{name}` in a kubeconfig")
     authority = _pem(cluster, "certificate-authority")
     headers = [("Impersonate-User", str(user["as"]))] if user.get("as") else []
     headers += [("Impersonate-Group", str(group)) for group in user.get("as-groups") or ()]
+    headers += [("Impersonate-Uid", str(user["as-uid"]))] if user.get("as-uid") else []
     return Access(
         server.rstrip("/"),
         context,
@@ -158,6 +172,7 @@ def _access(context: str, cluster: Mapping[str, Any], user: Mapping[str, Any]) -
         str(user.get("tokenFile") or ""),
         _plugin(user.get("exec"), server, authority, cluster),
         tuple(headers),
+        proxy_of(server, str(cluster.get("proxy-url") or ""), environment),
     )
 
 
@@ -165,20 +180,24 @@ def _pem(entry: Mapping[str, Any], name: str) -> str:
     """The PEM text in the field `NAME-data`, or else in the file whose path is in the field `NAME`."""
     if inline := entry.get(f"{name}-data"):
         try:
-            return base64.b64decode(str(inline), validate=True).decode()
+            return base64.b64decode("".join(str(inline).split()), validate=True).decode()
         except (binascii.Error, ValueError) as problem:
             raise ValueError(f"`{name}-data` is not a PEM file in base64") from problem
-    return Path(str(entry[name])).read_text("utf-8") if entry.get(name) else ""
+    return read_small(str(entry[name])).decode() if entry.get(name) else ""
 
 
 def _plugin(entry: object, server: str, authority: str, cluster: Mapping[str, Any]) -> Plugin | None:
     if not isinstance(entry, dict):
         return None
-    told = None
+    told: dict[str, Any] | None = None
     if entry.get("provideClusterInfo"):
         told = {"server": server, "insecure-skip-tls-verify": bool(cluster.get("insecure-skip-tls-verify"))}
         if authority:
             told["certificate-authority-data"] = base64.b64encode(authority.encode()).decode()
+        told |= {name: cluster[name] for name in ("tls-server-name", "proxy-url") if cluster.get(name)}
+        for extension in _listed(cluster.get("extensions")):
+            if extension.get("name") == _EXTENSION:
+                told["config"] = extension.get("extension")
     return Plugin(
         str(entry.get("apiVersion") or ""),
         str(entry.get("command") or ""),

@@ -15,6 +15,7 @@ from typing import Any, NamedTuple, NoReturn
 
 import yaml
 
+from backstay.formats.go_yaml import require_few_aliases
 from backstay.text.encoding import odd_line
 
 _TAG = "tag:yaml.org,2002:"
@@ -53,11 +54,15 @@ def read_document(text: str) -> Document:
     """The first document of `text`. Raises `Mistake`."""
     try:
         node = next(iter(yaml.compose_all(text, _Loader)), None)
+        if node is not None:
+            require_few_aliases(node)
     except yaml.MarkedYAMLError as problem:
         mark = problem.problem_mark or problem.context_mark
         _refuse(text, problem.problem or "it is not YAML", mark.line + 1 if mark is not None else 1)
     except yaml.reader.ReaderError as problem:
         _refuse(text, f"it has a control character, {problem.character!r}", text.count("\n", 0, problem.position) + 1)
+    except ValueError as problem:
+        raise Mistake(str(problem), 1) from None
     except RecursionError:
         raise Mistake("it is nested too deeply", 1) from None
     if node is None or (isinstance(node, yaml.ScalarNode) and not node.value):

@@ -8,6 +8,7 @@ from pathlib import Path
 from backstay import errors
 from backstay.crypto.pasted_keys import SIGNING_KEY
 from backstay.crypto.signatures import SigningKey, read_signing_keys
+from backstay.runtime.small_files import read_small
 
 _KEY_VARIABLE = "BACKSTAY_SIGNING_KEY"
 
@@ -20,7 +21,7 @@ def signing_keys(files: Sequence[Path], environment: Mapping[str, str]) -> tuple
     found: list[SigningKey] = []
     for path in files or ((Path(variable),) if variable else ()):
         try:
-            found += read_signing_keys(path.read_text(encoding="utf-8", errors="replace"), str(path))
+            found += read_signing_keys(read_small(path).decode("utf-8", "replace"), str(path))
         except OSError as problem:
             raise errors.SIGNING_KEY_INVALID.error(
                 "cannot read the signing key",
