@@ -14,6 +14,7 @@ from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.formats.mvcc import KeyValue
 from backstay.restore import keys as job
+from backstay.testing import Etcd
 from tests.support import peers
 from tests.support.etcd_process import EtcdProcess
 from tests.support.sampling import few
@@ -125,3 +126,49 @@ def test_keys_of_an_api_server_are_refused_with_the_command_for_them(
     assert "backstay kube restore" in capsys.readouterr().err
     assert client.kv.get(b"/a") is None
     assert restore(source) == 2
+
+
+@pytest.mark.parametrize("words", [("/a", "/absent"), ("/a", "--prefix", "/absent")])
+def test_a_name_that_the_source_lacks_is_an_error_and_nothing_is_written(
+    words: tuple[str, ...], client: Client, restore: Restore, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert restore(write_store(tmp_path / "backup.db", [(b"/a", b"1")]), *words) == 1
+    assert "/absent" in capsys.readouterr().err
+    assert client.kv.get(b"/a") is None
+
+
+@pytest.mark.parametrize("ends_after_the_plan", [False, True])
+def test_an_ended_lease_keeps_no_other_key_away(
+    ends_after_the_plan: bool, client: Client, restore: Restore, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    lease, put = client.lease.grant(600).lease_id, job._put
+    client.kv.put(b"/s/session", b"old", lease=lease)
+    client.kv.put(b"/s/a", b"1")
+    revision = client.kv.range(b"/s/a").header.revision
+    client.kv.put(b"/s/session", b"new")
+    client.kv.delete_range(b"/s/a")
+
+    def put_late(other: Client, items: list[KeyValue], planned: dict[bytes, job.KeyStep]) -> int:
+        client.lease.revoke(lease)
+        return put(other, items, planned)
+
+    if ends_after_the_plan:
+        monkeypatch.setattr(job, "_put", put_late)
+    else:
+        client.lease.revoke(lease)
+    assert restore("live", "--revision", revision, "--prefix", "/s/", "--overwrite", "/s/session") == 3
+    assert [each.value for page in client.kv.range_pages(b"/s/") for each in page.items] == [b"1", b"new"]
+
+
+def test_the_backup_of_an_encrypted_store_needs_its_key_file(
+    client: Client, restore: Restore, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    keys, source = tmp_path / "store.keys", tmp_path / "backup.db"
+    assert run(["encryption", "new-key", str(keys)], {}) == 0
+    with Etcd(flags={"encryption-config": str(keys)}) as store, Client(ConnectionOptions.of([store.endpoint])) as own:
+        own.kv.put(b"/a", b"1")
+        assert run(["snapshot", "save", str(source), "--endpoints", store.endpoint], {}) == 0
+    assert restore(source, "/a") == 9
+    assert "add --encryption-config" in " ".join(capsys.readouterr().err.split())
+    assert restore(source, "/a", "--encryption-config", keys) == 0
+    assert (found := client.kv.get(b"/a")) is not None and found.value == b"1"

@@ -28,7 +28,7 @@ _BATCH_KEYS = 64
 _BATCH_BYTES = 512 << 10
 """By default, etcd accepts 128 operations and 1.5 MiB in a request."""
 _KUBERNETES = tuple(f"{prefix}/".encode() for prefix in PREFIXES)
-_KUBERNETES_VALUES = (b"k8s\x00", b"k8s:enc:")
+_PROTOBUF, _ENCRYPTED = b"k8s\x00", b"k8s:enc:"
 
 
 class KeyAction(Enum):
@@ -61,18 +61,24 @@ def plan_keys(
     client: Client,
     overwrite: Set[bytes] = frozenset(),
 ) -> list[KeyStep]:
-    """One step for each selected key of `source`. Raises `KUBERNETES_KEY` if a key belongs to an API server."""
+    """One step for each selected key of `source`.
+
+    Raises `KEY_NOT_FOUND` if a selection has no key, and `KUBERNETES_KEY` if a key belongs to an API server or is encrypted.
+    """
     steps: dict[bytes, KeyStep] = {}
     living, leases = LiveSource(client), frozenset(client.lease.leases())
     for selection in selections:
+        _require_keys(source, selection, at)
         for item, there in _pairs(source.items(selection, at), living.items(selection)):
             _require_foreign_to_kubernetes(item)
-            if there is None:
-                action = KeyAction.LEAVE if item.lease and item.lease not in leases else KeyAction.CREATE
-            elif there.value == item.value:
+            if there is not None and there.value == item.value:
                 action = KeyAction.KEEP
+            elif there is not None and item.key not in overwrite:
+                action = KeyAction.CONFLICT
+            elif item.lease and item.lease not in leases:
+                action = KeyAction.LEAVE
             else:
-                action = KeyAction.OVERWRITE if item.key in overwrite else KeyAction.CONFLICT
+                action = KeyAction.CREATE if there is None else KeyAction.OVERWRITE
             revision = Revision(there.mod_revision if there is not None else 0)
             steps[item.key] = KeyStep(item.key, action, revision, len(item.value))
     return list(steps.values())
@@ -106,7 +112,17 @@ def _put(client: Client, items: Sequence[KeyValue], planned: Mapping[bytes, KeyS
         unchanged = tuple(Compare.mod_revision(written.key, "=", planned[written.key].living) for written in items)
         puts = tuple(Operation.put(written.key, written.value, lease=written.lease) for written in items)
         reads = tuple(Operation.range(written.key, keys_only=True) for written in items)
-        answer = client.kv.txn(unchanged, puts, reads)
+        try:
+            answer = client.kv.txn(unchanged, puts, reads)
+        except errors.BackstayError:
+            leases = frozenset(client.lease.leases()) if any(item.lease for item in items) else frozenset()
+            ended = [item for item in items if item.lease and item.lease not in leases]
+            if not ended:
+                raise
+            for item in ended:  # since the plan
+                planned[item.key].action = KeyAction.LEAVE
+            items = [item for item in items if item not in ended]
+            continue
         if answer.succeeded:
             break
         found = (current for part in answer.responses if isinstance(part, RangeResult) for current in part.items)
@@ -149,8 +165,25 @@ def _batches(items: Iterable[KeyValue]) -> Iterator[list[KeyValue]]:
         yield batch
 
 
+def _require_keys(source: Source, selection: Selection, at: Revision) -> None:
+    if next(source.keys(selection, at, sizes=False), None) is None:
+        name = key_text(selection.prefix)
+        raise errors.KEY_NOT_FOUND.error(
+            f"the source has no key {name if selection.pattern else f'that begins with {name}'}, so nothing was written",
+            where=f"revision {at or source.revision}",
+            next_step="check the name with `backstay keys SOURCE --deleted`, or choose an older backup or --revision",
+        )
+
+
 def _require_foreign_to_kubernetes(item: KeyValue) -> None:
-    if item.key == COMPACTION_KEY or item.key.startswith(_KUBERNETES) or item.value.startswith(_KUBERNETES_VALUES):
+    is_of_kubernetes = item.key == COMPACTION_KEY or item.key.startswith(_KUBERNETES)
+    if item.value.startswith(_ENCRYPTED) and not is_of_kubernetes:
+        raise errors.KUBERNETES_KEY.error(
+            f"the value of {key_text(item.key)} is encrypted, so nothing was written",
+            next_step="if `backstay serve` has encrypted it, add --encryption-config with the key file of the store; "
+            "if an API server has, restore the object with `backstay kube restore SOURCE TYPE/NAME`",
+        )
+    if is_of_kubernetes or item.value.startswith(_PROTOBUF):
         raise errors.KUBERNETES_KEY.error(
             f"the key {key_text(item.key)} belongs to Kubernetes, so nothing was written",
             next_step=f"restore objects through the API server: `{suggest(OWN, 'backstay kube restore SOURCE TYPE/NAME')}`",

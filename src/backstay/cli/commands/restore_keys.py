@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from pathlib import Path
 
 import click
 
@@ -13,6 +14,7 @@ from backstay.cli.options.sources import source_options
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import printable
 from backstay.resolve.sources import Sources
+from backstay.resolve.store_keys import decrypted
 from backstay.restore.keys import KeyAction, KeyStep, plan_keys, write_keys
 from backstay.sources import Selection, key_bytes, key_text
 from backstay.text.plural import counted
@@ -51,6 +53,13 @@ _REASONS = {
     metavar="KEY",
     help="Replace KEY in the running etcd if its value differs from the one in SOURCE; repeatable.",
 )
+@click.option(
+    "--encryption-config",
+    multiple=True,
+    type=click.Path(path_type=Path, dir_okay=False),
+    metavar="FILE",
+    help="The key file of the encrypted store that SOURCE is from; repeatable.",
+)
 @click.argument("source")
 @click.argument("keys", metavar="[KEY]...", nargs=-1)
 def command(
@@ -61,6 +70,7 @@ def command(
     prefix: tuple[str, ...],
     overwrite: tuple[str, ...],
     revision: int,
+    encryption_config: tuple[Path, ...],
     sources: Sources,
 ) -> None:
     """Put the keys of SOURCE that a running etcd lacks back into it. --endpoints and the other connection options choose that etcd.
@@ -75,7 +85,8 @@ def command(
         )
     at, replaced = Revision(revision), frozenset(map(key_bytes, overwrite))
     selections = [_exactly(key_bytes(key)) for key in keys] + [Selection(key_bytes(text)) for text in prefix]
-    with sources.open(source, call.reporting) as opened, sources.connect(call.reporting) as client:
+    with sources.open(source, call.reporting) as stored, sources.connect(call.reporting) as client:
+        opened = decrypted(stored, encryption_config)
         with call.reporting.waiting("comparing with the running etcd"):
             steps = plan_keys(opened, selections, at, client, replaced)
         where = f"{source}, revision {at or opened.revision}  ->  {', '.join(map(str, client.options.endpoints))}"
@@ -90,7 +101,7 @@ def command(
             with call.progress() as progress:
                 progress.begin("restoring", sum(step.size for step in writing))
                 written = write_keys(steps, opened, selections, at, client, progress.advance)
-        call.show(_plain(steps), lambda: f"{counted(written, 'key')} restored")
+        call.show(_plain(steps), lambda: _result(steps, written))
     conflicts = [key_text(step.key) for step in steps if step.action is KeyAction.CONFLICT]
     if conflicts:
         more = f" and {len(conflicts) - _MOST_NAMED} more" if len(conflicts) > _MOST_NAMED else ""
@@ -103,6 +114,13 @@ def command(
             next_step="to replace the value in the running etcd, repeat the command with --overwrite KEY for "
             "each of these keys",
         )
+    named = {*map(key_bytes, keys), *replaced}
+    if left := [key_text(step.key) for step in steps if step.action is KeyAction.LEAVE and step.key in named]:
+        raise errors.RESTORE_REFUSED.error(
+            f"{counted(len(left), 'key was', 'keys were')} not restored, because the lease has ended",
+            why="not restored: " + ", ".join(left[:_MOST_NAMED]),
+            next_step="the program that held the lease writes such a key again; `backstay get SOURCE KEY` shows the old value",
+        )
 
 
 def _exactly(key: bytes) -> Selection:
@@ -114,6 +132,11 @@ def _plain(steps: Sequence[KeyStep]) -> dict[str, Plain]:
     return {
         "keys": [{"key": key_text(step.key), "action": step.action.value, "size": step.size} for step in steps],
     }
+
+
+def _result(steps: Sequence[KeyStep], written: int) -> str:
+    left = sum(step.action is KeyAction.LEAVE for step in steps)
+    return f"{counted(written, 'key')} restored" + (f"; {left} left out: {_REASONS[KeyAction.LEAVE]}" if left else "")
 
 
 def _text(steps: Sequence[KeyStep]) -> str:
@@ -129,4 +152,4 @@ def _text(steps: Sequence[KeyStep]) -> str:
         if action is not KeyAction.KEEP:
             lines += [f"  {printable(key_text(step.key))}" for step in found[:_MOST_NAMED]]
             lines += [f"  and {len(found) - _MOST_NAMED} more"] * (len(found) > _MOST_NAMED)
-    return "\n".join(lines) or "SOURCE has no such keys."
+    return "\n".join(lines)
