@@ -32,7 +32,12 @@ ELSEWHERE = {
     "release": ("BACKSTAY_RELEASE", "make test-release"),
 }
 """Marker -> the setting that lets its tests run, and the command that sets it."""
-KEPT_SETTINGS = ("BACKSTAY_NATIVE", "BACKSTAY_PEERS", *(setting for setting, _ in ELSEWHERE.values()))
+KEPT_SETTINGS = (
+    "BACKSTAY_NATIVE",
+    "BACKSTAY_PEERS",
+    "BACKSTAY_OPERATOR_MANIFESTS",
+    *(setting for setting, _ in ELSEWHERE.values()),
+)
 FOREIGN_SETTINGS = ("BACKSTAY_", "ETCD_", "ETCDCTL_", "ETCDUTL_")
 
 LAST_WORDS_SECONDS = 60.0

@@ -27,7 +27,7 @@ GROUP = "shop.example.com"
 PLACES = {
     "Namespace": "namespaces", "ConfigMap": "configmaps", "Secret": "secrets", "Service": "services/specs", "Job": "jobs",
     "PersistentVolume": "persistentvolumes", "PersistentVolumeClaim": "persistentvolumeclaims",
-    "StatefulSet": "statefulsets",
+    "StatefulSet": "statefulsets", "Pod": "pods", "Node": "minions", "ClusterRoleBinding": "clusterrolebindings",
     "Deployment": "deployments", "ReplicaSet": "replicasets", "PriorityClass": "priorityclasses", "Order": f"{GROUP}/orders",
     "CustomResourceDefinition": "apiextensions.k8s.io/customresourcedefinitions",
 }  # fmt: skip
@@ -35,7 +35,14 @@ PLACES = {
 
 def made(kind: str, name: str, api_version: str = "v1", *, namespace: str = "shop", **body: Any) -> Json:
     """An object as an API server stores it."""
-    has_place = kind not in ("Namespace", "PersistentVolume", "PriorityClass", "CustomResourceDefinition")
+    has_place = kind not in (
+        "Namespace",
+        "PersistentVolume",
+        "PriorityClass",
+        "CustomResourceDefinition",
+        "Node",
+        "ClusterRoleBinding",
+    )
     metadata = {"name": name, "uid": f"old-{kind}-{name}", **({"namespace": namespace} if has_place else {})}
     return {"apiVersion": api_version, "kind": kind, **body, "metadata": metadata | body.get("metadata", {})}
 
@@ -111,11 +118,11 @@ def test_a_deleted_namespace_is_restored_with_its_dependencies(
     assert actions(capsys) == {
         "namespaces/shop": "create", "customresourcedefinitions/orders.shop.example.com": "create",
         "priorityclasses/high": "create", "secrets/order-password": "create", "configmaps/app": "create",
-        "orders/first": "create", "deployments/web": "create", "replicasets/web-1": "create", "replicasets/web-2": "leave",
+        "orders/first": "create", "deployments/web": "create", "replicasets/web-1": "create", "replicasets/web-2": "create",
     }  # fmt: skip
 
     assert restore(server, source, "-n", "shop", "-y") == 0
-    assert "8 objects restored, 8 as in the backup" in capsys.readouterr().out
+    assert "9 objects restored, 9 as in the backup" in capsys.readouterr().out
     order, password = server.find("orders", "first", "shop"), server.find("secret", "order-password", "shop")
     assert order is not None and password is not None
     assert order["status"] == {"invoice": "2026-0815"}
@@ -140,7 +147,7 @@ def test_a_namespace_or_definition_is_restored_with_the_objects_deleted_with_it(
     found = actions(capsys)
     assert found["orders/first"] == "create"
     assert found.get("deployments/web", "") == ("create" if "crd" not in words[0] else "")
-    assert found.get("replicasets/web-2", "leave") == "leave"
+    assert found["secrets/order-password"] == "create"
 
 
 def test_claims_do_not_wait_for_the_stateful_set_that_would_make_new_ones(
@@ -440,3 +447,93 @@ def test_without_a_kubeconfig_nothing_is_asked(tmp_path: Path, capsys: pytest.Ca
     empty.write_text("contexts: [{name: a}, {name: b}]\n")
     assert run(["kube", "restore", str(source), "--kubeconfig", str(empty), "--context", "c"], {}) == 8
     assert "the contexts are: a, b" in capsys.readouterr().err
+
+
+def put(etcd: EtcdProcess, *objects: Json) -> None:
+    for each in objects:
+        etcd.etcdctl("put", key_of(each), json.dumps(each))
+
+
+def outcomes(capsys: pytest.CaptureFixture[str]) -> dict[str, str]:
+    found = json.loads(capsys.readouterr().out)["objects"]
+    return {f"{each['resource'].partition('.')[0]}/{each['name']}": each["outcome"] for each in found}
+
+
+@pytest.mark.parametrize("has_controllers", [True, False])
+def test_what_is_left_to_others_appears_or_is_written_or_is_named(
+    has_controllers: bool, server: SmallApiServer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    server.api.has_controllers = has_controllers
+    database = made("StatefulSet", "db", "apps/v1", spec={"replicas": 1})
+    built_in = {"labels": {"kubernetes.io/bootstrapping": "rbac-defaults"}}
+    source = backup(
+        tmp_path, ROOT, SHOP, database, made("Pod", "db-0", metadata=owned_by(database)),
+        made("ConfigMap", "kube-root-ca.crt"), made("ConfigMap", "of-db", metadata=owned_by(database)),
+        made("ClusterRoleBinding", "system:kube-scheduler", "rbac.authorization.k8s.io/v1", metadata=built_in),
+        made("Job", "done", "batch/v1", status={"conditions": [{"type": "Complete", "status": "True"}]}),
+    )  # fmt: skip
+    assert restore(server, source, "-y", "-o", "json") == (0 if has_controllers else 75)
+    assert outcomes(capsys) == {
+        "namespaces/kube-system": "present", "namespaces/shop": "restored", "statefulsets/db": "restored",
+        "configmaps/of-db": "restored", "clusterrolebindings/system:kube-scheduler": "restored", "jobs/done": "not-needed",
+        "configmaps/kube-root-ca.crt": "by-controller" if has_controllers else "restored",
+        "pods/db-0": "by-controller" if has_controllers else "failed",
+    }  # fmt: skip
+
+
+def test_a_deleted_node_is_named_and_is_written_only_on_request(
+    server: SmallApiServer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    source = backup(tmp_path, ROOT, made("Node", "worker"))
+    assert restore(server, source, "-y") == 3
+    assert "nodes/worker: its kubelet registers it at its next start" in capsys.readouterr().err
+    assert restore(server, source, "node/worker", "-y") == 0
+    assert server.find("node", "worker") is not None
+
+
+def test_a_volume_gets_the_uid_of_the_claim_that_has_lost_it_and_the_claim_is_checked(
+    etcd: EtcdProcess, server: SmallApiServer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    claim = made("PersistentVolumeClaim", "logs", spec={"volumeName": "disk"}, status={"phase": "Bound"})
+    spec = {"persistentVolumeReclaimPolicy": "Delete", "claimRef": {"namespace": "shop", "name": "logs", "uid": "x"}}
+    provisioned = {"annotations": {"pv.kubernetes.io/provisioned-by": "csi.example.com"}}
+    volume = made("PersistentVolume", "disk", spec=spec, status={"phase": "Bound"}, metadata=provisioned)
+    put(etcd, SHOP, claim | {"status": {"phase": "Lost"}})
+    assert (
+        restore(server, backup(tmp_path, ROOT, SHOP, claim, volume), "-n", "shop", "-y") == 75
+    )  # no controller binds it
+    assert "persistentvolumeclaims/logs: the claim is Lost, but was bound" in capsys.readouterr().err
+    found = server.find("pv", "disk")
+    assert found is not None and found["spec"]["claimRef"]["uid"] == claim["metadata"]["uid"]
+
+
+def test_an_orphan_gets_its_owner_back_and_a_status_keeps_its_meaning_and_its_manager(
+    etcd: EtcdProcess, server: SmallApiServer, tmp_path: Path
+) -> None:
+    writer = {"manager": "operator", "operation": "Update", "apiVersion": f"{GROUP}/v1", "subresource": "status"}
+    status = {"conditions": [{"observedGeneration": 3}, {"observedGeneration": 2}]}
+    order = made("Order", "first", f"{GROUP}/v1", status=status, metadata={"generation": 3, "managedFields": [writer]})
+    put(etcd, SHOP, made("Secret", "order-password", data=PASSWORD["data"]))
+    assert restore(server, backup(tmp_path, ROOT, SHOP, DEFINITION, order, PASSWORD), "order/first", "-y") == 0
+    owner, child = server.find("orders", "first", "shop"), server.find("secret", "order-password", "shop")
+    assert owner is not None and child is not None
+    assert [each["uid"] for each in child["metadata"]["ownerReferences"]] == [owner["metadata"]["uid"]]
+    assert owner["status"] == {"conditions": [{"observedGeneration": 1}, {"observedGeneration": 0}]}
+    assert owner["metadata"]["managedFields"] == [writer]
+
+
+def test_an_object_that_is_being_deleted_is_a_loss_with_its_finalizers(
+    etcd: EtcdProcess, server: SmallApiServer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    held = {"finalizers": ["resources-finalizer.argocd.argoproj.io"]}
+    source = backup(tmp_path, ROOT, SHOP, made("ConfigMap", "apps", metadata=held))
+    put(etcd, SHOP, made("ConfigMap", "apps", metadata=held | {"deletionTimestamp": "2026-12-24T18:30:00Z"}))
+    words = (
+        "held by resources-finalizer.argocd.argoproj.io: if Argo CD runs, it deletes everything that the application"
+    )
+    assert run(["kube", "lost", "--from", str(source), "--endpoints", etcd.endpoint], {}) == 3
+    assert f"- configmaps shop/apps (is being deleted)\n    {words}" in capsys.readouterr().out
+    assert restore(server, source, "--dry-run") == 3
+    assert words in capsys.readouterr().out
+    assert restore(server, source, "-y") == 75
+    assert words in capsys.readouterr().out

@@ -26,6 +26,7 @@ class SmallApiServer:
 
     store: ObjectStore
     kubeconfig: Path
+    api: KubernetesApi
     requests: list[tuple[str, str]] = field(default_factory=list)
     refuse: Callable[[str, str, Any], Reply | None] = lambda method, path, body: None
     """Answers a request instead of the server: (method, path, body) -> (status, body), or None."""
@@ -46,10 +47,11 @@ def small_api_server(endpoint: str, kubeconfig: Path) -> Iterator[SmallApiServer
     """Serve the objects of the etcd at `endpoint` on a free port of this machine, and write `kubeconfig`."""
     with ObjectStore({"etcd-servers": endpoint}) as store:
         api, lock = KubernetesApi(store), threading.Lock()
-        server = SmallApiServer(store, kubeconfig)
+        server = SmallApiServer(store, kubeconfig, api)
 
         class Handler(http.server.BaseHTTPRequestHandler):
             protocol_version = "HTTP/1.1"
+            disable_nagle_algorithm = True
 
             def do_GET(self) -> None:
                 content = self.rfile.read(int(self.headers.get("Content-Length") or 0))
@@ -79,7 +81,7 @@ def small_api_server(endpoint: str, kubeconfig: Path) -> Iterator[SmallApiServer
             "current-context": "here",
         }
         kubeconfig.write_text(json.dumps(content))
-        thread = threading.Thread(target=listening.serve_forever, daemon=True)
+        thread = threading.Thread(target=listening.serve_forever, args=(0.02,), daemon=True)
         thread.start()
         try:
             yield server

@@ -66,7 +66,8 @@ API_FORBIDDEN = declare(
     ExitStatus.KEY_OR_PERMISSION,
     Side.YOU,
     "The API server does not accept the user, or the user may not do what the command needs.",
-    "ask an administrator of the cluster for the missing rights, or name another context with --context",
+    "ask an administrator of the cluster for the missing rights, or name another context with --context. If the "
+    "ClusterRoleBindings of a kubeadm cluster are deleted, --kubeconfig /etc/kubernetes/super-admin.conf still works",
 )
 OTHER_CLUSTER = declare(
     "other-cluster",

@@ -88,7 +88,7 @@ class Sources:
         root = host_root(self.access.environment)
         return Client(reach_and_report(self.complete(self.connection), reporter, root=root).options)
 
-    def _cache(self, access: Access) -> Path | None:
+    def cache_directory(self, access: Access) -> Path | None:
         """The cache directory for remote repositories; None without a cache."""
         if self.cache == NO_CACHE:
             return None
@@ -129,7 +129,9 @@ class Sources:
         location, point, access = found
         at = chosen_point(point, at)
         with (
-            opened_repository(location, access, reporter, read_only=True, cache=self._cache(access)) as repository,
+            opened_repository(
+                location, access, reporter, read_only=True, cache=self.cache_directory(access)
+            ) as repository,
             open_point(repository, at=at or "latest", cluster=self.cluster, in_part=self.in_part) as looked_into,
         ):
             yield looked_into

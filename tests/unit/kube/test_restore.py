@@ -30,7 +30,7 @@ def test_objects_are_ordered_after_their_dependencies() -> None:
     order = [
         "namespaces", "customresourcedefinitions.apiextensions.k8s.io", "storageclasses.storage.k8s.io", "persistentvolumes",
         "persistentvolumeclaims", "serviceaccounts", "services", "secrets", "configmaps", "orders.shop.example.com", "pods",
-        "deployments.apps", "replicasets.apps", "resourcequotas",
+        "replicasets.apps", "deployments.apps", "resourcequotas",
         "validatingwebhookconfigurations.admissionregistration.k8s.io",
     ]  # fmt: skip
     assert sorted(order, key=lambda each: rank(named(each))) == order
@@ -139,7 +139,7 @@ def test_a_claim_gets_its_volume_back_if_the_data_exists() -> None:
     stored = {"forgotten": volume("Retain"), "deleted": volume("Delete")}
     fates = {name: Volumes(living.get, stored.get).fate(name, "shop", "data") for name in (*living, *stored, "unknown")}
     assert fates == {
-        "kept": Fate.KEPT, "going": Fate.DELETED, "taken": Fate.TAKEN, "free": Fate.KEPT, "ending": Fate.DELETED,
+        "kept": Fate.KEPT, "going": Fate.DELETED, "taken": Fate.TAKEN, "free": Fate.KEPT, "ending": Fate.FOUND_AGAIN,
         "forgotten": Fate.FOUND_AGAIN, "deleted": Fate.DELETED, "unknown": Fate.UNKNOWN,
     }  # fmt: skip
     assert Volumes(living.get, stored.get, is_other_cluster=True).fate("kept", "shop", "data").is_empty

@@ -18,8 +18,10 @@ from typing import Any
 
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.tables import printable
+from backstay.cli.output.terminal import painted
 from backstay.kube.compare import MISSING, Change, FieldChange, ObjectChange
 from backstay.kube.compare.sets import uid_of
+from backstay.kube.finalizers import unfinished_deletion
 from backstay.kube.printers.json_text import compact_json
 from backstay.kube.printers.yaml_text import yaml_of
 from backstay.kube.values import JsonObject, KubernetesObject
@@ -37,8 +39,11 @@ _PATCH_LINES = 20_000
 def change_lines(change: ObjectChange, colours: bool) -> Iterator[str]:
     """A change as lines for people, with at most `_SHOWN_FIELDS` fields."""
     again = " (deleted and created again)" if change.change is Change.RECREATED else ""
-    what = title(change.newest) + again
+    deletion = unfinished_deletion(change)
+    what = title(change.newest) + (" (is being deleted)" if deletion is not None else again)
     yield painted(f"{SIGNS[change.change]} {printable(what)}", COLOURS[change.change], colours)
+    if deletion is not None:
+        yield f"    {printable(deletion)}"
     if change.change is Change.CHANGED and not change.fields:
         yield "    (written again with the same content)"
     for field in change.fields[:_SHOWN_FIELDS]:
@@ -83,6 +88,9 @@ def change_plain(change: ObjectChange) -> dict[str, Plain]:
     }
     if change.before is not None and change.after is not None:
         plain["fields"] = [_field(field) for field in change.fields]
+    if (deletion := unfinished_deletion(change)) is not None:
+        held: list[Plain] = list(deletion.finalizers)
+        plain["terminating"] = {"since": deletion.since, "finalizers": held, "consequence": deletion.consequence}
     return plain
 
 
@@ -98,18 +106,9 @@ def change_patch(change: ObjectChange, colours: bool) -> Iterator[str]:
     else:
         lines = list(difflib.unified_diff(before, after, old, new, lineterm=""))
     if not lines:
-        yield f"# {name}: written again with the same content, or with values that are not shown"
+        yield f"# {printable(name)}: written again with the same content, or with values that are not shown"
     for line in lines:
         yield painted(line, {"+": "green", "-": "red", "@": "cyan"}.get(line[:1], ""), colours)
-
-
-def painted(text: str, colour: str, colours: bool) -> str:
-    """`text` in a colour, if `colours` is true."""
-    if not colours or not colour:
-        return text
-    import click
-
-    return click.style(text, fg=colour)
 
 
 def _state(obj: KubernetesObject | None) -> Plain:

@@ -138,9 +138,9 @@ def for_terminal(text: str, environment: Mapping[str, str] | None = None) -> str
     if not sys.stderr.isatty():
         return text
     from backstay.cli.output.line_wrap import fitted, from_here, paragraph
-    from backstay.cli.output.terminal import coloured, wants_colours
+    from backstay.cli.output.terminal import coloured, escape, wants_colours
 
     environment = invocation.current().environment if environment is None else environment
     with fitted(sys.stderr, environment):
-        text = "\n".join(paragraph(line, indent="    ") for line in from_here(text).splitlines())
+        text = "\n".join(paragraph(line, indent="    ") for line in escape(from_here(text)).splitlines())
     return coloured(text) if wants_colours(sys.stderr, environment) else text

@@ -11,7 +11,7 @@ from backstay.cli import invocation
 from backstay.cli.options.shared import Format
 from backstay.cli.output.json_yaml import json_text
 from backstay.cli.output.line_wrap import fitted, from_here
-from backstay.cli.output.terminal import coloured, wants_colours
+from backstay.cli.output.terminal import coloured, escape, terminal_text, wants_colours
 
 
 def show(value: object, output: Format, table: Callable[[], str]) -> None:
@@ -26,7 +26,7 @@ def show(value: object, output: Format, table: Callable[[], str]) -> None:
         show_text(table)
         return
     if text:
-        click.echo(text)
+        click.echo(terminal_text(text))
 
 
 def show_each(values: Iterable[object], output: Format) -> None:
@@ -40,7 +40,7 @@ def show_each(values: Iterable[object], output: Format) -> None:
     is_empty = True
     for value in values:
         text = yaml_text([value]) if output is Format.YAML else json_text(value, pretty=pretty).replace("\n", "\n  ")
-        click.echo((begin if is_empty else between) + text, nl=False)
+        click.echo((begin if is_empty else between) + terminal_text(text), nl=False)
         is_empty = False
     if is_empty:
         show([], output, lambda: "")
@@ -55,6 +55,6 @@ def show_text(draw: Callable[[], str], *, err: bool = False) -> None:
     """
     stream = sys.stderr if err else sys.stdout
     with fitted(stream, invocation.current().environment):
-        text = from_here(draw())
+        text = escape(from_here(draw()))
     if text:
         click.echo(coloured(text) if wants_colours(stream) else text, err=err)

@@ -1,6 +1,8 @@
 """Text for terminals: control characters in data are escaped, so that they cannot move the cursor, and severities get colours.
 
-Output to files and pipes does not change. `ctl` does not use this module, because its output must equal that of etcdctl.
+Every way out of a command passes `escape` before it adds its own colours: results (`result.py`), messages (`reporter.py`), and
+long lists (`Printed`, `painted`). Data formats keep their bytes in files and pipes. `ctl` does not use this module, because its
+output must equal that of etcdctl.
 """
 
 from __future__ import annotations
@@ -75,6 +77,11 @@ def wants_colours(stream: TextIO | None = None, environment: Mapping[str, str] |
     environment = invocation.current().environment if environment is None else environment
     terminal = (stream or sys.stdout).isatty()
     return terminal and not environment.get("NO_COLOR") and environment.get("TERM") != "dumb"
+
+
+def painted(text: str, colour: str, colours: bool) -> str:
+    """`text`, escaped; in a colour if `colours` is true."""
+    return click.style(escape(text), fg=colour) if colours and colour else escape(text)
 
 
 def coloured(text: str) -> str:

@@ -10,7 +10,7 @@ from enum import Enum
 
 from backstay.kube.conversion.versions import in_served_version
 from backstay.kube.export.object_context import ExportContext
-from backstay.kube.resources import Resource, is_of_kubernetes
+from backstay.kube.resources import is_of_kubernetes
 from backstay.kube.safe_access import group_of, has_condition, is_made_token, is_true, mapping, mappings, text
 from backstay.kube.schema.versions import is_served
 from backstay.kube.values import UNDECODED, Identity, JsonObject
@@ -68,9 +68,11 @@ class Left(Enum):
         return self in (Left.MADE, Left.OWNED, Left.OVER, Left.TOKEN, Left.DATA)
 
 
-def is_always_made(resource: Resource) -> bool:
-    """Whether nodes, controllers or the server create all objects of this kind."""
-    return is_of_kubernetes(resource.group) and resource.resource in _MADE
+def is_record(group: str, resource: str) -> bool:
+    """Whether objects of this type only record the present work of a component, as Events and Leases do."""
+    return (
+        is_of_kubernetes(group) and resource in _MADE and resource not in ("nodes", "csinodes", "controllerrevisions")
+    )
 
 
 def left_out(identity: Identity, json: JsonObject | None, surroundings: ExportContext) -> Left | None:

@@ -4,8 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from backstay.kube.export.references import Reference
 from backstay.kube.objects.cluster import Choice, Objects
 from backstay.kube.safe_access import mapping, mappings, text
+from backstay.kube.values import KubernetesObject
+
+
+def look_up(objects: Objects, reference: Reference) -> KubernetesObject | None:
+    """The object that `reference` names; None if the source does not have it."""
+    resource = objects.resources.of_kind(reference.group, reference.kind)
+    if resource is None or resource.namespaced != bool(reference.namespace):
+        return None
+    return objects.get(resource, reference.name, reference.namespace)
 
 
 def status_is_data(objects: Objects) -> frozenset[str]:

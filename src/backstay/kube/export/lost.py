@@ -1,6 +1,6 @@
 """What was lost between two states of a cluster: the result of `changes`, without objects that came back or will come back.
 
-    deleted    the object is gone, and nobody creates it again
+    deleted    the object is gone or is being deleted, and nobody creates it again
     recreated  it exists under a new uid and differs from before in fields that a person writes
     changed    it differs in fields that a person writes
     created    it did not exist before
@@ -21,7 +21,10 @@ from backstay.kube.compare import Change, FieldChange, ObjectChange, compare_obj
 from backstay.kube.compare.changes import changes
 from backstay.kube.compare.noise import STANDARD
 from backstay.kube.export import ExportContext, Left, applicable, left_out
-from backstay.kube.export.facts import selects_pods
+from backstay.kube.export.creators import Creator, creator_of
+from backstay.kube.export.facts import look_up, selects_pods
+from backstay.kube.export.references import Reference, deleted_with
+from backstay.kube.finalizers import is_terminating
 from backstay.kube.objects.cluster import Objects
 from backstay.kube.objects.existence import Names
 from backstay.kube.release import Release
@@ -81,9 +84,11 @@ def _judged(
     release = max(before.release, after.release)
     at_first, at_last = (_export_context(objects, release, by_key=by_key) for objects in (before, after))
     for change in found:
+        if change.before is not None and change.after is not None and is_terminating(change.after.json):
+            change = replace(change, change=Change.DELETED, fields=())
         _note_volume(answer, change, before, after)
         if change.change is Change.DELETED:
-            is_own = _comes_by_itself(change.before, at_first)
+            is_own = change.before is None or not _is_missed(change.before, at_first, before, after)
         elif change.change is Change.CREATED:
             is_own = _comes_by_itself(change.after, at_last)
         else:
@@ -109,6 +114,27 @@ def _comes_by_itself(obj: KubernetesObject | None, context: ExportContext) -> bo
     return obj is not None and left_out(obj.identity, obj.json, context) in _BY_ITSELF
 
 
+def _is_missed(obj: KubernetesObject, context: ExportContext, before: Objects, after: Objects) -> bool:
+    """Whether a deleted object is a loss of its own: nobody replaces it, and it did not just go with its owner or namespace."""
+    identity, json = obj.identity, obj.json or {}
+    creator = creator_of(identity, json, left_out(identity, obj.json, context), context)
+    if creator is Creator.HISTORY:  # a workload deletes old revisions when it gets a new one
+        parents = list(deleted_with(identity, json))
+        return any(_state(after, parent) == _state(before, parent) != () for parent in parents)
+    if creator is Creator.CONTROLLER:  # it had its chance, because the later state still lacks the object
+        namespace = Reference("", "Namespace", "", identity.namespace)
+        return bool(_state(after, namespace)) if identity.namespace else identity.resource != "apiservices"
+    return creator is Creator.NOBODY or (creator is Creator.STARTING_SERVER and identity.resource != "csinodes")
+
+
+def _state(objects: Objects, reference: Reference) -> tuple[object, ...]:
+    """The uid and the generation of an object; empty if it is gone or is being deleted."""
+    found = look_up(objects, reference)
+    if found is None or is_terminating(found.json):
+        return ()
+    return text(found.json, "metadata", "uid"), mapping(found.json, "metadata").get("generation")
+
+
 def _written_fields(change: ObjectChange, at_first: ExportContext, at_last: ExportContext) -> tuple[FieldChange, ...]:
     before, after = change.before, change.after
     if before is None or after is None or before.json is None or after.json is None:
@@ -127,7 +153,11 @@ def _note_volume(answer: Lost, change: ObjectChange, before: Objects, after: Obj
         name = text(change.before.json, "spec", "volumeName")
     elif identity.resource == "persistentvolumes":
         name = identity.name
-    is_bound_again = change.after is not None and text(change.after.json, "spec", "volumeName") == name
+    is_bound_again = (
+        change.change is Change.RECREATED
+        and change.after is not None
+        and text(change.after.json, "spec", "volumeName") == name
+    )
     if not name or is_bound_again or any(other.name == name for other in answer.volumes):
         return
     resource = before.find("persistentvolumes")

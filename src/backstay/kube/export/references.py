@@ -89,6 +89,17 @@ def owners(identity: Identity, json: JsonObject) -> Iterator[tuple[JsonObject, t
         yield owner, tuple(Reference(group, kind, scope, name) for scope in dict.fromkeys((identity.namespace, "")))
 
 
+def deleted_with(identity: Identity, json: JsonObject) -> Iterator[Reference]:
+    """The objects whose deletion makes Kubernetes delete this one: its owners, the Service of Endpoints, the account of a token."""
+    for _, references in owners(identity, json):
+        yield from references
+    if identity.group_resource == "endpoints":
+        yield Reference("", "Service", identity.namespace, identity.name)
+    account = text(json, "metadata", "annotations", "kubernetes.io/service-account.name")
+    if identity.group_resource == "secrets" and account:
+        yield Reference("", "ServiceAccount", identity.namespace, account)
+
+
 def pod_of(identity: Identity, json: JsonObject) -> JsonObject:
     """The specification of a Pod, or of the Pods that a workload creates; empty for other objects."""
     spec = mapping(json, "spec")

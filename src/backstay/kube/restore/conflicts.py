@@ -68,10 +68,32 @@ def differences(
     identity: Identity, stored: JsonObject, living: JsonObject, context: ExportContext
 ) -> tuple[FieldChange, ...]:
     """The fields that differ, without those that the server fills in."""
+    if text(stored, "metadata", "uid") != text(living, "metadata", "uid") and "status" in stored:
+        stored = {**stored, "status": status_for(stored, living)}
     before, after = (applicable(identity, obj, context) for obj in (stored, living))
     after["apiVersion"] = before["apiVersion"]
     found = compare_objects(before, after, STANDARD)
     return tuple(change for change in found if not (is_of_kubernetes(identity.group) and _is_filled_in(change)))
+
+
+def status_for(stored: JsonObject, living: JsonObject) -> Any:
+    """The status of `stored` for the new object `living`, whose `generation` starts again at 1.
+
+    An `observedGeneration` says whether the status describes the present specification. It keeps this meaning.
+    """
+    before, now = mapping(stored, "metadata").get("generation"), mapping(living, "metadata").get("generation", 1)
+
+    def counted_again(value: Any, *, observes: bool) -> Any:
+        if isinstance(value, list):
+            return [counted_again(element, observes=observes) for element in value]
+        if not isinstance(value, dict):
+            return value
+        made = {name: counted_again(part, observes=name == "conditions") for name, part in value.items()}
+        if observes and isinstance(seen := made.get("observedGeneration"), int) and seen:
+            made["observedGeneration"] = now if seen == before else now - 1
+        return made
+
+    return counted_again(stored.get("status"), observes=True) if before else stored.get("status")
 
 
 def is_unfinished(living: JsonObject) -> bool:

@@ -11,7 +11,10 @@ from collections.abc import Iterable
 from backstay import errors
 from backstay.kube.api_server import ApiServer, Endpoint, Served
 from backstay.kube.export.references import Reference
-from backstay.kube.values import JsonObject
+from backstay.kube.finalizers import is_same_and_whole
+from backstay.kube.restore.steps import Step
+from backstay.kube.safe_access import text
+from backstay.kube.values import JsonObject, KubernetesObject
 
 _Name = tuple[str, str]
 
@@ -41,6 +44,26 @@ class Living:
             return self._listed(endpoint, kind).values()
         return self._api.collection(endpoint.path())
 
+    def of(self, step: Step) -> JsonObject | None:
+        """The object of a step; None if it does not exist."""
+        endpoint, identity = self.endpoint(step), step.identity
+        return self.find(endpoint, identity.kind, identity.namespace, identity.name) if endpoint is not None else None
+
+    def beside(self, step: Step) -> list[JsonObject]:
+        """All objects with the type and the namespace of a step."""
+        endpoint, namespace = self.endpoint(step), step.identity.namespace
+        if endpoint is None:
+            return []
+        if self._namespace not in (None, namespace):
+            return self._api.collection(endpoint.path(namespace))
+        return [obj for (place, _), obj in self._listed(endpoint, step.identity.kind).items() if place == namespace]
+
+    def endpoint(self, step: Step) -> Endpoint | None:
+        """Where the object of a step is read: in the version in which it is written or was stored, if the server has that."""
+        version, identity = text(step.body or step.stored, "apiVersion"), step.identity
+        found = self._served.find(version, identity.kind) if version else None
+        return found or self._served.in_any_version(identity.group, identity.kind)
+
     def referred(self, reference: Reference) -> JsonObject | None:
         """An object that another one refers to; None if it does not exist.
 
@@ -53,6 +76,11 @@ class Living:
             return self.find(endpoint, reference.kind, reference.namespace, reference.name)
         except errors.ApiForbidden:
             return {}
+
+    def has_whole(self, obj: KubernetesObject) -> bool:
+        """Whether the cluster has this very object, and is not deleting it. What the user may not read counts as whole."""
+        found = self.referred(Reference.to(obj.identity))
+        return found == {} or is_same_and_whole(obj.json, found)
 
     def forget(self) -> None:
         """Clear the cache, so that every object is read again."""

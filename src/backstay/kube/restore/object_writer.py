@@ -11,19 +11,21 @@ from __future__ import annotations
 
 import threading
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 
 from backstay.kube.api_server import Answer, ApiServer, Endpoint, Served
 from backstay.kube.api_server.client import JSON_PATCH, MERGE_PATCH
+from backstay.kube.export.creators import Creator
 from backstay.kube.export.references import Reference
+from backstay.kube.finalizers import is_terminating, pending_deletion
 from backstay.kube.resources import is_of_kubernetes
-from backstay.kube.restore.conflicts import UNFINISHED, Verdict, is_unfinished
+from backstay.kube.restore.conflicts import UNFINISHED, Verdict, is_unfinished, status_for
 from backstay.kube.restore.live_objects import Living
 from backstay.kube.restore.request_bodies import MANAGER, managers, missing_parts, replacement
 from backstay.kube.restore.service_addresses import without
-from backstay.kube.restore.steps import Action, Plan, Step
+from backstay.kube.restore.steps import Action, Step
 from backstay.kube.restore.volumes import freeing
-from backstay.kube.safe_access import has_condition, mapping, text
+from backstay.kube.safe_access import has_condition, text
 from backstay.kube.values import JsonObject
 
 _TEMPORARY = frozenset({404, 429, 500, 502, 503, 504})
@@ -32,6 +34,7 @@ _TEMPORARY_WORDS = (
     "error looking up service account", "no API token found",
 )  # fmt: skip
 """An answer with status 403 or 409 and one of these texts means that a later try may succeed."""
+STILL_THERE = "the old one is still being deleted"
 _DEFINITIONS = "customresourcedefinitions.apiextensions.k8s.io"
 _SERVED_SECONDS = 15.0
 _TRIES = 6
@@ -54,7 +57,6 @@ class Writer:
         api: ApiServer,
         served: Served,
         living: Living,
-        plan: Plan,
         judge: Callable[[Step, JsonObject], Verdict],
         pause: Callable[[float], None] = time.sleep,
     ) -> None:
@@ -63,9 +65,25 @@ class Writer:
         self._living = living
         self._judge = judge
         self._pause = pause
-        self._open = {step.reference for step in plan.writing}
+        self._open: set[Reference] = set()
         self._uids: dict[Reference, str] = {}
         self._lock = threading.Lock()
+
+    def expect(self, steps: Iterable[Step]) -> None:
+        """Announce the next steps, so that objects wait for their owners and volumes among them."""
+        self._open = {step.reference for step in steps}
+        self._uids.clear()
+
+    def patch(self, step: Step, patch: JsonObject) -> None:
+        """Apply a merge patch to the object of a step. Raises `NotYet` and `Refused`."""
+        endpoint = self._living.endpoint(step)
+        if endpoint is None:
+            raise NotYet("the server does not have its type yet")
+        path = endpoint.path(step.identity.namespace, step.identity.name)
+        answer = self._api.call("PATCH", f"{path}?fieldManager={MANAGER}", patch, content_type=MERGE_PATCH)
+        if not answer.is_success:
+            raise _failure(answer)
+        step.living = answer.body
 
     def write(self, step: Step) -> None:
         """Do one step, and record in it what has happened. Raises `NotYet` and `Refused`."""
@@ -90,14 +108,18 @@ class Writer:
         for owner, reference in step.owners:
             if reference not in self._uids:
                 if reference in self._open:
+                    if _precedes(step, reference):
+                        continue
                     raise NotYet(f"it waits for its owner, {reference}")
                 found = self._living.referred(reference)
-                self._uids[reference] = text(found, "metadata", "uid")
+                self._uids[reference] = "" if is_terminating(found) else text(found, "metadata", "uid")
             if self._uids[reference]:
                 uids[text(owner, "uid")] = self._uids[reference]
         return uids
 
     def _create(self, step: Step, endpoint: Endpoint, uids: Mapping[str, str]) -> None:
+        if step.held:
+            _require_gone(self._api.get(endpoint.path(step.identity.namespace, step.identity.name)))
         if step.identity.group_resource == "persistentvolumeclaims":
             self._free_volume(text(step.body, "spec", "volumeName"))
         answer = self._post(step, endpoint, _owned(step, uids))
@@ -124,11 +146,7 @@ class Writer:
         found = self._api.get(endpoint.path(step.identity.namespace, step.identity.name))
         if found is None:
             raise NotYet("it was just deleted")
-        if text(found, "metadata", "deletionTimestamp"):
-            held = mapping(found, "metadata").get("finalizers") or []
-            raise NotYet(
-                "the old one is still being deleted" + (f"; finalizers: {', '.join(map(str, held))}" if held else "")
-            )
+        _require_gone(found)
         if is_unfinished(found):
             self._finish(step, endpoint, found, uids)
             return
@@ -145,12 +163,8 @@ class Writer:
         if is_unfinished(living):
             self._finish(step, endpoint, living, uids)
             return
-        patch = missing_parts(_owned(step, uids), living)
-        path = endpoint.path(step.identity.namespace, step.identity.name)
-        answer = self._api.call("PATCH", f"{path}?fieldManager={MANAGER}", patch, content_type=MERGE_PATCH)
-        if not answer.is_success:
-            raise _failure(answer)
-        self._give_fields_back(step, endpoint, answer.body, uids)
+        self.patch(step, missing_parts(_owned(step, uids), living))
+        self._give_fields_back(step, endpoint, step.living or {}, uids)
 
     def _replace(self, step: Step, endpoint: Endpoint, uids: Mapping[str, str]) -> None:
         path = endpoint.path(step.identity.namespace, step.identity.name)
@@ -164,7 +178,7 @@ class Writer:
 
     def _finish(self, step: Step, endpoint: Endpoint, living: JsonObject, uids: Mapping[str, str]) -> None:
         """Do steps 2 and 3 of this module's list. After a CustomResourceDefinition, wait until the server accepts its objects."""
-        status = step.stored.get("status")
+        status = status_for(step.stored, living)
         is_custom = endpoint.has_status and not is_of_kubernetes(step.identity.group)
         if is_custom and status and status != living.get("status"):
             path = endpoint.path(step.identity.namespace, step.identity.name)
@@ -174,15 +188,18 @@ class Writer:
             if not answer.is_success:
                 raise _failure(answer)
             living = answer.body
-        self._give_fields_back(step, endpoint, living, uids)
+        self._give_fields_back(step, endpoint, living, uids, with_status=is_custom)
         if step.identity.group_resource == _DEFINITIONS:
             self._wait_until_served(step, endpoint)
 
-    def _give_fields_back(self, step: Step, endpoint: Endpoint, living: JsonObject, uids: Mapping[str, str]) -> None:
+    def _give_fields_back(
+        self, step: Step, endpoint: Endpoint, living: JsonObject, uids: Mapping[str, str], *, with_status: bool = False
+    ) -> None:
         path = endpoint.path(step.identity.namespace, step.identity.name)
         for _ in range(_TRIES):
             version = text(living, "metadata", "resourceVersion")
-            patch = {"metadata": {"resourceVersion": version, "managedFields": managers(step.stored, living, uids)}}
+            entries = managers(step.stored, living, uids, with_status=with_status)
+            patch = {"metadata": {"resourceVersion": version, "managedFields": entries}}
             answer = self._api.call("PATCH", f"{path}?fieldManager={MANAGER}", patch, content_type=MERGE_PATCH)
             if answer.is_success:
                 self._remember(step, answer.body)
@@ -197,6 +214,8 @@ class Writer:
 
     def _free_volume(self, name: str) -> None:
         """Free the volume of a deleted claim before the new claim exists, so that the new claim is bound at once."""
+        if Reference("", "PersistentVolume", "", name) in self._open:
+            raise NotYet(f"it waits for its volume {name}")
         endpoint = self._served.find("v1", "PersistentVolume") if name else None
         volume = self._api.get(endpoint.path("", name)) if endpoint is not None else None
         patch = freeing(volume) if volume is not None else []
@@ -220,6 +239,20 @@ class Writer:
 
     def _remember(self, step: Step, living: JsonObject) -> None:
         self._uids[step.reference] = text(living, "metadata", "uid")
+
+
+def _precedes(step: Step, owner: Reference) -> bool:
+    """Whether the object is written before its owner, and connected with it later.
+
+    Otherwise a StatefulSet would create new, empty claims, and a workload would count its revisions from 1.
+    """
+    is_claim = step.identity.group_resource == "persistentvolumeclaims" and owner.kind == "StatefulSet"
+    return is_claim or step.creator is Creator.HISTORY
+
+
+def _require_gone(old: JsonObject | None) -> None:
+    if (deletion := pending_deletion(old)) is not None:
+        raise NotYet(f"{STILL_THERE}; {deletion}")
 
 
 def _owned(step: Step, uids: Mapping[str, str]) -> JsonObject:

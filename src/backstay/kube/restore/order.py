@@ -1,8 +1,9 @@
-"""The order in which a running cluster gets its objects, which differs from the order of an export in three places.
+"""The order in which a running cluster gets its objects, which differs from the order of an export in two places.
 
 services          before configuration: a webhook may have to accept each ConfigMap, and works only with its Service
 custom objects    before workloads: their operator is a workload, and would write a new status before the old status is restored
-ReplicaSets       after Deployments, because they need the new uid of their owner
+
+ReplicaSets and ControllerRevisions come before their workloads, which adopt them and go on counting their revisions.
 """
 
 from __future__ import annotations
@@ -10,7 +11,7 @@ from __future__ import annotations
 from backstay.kube.export import sort_key
 from backstay.kube.values import Identity
 
-_NETWORK, _CUSTOM, _HISTORY = 55, 75, 86
+_NETWORK, _CUSTOM = 55, 75
 _OTHERS = 90
 """The stage that custom objects have in an export."""
 
@@ -18,8 +19,6 @@ _OTHERS = 90
 def rank(identity: Identity) -> tuple[int, int]:
     """Objects with a lower rank are written first; objects with the same rank are written at the same time."""
     stage, position, *_ = sort_key(identity)
-    if identity.group_resource == "replicasets.apps":
-        return _HISTORY, 0
     if identity.group_resource in ("services", "endpoints", "endpointslices.discovery.k8s.io"):
         return _NETWORK, position
     return (_CUSTOM if stage == _OTHERS else stage), position

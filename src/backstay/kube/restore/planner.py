@@ -7,29 +7,37 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterable, Set
+from collections.abc import Iterable, Iterator, Set
 from dataclasses import replace
 
+from backstay import errors
 from backstay.kube.api_server import Endpoint, Served
+from backstay.kube.compare import FieldChange, compare_objects
 from backstay.kube.export import ExportContext, Left, left_out
-from backstay.kube.export.facts import selects_pods, status_is_data
-from backstay.kube.export.references import Reference, needs, owners, uses
+from backstay.kube.export.creators import Creator, controller_of, creator_of
+from backstay.kube.export.facts import look_up, selects_pods, status_is_data
+from backstay.kube.export.references import Reference, deleted_with, needs, owners, uses
 from backstay.kube.export.strip_by_kind import LAST_APPLIED
+from backstay.kube.finalizers import is_terminating, pending_deletion
 from backstay.kube.objects.cluster import Choice, Objects
 from backstay.kube.objects.existence import Names
 from backstay.kube.resources import is_of_kubernetes
-from backstay.kube.restore.conflicts import Verdict, judge
+from backstay.kube.restore.conflicts import Verdict, differences, is_unfinished, judge, status_for
+from backstay.kube.restore.links import claim_of, link_patch
 from backstay.kube.restore.live_objects import Living
 from backstay.kube.restore.order import rank
 from backstay.kube.restore.request_bodies import body
-from backstay.kube.restore.selection import Wanted, choose
+from backstay.kube.restore.selection import Wanted, choose, dependents
 from backstay.kube.restore.service_addresses import Addresses, without
 from backstay.kube.restore.steps import Action, Plan, Step
 from backstay.kube.restore.volumes import Volumes
-from backstay.kube.safe_access import group_of, is_true, mapping, mappings, text
+from backstay.kube.safe_access import mapping, text
 from backstay.kube.values import Identity, JsonObject, KubernetesObject
 
 _IMPOSSIBLE = (Left.NOT_READ, Left.UNKNOWN, Left.REMOVED)
+_CLAIMS, _VOLUMES = "persistentvolumeclaims", "persistentvolumes"
+_ADOPTED = ("pods", "endpointslices.discovery.k8s.io")
+"""Kubernetes' own controllers decide by labels which of these objects are theirs."""
 
 
 class Planner:
@@ -48,7 +56,7 @@ class Planner:
         self._living = living
         self._served = served
         self._overwrite = overwrite
-        self._is_other_cluster = is_other_cluster
+        self.is_other_cluster = is_other_cluster
         self._volumes = Volumes(self._living_volume, self._stored_volume, is_other_cluster=is_other_cluster)
         self.context = ExportContext(
             exists=Names(objects).has,
@@ -59,113 +67,282 @@ class Planner:
             release=served.release,
         )
         self._compared = replace(self.context, keeps_addresses=False)
+        self._wanted = Wanted()
         self._steps: dict[Reference, Step] = {}
         self._referred: dict[Reference, None] = {}
         """The objects that other objects need, in the order in which they were found."""
-        self._adds_used = False
-        self._new_deployments: set[Reference] = set()
+        self._stored: dict[Reference, KubernetesObject | None] = {}
+        self._dropped: dict[Reference, bool] = {}
         self._addresses: Addresses | None = None
         self._ending = {
-            obj.identity.name
-            for obj in objects.objects(Choice(objects.find("namespaces")))
-            if text(obj.json, "metadata", "deletionTimestamp")
+            obj.identity.name for obj in objects.objects(Choice(objects.find("namespaces"))) if is_terminating(obj.json)
         }
         """The namespaces that were being deleted when the source was saved."""
 
     def plan(self, wanted: Wanted) -> Plan:
-        """The steps for the chosen objects, and for what they need."""
-        self._adds_used = bool(wanted.keys or wanted.resources)
+        """The steps for the chosen objects, for the objects that were deleted with them, and for what they all need."""
+        self._wanted = wanted
         for obj in choose(self._objects, wanted):
-            self._consider(obj, is_named=obj.key in wanted.keys)
+            self._consider(obj)
+        deleted = [reference for reference, step in self._steps.items() if _was_deleted(step)]
+        for obj in dependents(self._objects, wanted, deleted):
+            self._consider(obj)
         while self._referred:
             reference, _ = self._referred.popitem()
-            if reference not in self._steps and self._living.referred(reference) is None:
+            if reference not in self._steps and _is_gone(self._living.referred(reference)):
                 self._from_source(reference)
-        self._add_rollouts()
         plan = Plan(sorted(self._steps.values(), key=lambda planned: (rank(planned.identity), planned.identity)))
-        for step in plan.of(Action.CREATE):
+        for step in plan.steps:
+            self._settle_links(step)
             volume = text(step.stored, "spec", "volumeName")
-            if step.identity.group_resource == "persistentvolumeclaims" and volume:
+            if step.action is Action.CREATE and step.identity.group_resource == _CLAIMS and volume:
                 plan.volumes[f"{step.identity.namespace}/{step.identity.name}"] = self._volumes.fate(
                     volume, step.identity.namespace, step.identity.name
                 )
+            elif step.why == str(Left.DATA) and step.was_missing and not self._gets_other_volume(step.stored):
+                step.problem = "its policy is Delete and its claim is gone, so the storage has deleted the data"
         note_former_uids(plan.of(Action.CREATE))
         return plan
 
     def judge(self, step: Step, living: JsonObject) -> Verdict:
         """What to do about an object that somebody created since the plan was made."""
+        if step.creator is not Creator.NOBODY:
+            return Verdict(Action.KEEP)
         return judge(step.identity, step.stored, living, self._compared)
+
+    def take_over(self, step: Step) -> None:
+        """Turn a step into a creation: its object has vanished since the plan, or its controller does not create it."""
+        step.why = "its controller did not create it" if step.is_awaited else "it was deleted during the restore"
+        step.problem, step.was_missing, step.lacks_only_links, step.is_done = "", True, False, False
+        step.owners = tuple(self._owners(step.identity, step.stored))
+        step.action = Action.CREATE
+        if not step.body and not self._make_body(step):
+            step.action, step.is_expected = Action.LEAVE, False
+
+    def remaining(self, step: Step) -> tuple[FieldChange, ...]:
+        """The fields in which a written object differs from the source. Contents that others keep up to date are not compared."""
+        living = step.living or {}
+        if step.creator is not Creator.NOBODY or step.lacks_only_links:
+            return ()
+        fields = differences(step.identity, step.stored, living, self.context)
+        if step.action is Action.FINISH and not self.judge(step, living).fields:
+            fields = ()  # somebody else created it, with additions of their own
+        if is_of_kubernetes(step.identity.group) or "status" not in step.stored:
+            return fields
+        status = compare_objects({"status": status_for(step.stored, living)}, {"status": living.get("status")})
+        return fields + tuple(change for change in status if change not in fields)
+
+    def is_obsolete(self, step: Step) -> bool:
+        """Whether the object registers a version of an API that the server does not have any more."""
+        if step.identity.resource != "apiservices":
+            return False
+        return not self._served.has(
+            "/".join(filter(None, (text(step.stored, "spec", part) for part in ("group", "version"))))
+        )
 
     def stored(self, reference: Reference) -> KubernetesObject | None:
         """An object of the source; None if the source does not have it."""
-        resource = self._objects.resources.of_kind(reference.group, reference.kind)
-        if resource is None or resource.namespaced != bool(reference.namespace):
-            return None
-        return self._objects.get(resource, reference.name, reference.namespace)
+        if reference not in self._stored:
+            self._stored[reference] = look_up(self._objects, reference)
+        return self._stored[reference]
 
-    def _consider(self, obj: KubernetesObject, *, is_named: bool = False) -> None:
+    def _consider(self, obj: KubernetesObject) -> None:
         """Add the step for one object."""
-        identity, stored = obj.identity, obj.json or {}
-        reference = Reference.to(identity)
-        if reference in self._steps:
+        identity = obj.identity
+        if Reference.to(identity) in self._steps:
             return
-        if self._is_other_cluster and identity.group_resource == "persistentvolumes":
-            self._steps[reference] = Step(identity, Action.LEAVE, "its disk belongs to another cluster")
+        why, creator = self._origin(obj)
+        step = self._steps[Reference.to(identity)] = Step(
+            identity, Action.LEAVE, stored=obj.json or {}, creator=creator
+        )
+        if self.is_other_cluster and identity.group_resource == _VOLUMES:
+            step.why, step.is_expected, step.was_missing = "its disk belongs to another cluster", False, True
+        elif why in _IMPOSSIBLE:
+            self._give_up(step, str(why))
+        elif why is None or (creator is Creator.NOBODY and why is not Left.DATA):
+            self._compare(step, may_overwrite=obj.key in self._overwrite)
+        else:
+            step.why = str(why)
+            try:
+                self._leave(step, why)
+            except errors.ApiForbidden:
+                step.is_expected = False
+                if creator is not Creator.NOT_NEEDED:
+                    step.problem = (
+                        f"you may not list {identity.group_resource}, so backstay cannot tell whether it exists"
+                    )
+
+    def _origin(self, obj: KubernetesObject) -> tuple[Left | None, Creator]:
+        """Why an export would leave the object out, and who creates it again. An object that the user names is always written."""
+        if obj.problem is not None and obj.problem.code == "unknown-type":
+            return Left.UNKNOWN, Creator.NOBODY
+        why = Left.ENDING if obj.identity.namespace in self._ending else left_out(obj.identity, obj.json, self.context)
+        creator = creator_of(obj.identity, obj.json or {}, why, self.context)
+        if (
+            obj.key in self._wanted.keys
+            and why not in _IMPOSSIBLE
+            and creator is not Creator.HISTORY
+            and obj.identity.resource != "nodes"
+        ):
+            return None, Creator.NOBODY
+        return why, creator
+
+    def _compare(self, step: Step, *, may_overwrite: bool = False) -> None:
+        """Plan an object that the restore writes itself, unless the cluster has it."""
+        identity, stored = step.identity, step.stored
+        if not self._make_body(step):
             return
-        why = self._left_out(obj)
-        if why in _IMPOSSIBLE:
-            self._give_up(identity, str(why))
+        living = step.living = self._living.of(step)
+        step.action, step.why, step.fields = judge(identity, stored, living, self._compared)
+        if step.creator is not Creator.NOBODY and step.action is Action.CONFLICT:
+            step.action, step.why, step.fields = Verdict(Action.KEEP)
+        if (deletion := pending_deletion(living)) is not None:
+            step.held = str(deletion)
+        step.was_missing = step.action is Action.CREATE
+        step.owners = tuple(self._owners(identity, stored))
+        self._referred.update(dict.fromkeys(needs(identity, stored)))
+        if self._wanted.resources:
+            self._referred.update(dict.fromkeys(uses(identity, stored)))
+        if identity.group_resource == _CLAIMS:
+            volume = text(step.body if step.was_missing else living, "spec", "volumeName")
+            self._referred.update({Reference("", "PersistentVolume", "", volume): None} if volume else {})
+        if step.action is not Action.KEEP:
+            self._referred.update((owner, None) for _, owner in step.owners)
+        if step.action is Action.CONFLICT and may_overwrite:
+            step.action = Action.OVERWRITE
+        elif step.action is Action.CREATE and identity.group_resource == "services" and not step.held:
+            self._settle_addresses(step)
+        step.is_expected = step.action is not Action.CONFLICT
+
+    def _leave(self, step: Step, why: Left) -> None:
+        """Plan an object that an export leaves out. Whether somebody else creates it is checked, here or after the writes."""
+        identity, creator = step.identity, step.creator
+        living = step.living = self._living.of(step)
+        step.was_missing = _is_gone(living)
+        step.owners = tuple(self._owners(identity, step.stored))
+        if why is Left.DATA:
+            # While its claim exists, nobody has told the storage to delete the data.
+            claim = claim_of(step.stored, self._living.referred)
+            step.is_expected = False
+            if step.was_missing and not _is_gone(claim):
+                self._compare(step)
+        elif reason := self._why_not_needed(step):
+            step.why, step.is_expected = reason, False
+        elif creator is Creator.COMPONENT or (identity.resource == "nodes" and not self._wanted.resources):
+            step.is_expected = False
+            if step.was_missing:
+                comes = (
+                    "its kubelet registers it at its next start"
+                    if identity.resource == "nodes"
+                    else "it is not needed in most cases"
+                )
+                step.problem = f"{comes}; to restore it, specify it as TYPE/NAME"
+        elif creator in (Creator.STARTING_SERVER, Creator.HISTORY):
+            if step.was_missing or is_unfinished(living or {}):
+                self._compare(step)
+        else:
+            if self.is_other_cluster:
+                step.creator = Creator.ONLY_CONTROLLER  # the object of the backup has the other cluster's certificate
+            step.workload = self._workload(step)
+            if step.was_missing:
+                self._referred.update(
+                    dict.fromkeys((*needs(identity, step.stored), *deleted_with(identity, step.stored)))
+                )
+
+    def _why_not_needed(self, step: Step) -> str:
+        """Why the cluster is whole without an object that an export leaves out; empty if it is not."""
+        identity = step.identity
+        if step.creator is Creator.NOT_NEEDED:
+            is_run = step.why == str(Left.OWNED) and identity.resource == "jobs"
+            return "it is one run of a CronJob, and the next run starts on schedule" if is_run else step.why
+        is_of_cluster = (
+            not identity.namespace or step.creator is Creator.STARTING_SERVER or identity.namespace == "kube-system"
+        )
+        if self.is_other_cluster and is_of_cluster and step.why == str(Left.MADE) and identity.resource != "namespaces":
+            return "every cluster has its own"
+        parents = [parent for parent in deleted_with(identity, step.stored) if self.stored(parent) is not None]
+        if parents and all(map(self._drops_children, parents)):
+            return "its owner has changed since the backup, or is not restored"
+        return ""
+
+    def _drops_children(self, reference: Reference) -> bool:
+        """Whether an object of the source has no use for its former children any more."""
+        if reference not in self._dropped:
+            self._dropped[reference] = False  # owners may form a circle
+            obj = self.stored(reference)
+            assert obj is not None
+            why, creator = self._origin(obj)
+            step = Step(obj.identity, Action.LEAVE, str(why), stored=obj.json or {}, creator=creator)
+            living = self._living.referred(reference)
+            if why in _IMPOSSIBLE:
+                drops = False
+            elif creator is Creator.NOBODY:
+                has_changed = bool(living) and self.judge(step, living or {}).action is Action.CONFLICT
+                drops = has_changed and obj.key not in self._overwrite
+            elif reference.kind in ("Pod", "Node"):
+                drops = _is_gone(living) and (reference.kind == "Pod" or not self._wanted.resources)
+            else:
+                drops = bool(self._why_not_needed(step))
+            self._dropped[reference] = drops
+        return self._dropped[reference]
+
+    def _workload(self, step: Step) -> Reference | None:
+        """The object that decides how many Pods like this one exist; None for other objects, and for the Pods of a kubelet."""
+        controller = controller_of(step.stored) if step.identity.group_resource == "pods" else {}
+        direct = next((reference for owner, reference in step.owners if owner is controller), None)
+        if direct is None or direct.kind == "Node":
+            return None
+        found = self.stored(direct)
+        above = controller_of(found.json if found is not None and direct.kind == "ReplicaSet" else None)
+        is_deployed = text(above, "kind") == "Deployment"
+        return direct._replace(kind="Deployment", name=text(above, "name")) if is_deployed else direct
+
+    def _settle_links(self, step: Step) -> None:
+        """Plan to connect an object that has outlived its owner or its claim with the restored one."""
+        if step.action not in (Action.KEEP, Action.LEAVE):
             return
-        if why is not None and not is_named:
-            self._steps[reference] = Step(identity, Action.LEAVE, str(why))
+        is_adopted = step.identity.group_resource in _ADOPTED and step.creator is not Creator.NOBODY
+        step.owners = tuple(
+            (owner, reference)
+            for owner, reference in step.owners
+            if (planned := self._steps.get(reference)) is not None
+            and planned.is_expected
+            and _was_deleted(planned)
+            and not (is_adopted and is_of_kubernetes(reference.group))
+        )
+        if step.was_missing or step.problem or not step.living:
             return
-        made = body(identity, stored, self.context)
+        comes = any(self._steps[reference].action is Action.CREATE for _, reference in step.owners)
+        if comes or link_patch(step, step.living, self._living.referred):
+            step.action, step.why = Action.FINISH, "it has to be connected with its owner or claim again"
+            step.lacks_only_links = step.is_expected = True
+            step.workload = None
+
+    def _gets_other_volume(self, volume: JsonObject) -> bool:
+        """Whether the claim of a deleted volume exists or is restored, or whether the volume had no claim any more."""
+        namespace, name = (text(volume, "spec", "claimRef", part) for part in ("namespace", "name"))
+        claim = Reference("", "PersistentVolumeClaim", namespace, name)
+        return claim in self._steps or self.stored(claim) is None or self._living.referred(claim) is not None
+
+    def _make_body(self, step: Step) -> bool:
+        """Set the object to send. Gives the step up, and returns False, if the server cannot take it."""
+        identity = step.identity
+        made = body(identity, step.stored, self.context)
         endpoint = self._endpoint(identity, made)
         if endpoint is None and not self._will_be_defined(identity):
-            self._give_up(identity, f"the server has no {identity.kind} in version {text(made, 'apiVersion')}")
-            return
-        living = None
+            self._give_up(step, f"the server has no {identity.kind} in version {text(made, 'apiVersion')}")
+            return False
         if endpoint is not None:
             made["apiVersion"] = endpoint.api_version
-            living = self._living.find(endpoint, identity.kind, identity.namespace, identity.name)
-        verdict = judge(identity, stored, living, self._compared)
-        step = Step(identity, verdict.action, verdict.why, fields=verdict.fields)
-        self._steps[reference] = step
-        self._referred.update(dict.fromkeys(needs(identity, stored)))
-        if self._adds_used:
-            self._referred.update(dict.fromkeys(uses(identity, stored)))
-        if reference.kind == "Deployment" and text(living, "metadata", "uid") != text(stored, "metadata", "uid"):
-            self._new_deployments.add(reference)
-        if step.action is Action.KEEP:
-            return
-        step.stored, step.body, step.living = stored, made, living
-        step.owners = tuple(self._owners(identity, stored))
-        self._referred.update((owner, None) for _, owner in step.owners)
-        if identity.group_resource == "persistentvolumeclaims" and (volume := text(made, "spec", "volumeName")):
-            self._referred[Reference("", "PersistentVolume", "", volume)] = None
-        if step.action is Action.CONFLICT and obj.key in self._overwrite:
-            step.action = Action.OVERWRITE
-        elif step.action is Action.CREATE and identity.group_resource == "services":
-            self._settle_addresses(step)
+        if step.creator is Creator.HISTORY and identity.resource == "replicasets":
+            made["spec"] = {**mapping(made, "spec"), "replicas": 0}  # its Deployment decides which revision runs
+        step.body = made
+        return True
 
-    def _give_up(self, identity: Identity, why: str) -> None:
+    def _give_up(self, step: Step, why: str) -> None:
         """Leave an object that cannot be restored. That is a problem only if the cluster lacks it."""
-        is_missing = self._living.referred(Reference.to(identity)) is None
-        self._steps[Reference.to(identity)] = Step(identity, Action.LEAVE, why, problem=why if is_missing else "")
-
-    def _left_out(self, obj: KubernetesObject) -> Left | None:
-        if obj.problem is not None and obj.problem.code == "unknown-type":
-            return Left.UNKNOWN
-        if obj.identity.namespace in self._ending:
-            return Left.ENDING
-        why = left_out(obj.identity, obj.json, self.context)
-        if why is Left.OWNED and obj.identity.group_resource != "pods":
-            # The operator of a custom object may be gone, or would create a Secret with another password.
-            found = mappings(obj.json, "metadata", "ownerReferences")
-            groups = [group_of(text(owner, "apiVersion")) for owner in found if is_true(owner, "controller")]
-            if not any(map(is_of_kubernetes, groups)):
-                return None
-        return why
+        step.why, step.is_expected = why, False
+        step.problem = why if _is_gone(self._living.referred(step.reference)) else ""
 
     def _endpoint(self, identity: Identity, made: JsonObject) -> Endpoint | None:
         """Where the object can be created; None if the server does not have its type in a version that fits."""
@@ -185,16 +362,9 @@ class Planner:
             Reference("apiextensions.k8s.io", "CustomResourceDefinition", "", identity.group_resource)
         )
 
-    def _owners(self, identity: Identity, stored: JsonObject) -> Iterable[tuple[JsonObject, Reference]]:
-        """The owners that the source contains.
-
-        A StatefulSet does not count as the owner of its claims, so the claims are created first. Otherwise the
-        controller of the StatefulSet would create new, empty claims. The controller also sets the owner of the restored claims.
-        """
-        is_claim = identity.group_resource == "persistentvolumeclaims"
+    def _owners(self, identity: Identity, stored: JsonObject) -> Iterator[tuple[JsonObject, Reference]]:
+        """The owners that the source contains."""
         for owner, references in owners(identity, stored):
-            if is_claim and text(owner, "kind") == "StatefulSet":
-                continue
             for reference in references:
                 found, uid = self.stored(reference), text(owner, "uid")
                 if found is not None and uid and text(found.json, "metadata", "uid") == uid:
@@ -207,16 +377,6 @@ class Planner:
             self._consider(found)
         step = self._steps.get(reference)
         return step is not None and step.action is not Action.LEAVE
-
-    def _add_rollouts(self) -> None:
-        """Add the old ReplicaSets of the Deployments that were deleted: `kubectl rollout undo` needs them."""
-        resource = self._objects.find("replicasets.apps")
-        for namespace in sorted({reference.namespace for reference in self._new_deployments}):
-            for found in self._objects.objects(Choice(resource, namespace)):
-                owner = next((reference for _, reference in self._owners(found.identity, found.json or {})), None)
-                if owner in self._new_deployments and not mapping(found.json, "spec").get("replicas"):
-                    self._steps.pop(Reference.to(found.identity), None)
-                    self._consider(found, is_named=True)
 
     def _settle_addresses(self, step: Step) -> None:
         """Drop assigned addresses that other Services have now. If a requested address is taken, the step is a conflict."""
@@ -239,6 +399,16 @@ class Planner:
     def _living_volume(self, name: str) -> JsonObject | None:
         endpoint = self._served.find("v1", "PersistentVolume")
         return self._living.find(endpoint, "PersistentVolume", "", name) if endpoint is not None else None
+
+
+def _is_gone(living: JsonObject | None) -> bool:
+    return living is None or is_terminating(living)
+
+
+def _was_deleted(step: Step) -> bool:
+    """Whether the object of the source was deleted, also if the cluster has another one of its name by now."""
+    uid = text(step.living, "metadata", "uid")
+    return step.was_missing or uid not in ("", text(step.stored, "metadata", "uid"))
 
 
 # --- former uids ---

@@ -1,6 +1,7 @@
-"""Makes the objects to send to the API server: the fields that a person would write, and three parts that only a restore can keep.
+"""Makes the objects to send to the API server: the fields that a person would write, and the parts that only a restore can keep.
 
-annotations    the copy that `kubectl apply` compares with, and the revisions of a Deployment, for `kubectl rollout undo`
+annotations    the copy that `kubectl apply` compares with, the revisions of a workload, how a claim and its volume were bound
+finalizers     all of them, because a controller that does not run cannot add its own again
 owners         the same owners under their new uids, so that deleting an owner still deletes its children
 managers       who manages which field, so that the next `apply` of a delivery tool has no conflict
 """
@@ -13,12 +14,15 @@ from collections.abc import Iterable, Mapping
 from backstay.kube.compare import FieldChange
 from backstay.kube.export import ExportContext, applicable
 from backstay.kube.export.strip_by_kind import LAST_APPLIED
-from backstay.kube.restore.conflicts import UNFINISHED
+from backstay.kube.finalizers import is_terminating
+from backstay.kube.restore.conflicts import UNFINISHED, status_for
 from backstay.kube.safe_access import mapping, mappings, text
 from backstay.kube.values import Identity, JsonObject
 
 MANAGER = "backstay"
-_ROLLOUT = "deployment.kubernetes.io/"
+_ROLLOUT = ("deployment.kubernetes.io/", "deprecated.daemonset.template.generation")
+_BINDING = ("pv.kubernetes.io/bound-by-controller", "volume.kubernetes.io/", "volume.beta.kubernetes.io/")
+"""Without `bind-completed`: Kubernetes calls a new claim with that annotation Lost."""
 _FIXED: Mapping[str, tuple[str, ...]] = {
     "services": ("clusterIP", "clusterIPs"),
     "persistentvolumeclaims": (
@@ -33,11 +37,37 @@ _FIXED: Mapping[str, tuple[str, ...]] = {
 def body(identity: Identity, stored: JsonObject, context: ExportContext) -> JsonObject:
     """The object to create, without owners."""
     made = applicable(identity, stored, context)
+    resource, spec = identity.group_resource, mapping(made, "spec")
+    has_volume = resource == "persistentvolumes" or (resource == "persistentvolumeclaims" and "volumeName" in spec)
+    names = (LAST_APPLIED, *_ROLLOUT, *(_BINDING if has_volume else ()))
     annotations = mapping(stored, "metadata", "annotations")
-    kept = {name: value for name, value in annotations.items() if name == LAST_APPLIED or name.startswith(_ROLLOUT)}
-    if kept:
-        metadata = made["metadata"]
-        made["metadata"] = {**metadata, "annotations": {**mapping(metadata, "annotations"), **kept}}
+    if kept := {name: value for name, value in annotations.items() if name.startswith(names)}:
+        made["metadata"] = {**made["metadata"], "annotations": {**mapping(made, "metadata", "annotations"), **kept}}
+    if "status" in made:
+        made["status"] = status_for(stored, {})
+    if resource == "clusterroles.rbac.authorization.k8s.io" and stored.get("rules"):
+        made["rules"] = stored["rules"]  # of an aggregated role too: its controller may have lost its own rights
+    return _for_same_cluster(resource, stored, made) if context.keeps_addresses else made
+
+
+def _for_same_cluster(resource: str, stored: JsonObject, made: JsonObject) -> JsonObject:
+    """Add the parts that refer to the controllers, nodes and claims of the cluster that the object is from."""
+    finalizers = mapping(stored, "metadata").get("finalizers")
+    if finalizers and resource != "pods" and not is_terminating(stored):
+        made["metadata"] = {**made["metadata"], "finalizers": finalizers}
+    written = [mapping(entry, "fieldsV1", "f:spec") for entry in mappings(stored, "metadata", "managedFields")]
+    field = ""
+    if resource == "namespaces":
+        field = "finalizers"
+    elif resource == "pods" and any("f:nodeName" in fields for fields in written):
+        field = "nodeName"  # somebody chose the node; the scheduler's choice has no manager
+    elif (
+        text(stored, "status", "phase") == "Released"
+        and text(stored, "spec", "persistentVolumeReclaimPolicy") == "Retain"
+    ):
+        field = "claimRef"  # with its uid, so that no new claim gets the data
+    if field in mapping(stored, "spec"):
+        made["spec"] = {**mapping(made, "spec"), field: stored["spec"][field]}
     return made
 
 
@@ -70,9 +100,15 @@ def missing_parts(wanted: JsonObject, found: JsonObject) -> JsonObject:
     return patch
 
 
-def managers(stored: JsonObject, living: JsonObject, uids: Mapping[str, str]) -> list[JsonObject]:
-    """The `managedFields` of `stored`, with the new uids of its owners, and the entries that other managers added to `living`."""
-    own = [entry for entry in mappings(stored, "metadata", "managedFields") if not text(entry, "subresource")]
+def managers(
+    stored: JsonObject, living: JsonObject, uids: Mapping[str, str], *, with_status: bool = False
+) -> list[JsonObject]:
+    """The `managedFields` of `stored`, with the new uids of its owners, and the entries that other managers added to `living`.
+
+    The managers of the status are included only `with_status`, if the status was restored.
+    """
+    entries = mappings(stored, "metadata", "managedFields")
+    own = [entry for entry in entries if with_status or text(entry, "subresource") != "status"]
     fields = json.dumps(own)
     for old, new in uids.items():
         fields = fields.replace(_owner_key(old), _owner_key(new))

@@ -3,29 +3,24 @@
 from __future__ import annotations
 
 import re
-import time
 from collections.abc import Callable, Sequence, Set
 
 from backstay import errors
-from backstay.errors.suggest import fragment
+from backstay.errors.suggest import READ_ONLY, fragment, suggest
 from backstay.kube.api_server import ApiServer, Served
-from backstay.kube.compare import FieldChange, compare_objects
-from backstay.kube.export import ExportContext
 from backstay.kube.export.references import Reference
 from backstay.kube.objects.cluster import Objects
-from backstay.kube.resources import is_of_kubernetes
 from backstay.kube.restore.access_review import require_rights
-from backstay.kube.restore.conflicts import differences
 from backstay.kube.restore.executor import carry_out
 from backstay.kube.restore.live_objects import Living
-from backstay.kube.restore.object_writer import Writer
+from backstay.kube.restore.object_writer import STILL_THERE, Writer
 from backstay.kube.restore.planner import Planner
 from backstay.kube.restore.request_bodies import fixed_fields
 from backstay.kube.restore.selection import Wanted
 from backstay.kube.restore.steps import Action, Plan, Step
 from backstay.kube.restore.terminating_namespaces import ending_namespaces, wait_until_gone, webhook_remedy
+from backstay.kube.restore.verification import Verification
 from backstay.kube.safe_access import text
-from backstay.kube.values import JsonObject
 from backstay.text.plural import counted
 
 _FIRST_NAMESPACE = Reference("", "Namespace", "", "kube-system")
@@ -90,17 +85,32 @@ class Restore:
             self._require_same_cluster()
         return self._planner.plan(self._wanted)
 
+    def abandoned_plan(self) -> Plan:
+        """The plan, for a restore that cannot begin: every object that is missing has a `problem`."""
+        self._living.forget()
+        plan = self._new_planner().plan(self._wanted)
+        for step in plan.steps:
+            if step.is_expected and step.was_missing:
+                step.problem = f"{STILL_THERE}; {step.held}" if step.held else "it is missing, and nothing was written"
+        return plan
+
     def run(self, plan: Plan) -> int:
-        """Carry out `plan`.
+        """Carry out `plan`, and verify the result.
 
         Returns how many of the written objects are the same as in the source. Raises `API_FORBIDDEN` before anything is written.
         """
         require_rights(self._api, plan)
-        writer = Writer(self._api, self._served, self._living, plan, self._planner.judge)
-        self._may_work_later = carry_out(plan, writer, wait_seconds=self._wait_seconds)
-        whole = verify(plan, self._living, self._served, self._planner.context, wait_seconds=self._wait_seconds)
-        self._may_work_later |= any(step.problem for step in plan.steps if step.is_done)
-        return whole
+        writer = Writer(self._api, self._served, self._living, self._planner.judge)
+
+        def write(steps: list[Step]) -> None:
+            writer.expect(steps)
+            self._may_work_later |= carry_out(Plan(steps), writer, wait_seconds=self._wait_seconds)
+
+        write([step for step in plan.writing if not step.lacks_only_links])
+        for step in plan.of(Action.CONFLICT):
+            step.is_expected = False
+        self._may_work_later |= Verification(plan, self._planner, self._living, writer, write).run(self._wait_seconds)
+        return sum(step.is_done and not step.fields and not step.problem for step in plan.steps)
 
     def require_success(self, plan: Plan) -> None:
         """Raise `RESTORE_INCOMPLETE`, `RESTORE_REFUSED` or `RESTORE_CONFLICT` if objects are not as in the source."""
@@ -128,11 +138,25 @@ class Restore:
                 next_step=f"--dry-run shows the differences; add {fragment('--overwrite {}', first)} to replace {first}"
                 + (all_of_kind if len(conflicts) > 1 else ""),
             )
+        if altered := [step for step in plan.steps if step.lasting_differences]:
+            raise errors.RESTORE_CONFLICT.error(
+                f"{counted(len(altered), 'restored object differs', 'restored objects differ')} from the backup",
+                why="\n".join(
+                    f"{_name(step)}: {', '.join(step.lasting_differences)}" for step in altered[:_MOST_NAMED]
+                ),
+                next_step="the API server, a webhook or a controller has changed these fields; check that the new values are right",
+            )
 
     def _remedy(self, step: Step) -> str:
         """What to do about one object that the server refuses; empty if nothing is known beyond the server's message."""
         if step.action is Action.OVERWRITE and _UNCHANGEABLE.search(step.problem):
             return _by_deleting(step)
+        if step.problem.startswith(STILL_THERE):
+            return errors.NAMESPACE_ENDING.next_step
+        if step.is_awaited:
+            namespace = step.identity.namespace or "default"
+            events = suggest(READ_ONLY, "kubectl get events -n {}", namespace)
+            return f"check that the controller runs, and look for its errors with `{events}`; then run the same command again"
         return webhook_remedy(self._api, step.problem)
 
     def _require_same_cluster(self) -> None:
@@ -164,64 +188,3 @@ def _by_deleting(step: Step) -> str:
         f"no update can change these fields. Decide whether to keep {_name(step)}{place} as it is. If you delete it, "
         f"the same command creates it from the backup, but you lose {loss}"
     )
-
-
-# --- verification ---
-#
-# Reads every restored object again and compares it with the source; waits until claims that were bound are bound again.
-
-
-_PAUSE_SECONDS = 1.0
-
-
-def verify(
-    plan: Plan,
-    living: Living,
-    served: Served,
-    context: ExportContext,
-    *,
-    wait_seconds: float,
-    pause: Callable[[float], None] = time.sleep,
-    now: Callable[[], float] = time.monotonic,
-) -> int:
-    """Set `fields` of every written step to the remaining differences, and `problem` if the object is missing or not bound.
-
-    Returns how many objects are the same as in the source.
-    """
-    written = [done for done in plan.writing if done.is_done]
-    deadline = now() + wait_seconds
-    while True:
-        living.forget()
-        waits = False
-        for step in written:
-            endpoint = served.find(step.body["apiVersion"], step.identity.kind)
-            found = (
-                living.find(endpoint, step.identity.kind, step.identity.namespace, step.identity.name)
-                if endpoint
-                else None
-            )
-            step.fields, step.problem = (), ""
-            if found is None:
-                step.problem = "somebody or a controller deleted the object again"
-                continue
-            step.living = found
-            step.fields = _differences(step, found, context)
-            if _was_bound(step) and text(found, "status", "phase") != "Bound":
-                step.problem, waits = f"the claim is {text(found, 'status', 'phase')}, but was bound", True
-        if not waits or now() >= deadline:
-            return sum(not done.fields and not done.problem for done in written)
-        pause(_PAUSE_SECONDS)
-
-
-def _differences(step: Step, found: JsonObject, context: ExportContext) -> tuple[FieldChange, ...]:
-    fields = differences(step.identity, step.stored, found, context)
-    if is_of_kubernetes(step.identity.group) or "status" not in step.stored:
-        return fields
-    status = compare_objects({"status": step.stored["status"]}, {"status": found.get("status")})
-    return fields + tuple(change for change in status if change not in fields)
-
-
-def _was_bound(step: Step) -> bool:
-    """Whether the claim was bound and gets its old volume back. Other claims may stay unbound until a Pod uses them."""
-    is_claim = step.identity.group_resource == "persistentvolumeclaims" and bool(text(step.body, "spec", "volumeName"))
-    return is_claim and text(step.stored, "status", "phase") == "Bound"

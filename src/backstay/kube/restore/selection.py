@@ -1,14 +1,16 @@
 """Chooses the objects of a source to restore, one kind after the other, in the order in which they are written.
 
-Events, leases and other objects that controllers create all the time are read only if the user names them.
+Events, Leases and other records of the moment are read only if the user names them.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from dataclasses import dataclass, replace
 
-from backstay.kube.export.exclusions import is_always_made
+from backstay.kube.export.exclusions import is_record
+from backstay.kube.export.references import Reference, deleted_with
+from backstay.kube.finalizers import is_terminating
 from backstay.kube.objects.cluster import Choice, Objects
 from backstay.kube.printers.label_selectors import LabelSelector
 from backstay.kube.resources import Resource
@@ -48,6 +50,34 @@ def choose(objects: Objects, wanted: Wanted) -> Iterator[KubernetesObject]:
                 )
 
 
+def dependents(objects: Objects, wanted: Wanted, deleted: Collection[Reference]) -> Iterator[KubernetesObject]:
+    """The objects that Kubernetes deletes or orphans together with the `deleted` ones, directly or through others."""
+    if not (wanted.resources or wanted.labels):
+        # All objects of the namespace, or of the cluster, are chosen anyway.
+        deleted = [reference for reference in deleted if wanted.namespace is not None and not reference.namespace]
+    if not deleted:
+        return
+    places = {reference.namespace for reference in deleted}
+    is_anywhere = any(not reference.namespace and reference.kind != "Namespace" for reference in deleted)
+    keys = {
+        head.key
+        for head in objects.heads()
+        if (is_anywhere or head.identity.namespace in places)
+        and head.identity.resource
+        and not is_record(head.identity.group, head.identity.resource)
+    }
+    children: dict[Reference, list[KubernetesObject]] = {}
+    for obj in objects.objects(only=keys):
+        for reference in deleted_with(obj.identity, obj.json or {}):
+            children.setdefault(reference, []).append(obj)
+    later, waiting = wanted.missing_in, list(deleted)
+    while waiting:
+        for obj in children.pop(waiting.pop(), ()):
+            waiting.append(Reference.to(obj.identity))
+            if later is None or later.read(obj.key) is None:
+                yield obj
+
+
 def _chosen(objects: Objects, wanted: Wanted) -> Iterator[KubernetesObject]:
     objects.learn(objects.undefined)  # an object without a definition can still be restored if it is stored as JSON
     for resource in _in_order(objects, wanted):
@@ -67,7 +97,8 @@ def _in_order(objects: Objects, wanted: Wanted) -> list[Resource]:
     chosen = [
         resource
         for resource in wanted.resources or objects.resources
-        if (resource.group, resource.resource) in there and (wanted.resources or not is_always_made(resource))
+        if (resource.group, resource.resource) in there
+        and (wanted.resources or not is_record(resource.group, resource.resource))
     ]
     if wanted.namespace is not None and not wanted.resources:
         chosen = [resource for resource in chosen if resource.namespaced or resource.group_resource == "namespaces"]
@@ -77,5 +108,9 @@ def _in_order(objects: Objects, wanted: Wanted) -> list[Resource]:
 
 
 def _gone(objects: Objects, later: Objects, choice: Choice) -> frozenset[bytes]:
-    """The keys of the chosen objects that are missing in the later state."""
-    return frozenset(head.key for head in objects.heads(choice)) - {head.key for head in later.heads(choice)}
+    """The keys of the chosen objects that are missing in the later state, or are being deleted there."""
+    before = {head.key: head.mod_revision for head in objects.heads(choice)}
+    after = {head.key: head.mod_revision for head in later.heads(choice)}
+    changed = {key for key, revision in after.items() if before.get(key, revision) != revision}
+    ending = {obj.key for obj in later.objects(choice, only=changed) if is_terminating(obj.json)} if changed else set()
+    return frozenset((before.keys() - after.keys()) | ending)

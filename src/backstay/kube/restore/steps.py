@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from enum import Enum
 
 from backstay.kube.compare import FieldChange
+from backstay.kube.export.creators import Creator
 from backstay.kube.export.references import Reference
 from backstay.kube.restore.volumes import Fate
 from backstay.kube.values import Identity, JsonObject
+
+_ADDRESS = re.compile(r"clusterIP|[nN]odePort")
 
 
 class Action(Enum):
@@ -24,14 +28,27 @@ class Action(Enum):
     KEEP = "keep"
     """The cluster has the object as it is in the source."""
     LEAVE = "leave"
-    """The object is not restored."""
+    """The object is not written: a controller takes care of it, nobody needs it, or it cannot be restored."""
 
     @property
     def writes(self) -> bool:
         return self in (Action.CREATE, Action.FINISH, Action.OVERWRITE)
 
 
-@dataclass(slots=True)
+class Outcome(Enum):
+    """What the verification has seen of an object. The values are part of the JSON output."""
+
+    RESTORED = "restored"
+    PRESENT = "present"
+    BY_CONTROLLER = "by-controller"
+    """A controller has created the object again, or a successor."""
+    NOT_NEEDED = "not-needed"
+    DIFFERENT = "different"
+    FAILED = "failed"
+    """The object is missing, or does not work."""
+
+
+@dataclass(slots=True, eq=False)
 class Step:
     """One object of the source. A run changes `action`, `why`, `fields` and `problem` to what has happened."""
 
@@ -39,11 +56,11 @@ class Step:
     action: Action
     why: str = ""
     stored: JsonObject = field(default_factory=dict)
-    """The object in the source; empty if nothing has to be done."""
+    """The object in the source; empty if it cannot be read."""
     body: JsonObject = field(default_factory=dict)
     """The object as the server gets it, without owners."""
     owners: tuple[tuple[JsonObject, Reference], ...] = ()
-    """Each owner reference in the source, and the object that it refers to."""
+    """Each owner reference that the object must get, as in the source, and the object that it refers to."""
     former_uids: tuple[Reference, ...] = ()
     """The restored objects whose former uids this object still contains."""
     living: JsonObject | None = None
@@ -51,7 +68,42 @@ class Step:
     problem: str = ""
     """Why the cluster does not get the object, often in the server's words."""
     is_done: bool = False
-    """Whether the server has the object as planned."""
+    """Whether the restore has written the object."""
+    creator: Creator = Creator.NOBODY
+    is_expected: bool = True
+    """Whether the cluster must have the object, or a successor, in the end."""
+    was_missing: bool = False
+    workload: Reference | None = None
+    """For a Pod that is left to its controller: the Deployment, or the controller itself."""
+    lacks_only_links: bool = False
+    """Whether the object exists, and only has to be connected with its owner or its claim (`links`)."""
+    held: str = ""
+    """What delays the deletion of the cluster's object of this name, and what happens when the deletion goes on."""
+
+    @property
+    def is_awaited(self) -> bool:
+        """Whether a controller is expected to create the object."""
+        return self.action is Action.LEAVE and self.creator in (Creator.CONTROLLER, Creator.ONLY_CONTROLLER)
+
+    @property
+    def outcome(self) -> Outcome:
+        """The result, after the verification."""
+        if self.problem:
+            return Outcome.FAILED
+        if self.action is Action.CONFLICT or self.lasting_differences:
+            return Outcome.DIFFERENT
+        if self.is_done:
+            return Outcome.RESTORED
+        if self.was_missing:
+            return Outcome.BY_CONTROLLER if self.is_expected else Outcome.NOT_NEEDED
+        return Outcome.PRESENT
+
+    @property
+    def lasting_differences(self) -> list[str]:
+        """The fields of a written object that differ from the source, without its status and the announced new addresses."""
+        is_readdressed = self.identity.group_resource == "services" and bool(self.why)
+        paths = [change.path for change in self.fields if self.is_done and not change.path.startswith("status")]
+        return [path for path in paths if not (is_readdressed and _ADDRESS.search(path))]
 
     @property
     def reference(self) -> Reference:

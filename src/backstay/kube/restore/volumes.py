@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from enum import Enum
 
+from backstay.kube.finalizers import is_terminating
 from backstay.kube.safe_access import mapping, text
 from backstay.kube.values import JsonObject
 
@@ -66,8 +67,9 @@ class Volumes:
         held = mapping(living, "spec", "claimRef")
         if held and (text(held, "namespace"), text(held, "name")) != (namespace, claim):
             return Fate.TAKEN
-        is_going = bool(text(living, "metadata", "deletionTimestamp")) or (_deletes(living) and bool(text(held, "uid")))
-        return Fate.DELETED if is_going else Fate.KEPT
+        if is_terminating(living):
+            return Fate.DELETED if _deletes(living) else Fate.FOUND_AGAIN
+        return Fate.DELETED if _deletes(living) and text(held, "uid") else Fate.KEPT
 
 
 def _deletes(volume: JsonObject) -> bool:

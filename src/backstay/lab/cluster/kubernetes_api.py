@@ -1,8 +1,8 @@
 """The Kubernetes API over the objects in the lab's etcd: discovery, list, get, create, update and patch.
 
 `tools/api_server.py` serves it. Clients such as `backstay kube restore` notice no difference, but there is no admission
-control, no default values and no controller: a created Deployment gets no Pods. There is one exception: a PersistentVolumeClaim
-is bound to the volume that it names.
+control and no default values. `controllers` creates the children of a new object, and a PersistentVolumeClaim is bound to the
+volume that it names.
 """
 
 from __future__ import annotations
@@ -19,6 +19,7 @@ from backstay.kube.resources import Resource
 from backstay.kube.safe_access import mapping, mappings, text
 from backstay.kube.schema import message_name, shipped_table
 from backstay.kube.values import JsonObject
+from backstay.lab.cluster.controllers import create_children
 from backstay.lab.cluster.object_store import ObjectStore, Refused
 
 Reply = tuple[int, JsonObject]
@@ -42,6 +43,7 @@ class KubernetesApi:
 
     def __init__(self, store: ObjectStore) -> None:
         self._store = store
+        self.has_controllers = True
 
     def answer(self, method: str, address: str, content: bytes, content_type: str) -> Reply:
         """The status and the body for one request."""
@@ -66,6 +68,8 @@ class KubernetesApi:
         """The answer to questions about the served types; None if the path names objects."""
         if words == ["version"]:
             return {"gitVersion": f"v{self._store.objects.release}.0"}
+        if len(words) > (3 if words[0] == "apis" else 2):
+            return None
         served = [
             (resource, version) for resource in self._store.objects.resources for version in self._versions(resource)
         ]
@@ -142,7 +146,10 @@ class KubernetesApi:
             if resource.resource == "persistentvolumeclaims" and text(made, "spec", "volumeName"):
                 made["status"] = {"phase": "Bound"}
             self._store.create(made, target.namespace)
-            return 201, self._one(target._replace(name=text(metadata, "name")), resource)
+            created = self._one(target._replace(name=text(metadata, "name")), resource)
+            if self.has_controllers:
+                create_children(self._store, created)
+            return 201, created
         there = self._one(target, resource)
         changed = _patched(there, body) if content_type.startswith("application/json-patch") else _merged(there, body)
         if method == "PUT":

@@ -43,7 +43,7 @@ class PointView:
 
     def alive(self, at: int, first: bytes = b"", end: bytes = b"") -> Iterator[StoredRecord]:
         """The keys that exist at revision `at`, from `first` up to but excluding `end` (empty: to the last), in order."""
-        if at == self.revision:
+        if at == self.revision and self.point.has_digest:  # the runs of a moment go on after this revision
             records = self.point.state() if not first and not end else self._state(first, end)
             return (record for record in records if not record.tombstone)
         return _newest_of_each(self.records(first, end), at)

@@ -8,6 +8,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from backstay.repository.archive.moments import open_chosen
+from backstay.repository.archive.timeline import State
 from backstay.repository.points.candidates import read_candidates
 from backstay.repository.points.key_reader import PointView
 from backstay.repository.points.selection import LATEST, choose
@@ -30,7 +31,11 @@ def open_point(
     catalogue = read_candidates(repository, at, cluster)
     if not (in_part and catalogue.is_named(at)):
         catalogue.require_sound()
-    chosen = choose(repository, catalogue.of_cluster(cluster), at)
+    return open_state(repository, choose(repository, catalogue.of_cluster(cluster), at), close)
+
+
+def open_state(repository: Repository, chosen: State, close: Callable[[], None] | None = None) -> RepositorySource:
+    """A backup, a revision in its history, or a moment in the archive. Raises the errors of reading."""
     return RepositorySource(
         PointView(open_chosen(repository, chosen)),
         chosen.revision,

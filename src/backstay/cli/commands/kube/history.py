@@ -11,7 +11,8 @@ from backstay import errors
 from backstay.cli.commands.kube.options import KubeSettings, kube_options
 from backstay.cli.commands.kube.resource_arguments import ask
 from backstay.cli.context import Call, own_command
-from backstay.cli.output.terminal import wants_colours
+from backstay.cli.options.shared import Format
+from backstay.cli.output.terminal import painted, wants_colours
 
 if TYPE_CHECKING:
     from backstay.kube.history.revisions import Chapter
@@ -67,10 +68,10 @@ def history(
             raise errors.OBJECT_NOT_FOUND.error(what, where=where)
         found = found[-limit:] if limit else found
         deleted = moments_around(objects, (chapter.revision for chapter in found if chapter.object is None))
-    call.show(
-        [_plain(chapter, deleted.get(chapter.revision)) for chapter in found],
-        lambda: _text(found, deleted, most=None if all_fields else _SHOWN_FIELDS),
-    )
+    if call.output is Format.TABLE:  # `show` would escape the colours
+        click.echo(_text(found, deleted, most=None if all_fields else _SHOWN_FIELDS), color=wants_colours())
+    else:
+        call.show([_plain(chapter, deleted.get(chapter.revision)) for chapter in found], lambda: "")
 
 
 def _key(words: tuple[str, ...], objects: Objects, namespace: str | None) -> bytes:
@@ -94,7 +95,7 @@ def _key(words: tuple[str, ...], objects: Objects, namespace: str | None) -> byt
 
 
 def _text(found: list[Chapter], deleted: Mapping[Revision, Moments], *, most: int | None) -> str:
-    from backstay.cli.output.object_changes import painted, value_text
+    from backstay.cli.output.object_changes import value_text
     from backstay.cli.output.tables import printable
 
     colours = wants_colours()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 import click
@@ -12,14 +13,19 @@ from backstay.cli.commands.kube.progress import awaited
 from backstay.cli.commands.kube.resource_arguments import find_in_either, warn_if_absent
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.shared import Format
+from backstay.cli.output.reporter import Reporting
+from backstay.cli.output.tables import printable
 from backstay.cli.output.terminal import wants_colours
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import OWN, Command, fragment, suggest
+from backstay.resolve.sources import find_repository
 
 if TYPE_CHECKING:
     from backstay.cli.output.json_yaml import Plain
     from backstay.kube.compare import Change
     from backstay.kube.export.lost import Lost
+    from backstay.kube.history.losses import Scope
+    from backstay.kube.values import KubernetesObject
 
 
 _LIVE = "live"
@@ -28,13 +34,16 @@ _LIVE = "live"
 @own_command(
     examples="""
     backstay kube lost --from backup.db --to live
-    backstay kube lost --from /mnt/backups@latest --to live -n production
+    backstay kube lost --from /mnt/backups -n production
     backstay kube lost --from monday.db --to tuesday.db -o json
     """
 )
 @kube_options
 @click.option("--from", "first", required=True, metavar="SOURCE", help="The old state: a snapshot, a repository, ...")
 @click.option("--to", "last", default="live", show_default=True, metavar="SOURCE", help="The new state.")
+@click.option(
+    "--to-revision", type=click.IntRange(min=1), help="The revision of the new state, unless that is a repository."
+)
 @click.option("--namespace", "-n", help="Only objects of this namespace.")
 @click.option("--show-secrets", is_flag=True, help="Print the values of Secrets too.")
 @click.argument("types", metavar="[TYPE]...", nargs=-1)
@@ -43,6 +52,7 @@ def lost(
     *,
     first: str,
     last: str,
+    to_revision: int | None,
     namespace: str | None,
     show_secrets: bool,
     types: tuple[str, ...],
@@ -50,19 +60,23 @@ def lost(
 ) -> int | None:
     """Show objects that were deleted, changed or created, and the volumes of deleted claims.
 
-    The exit status is 3 if objects were deleted or changed, also if they were created again with other content. New objects do not
-    count. The exit status is 2 if neither source has such objects. `backstay kube restore` brings deleted objects back.
+    An object that is being deleted counts as deleted. A repository is compared from its last state before a deletion, unless you
+    add --at. The exit status is 3 if objects were deleted or changed, also if they were created again with other content. New
+    objects do not count. The exit status is 2 if neither source has such objects. `backstay kube restore` brings objects back.
     """
     from backstay.cli.output import object_changes as render
     from backstay.kube.compare import Change, shown
     from backstay.kube.export.deletion_times import deletions
     from backstay.kube.export.lost import lost
+    from backstay.kube.history.losses import Scope
 
     counts: Counter[Change] = Counter()
     colours = wants_colours()
     deleted: set[bytes] = set()
     found: list[tuple[bytes, list[str], dict[str, Plain]]] = []
-    with kube.both(first, last, call.reporting) as (before, after):
+    if last == _LIVE and to_revision is None and find_repository(first, kube.sources.access) is not None:
+        kube = _before_loss(kube, first, Scope(tuple((word, "") for word in types), namespace), call.reporting)
+    with kube.both(first, last, call.reporting, at_second=str(to_revision) if to_revision else None) as (before, after):
         resources = [find_in_either(type_name, before, after) for type_name in types]
         answer = lost(before, after, resources=resources, namespace=namespace)
         for change in awaited(answer.changes, call.reporting, "comparing"):
@@ -79,10 +93,10 @@ def lost(
     if call.output is Format.TABLE:
         for key, (title, *fields), _ in found:
             when = times[key].before or times[key].after if key in times else ""
-            click.echo("\n".join([f"{title}  deleted by {when}" if when else title, *fields]), color=colours)
+            click.echo("\n".join([f"{title}  deleted by {printable(when)}" if when else title, *fields]), color=colours)
         click.echo(_ending(answer, counts))
         if counts[Change.DELETED]:
-            click.echo(f"\nbring it back: {_restoring(first, last, namespace)}")
+            click.echo(f"\nbring it back: {_restoring(first, _LIVE if to_revision else last, namespace, kube)}")
     else:
         call.show(
             {
@@ -90,6 +104,7 @@ def lost(
                     {**plain, **({"deleted": times[key]._asdict()} if key in times else {})} for key, _, plain in found
                 ],
                 "counts": {kind.value: counts[kind] for kind in Change},
+                "at": kube.sources.at,
                 "restored": answer.restored,
                 "by_itself": answer.by_itself,
                 "volumes": [{**volume._asdict(), "fate": volume.fate.name.lower()} for volume in answer.volumes],
@@ -102,9 +117,26 @@ def lost(
     return ExitStatus.WARNINGS if is_lost else None
 
 
-def _restoring(first: str, last: str, namespace: str | None) -> Command:
+def _before_loss(kube: KubeSettings, repository: str, scope: Scope, reporting: Reporting) -> KubeSettings:
+    from backstay.kube.finalizers import is_same_and_whole
+
+    with replace(kube, sources=replace(kube.sources, cluster="")).open(_LIVE, reporting, at="") as live:
+        versions = {head.key: head.mod_revision for head in live.heads()}
+
+        def is_whole(obj: KubernetesObject) -> bool:
+            now = obj if versions.get(obj.key) == obj.mod_revision else live.read(obj.key)
+            return now is not None and (now.json is None or is_same_and_whole(obj.json, now.json))
+
+        return kube.before_loss(repository, scope, is_whole, reporting)
+
+
+def _restoring(first: str, last: str, namespace: str | None, kube: KubeSettings) -> Command:
     """The command that restores what was deleted between the two states."""
     line = suggest(OWN, "backstay kube restore {}", first)
+    if kube.sources.at:
+        line = fragment("{} --at {}", line, kube.sources.at)
+    if kube.revision:
+        line = fragment("{} --revision {}", line, kube.revision)
     if last != _LIVE:
         line = fragment("{} --missing-in {}", line, last)
     return line if namespace is None else fragment("{} -n {}", line, namespace)

@@ -21,6 +21,8 @@ from backstay.cli.command_groups import Option
 from backstay.cli.options.option_groups import CommandBody, Family, attach
 from backstay.cli.options.sources import source_options
 from backstay.cli.output.reporter import Reporting
+from backstay.cli.output.tables import printable
+from backstay.errors.suggest import fragment
 from backstay.resolve.decryption_keys import decryption_of, read_text
 from backstay.resolve.sources import Sources, find_repository
 from backstay.resolve.store_keys import is_configuration
@@ -29,7 +31,9 @@ from backstay.text.values import Revision
 
 if TYPE_CHECKING:
     from backstay.kube.encryption import Decryption
-    from backstay.kube.objects import Objects
+    from backstay.kube.history.losses import Scope
+    from backstay.kube.objects import Objects, Settings
+    from backstay.resolve.last_whole_state import IsWhole
 
 KUBERNETES = "Kubernetes"
 
@@ -50,18 +54,46 @@ class KubeSettings:
     @contextmanager
     def open(self, source: str, reporting: Reporting, *, at: str | None = None) -> Iterator[Objects]:
         """The objects of `source`. Raises the errors of `Sources.open`, and `ENCRYPTION_CONFIG_INVALID`."""
-        from backstay.kube.objects import Settings
-        from backstay.kube.release import Release
         from backstay.resolve.point_in_time import opened_objects
 
         wanted = self.sources.at if at is None else at
         revision = self.revision if at is None else 0
         if wanted.isdigit() and find_repository(source, self.sources.access) is None:
             wanted, revision = "", int(wanted)
-        release = Release.parse(self.kubernetes_version) if self.kubernetes_version else None
-        settings = Settings(Revision(revision), self.decryption(), release, self.prefixes, self.with_managed_fields)
+        settings = self._settings(revision)
         with opened_objects(self.sources, source, settings, reporting, at=wanted, keys=self.store_keys) as objects:
             yield objects
+
+    def before_loss(self, source: str, scope: Scope, is_whole: IsWhole, reporting: Reporting) -> KubeSettings:
+        """These settings, with --at set to the last state of a repository in which the objects of `scope` were whole.
+
+        Tells the user which state that is. Nothing changes for other sources, or if the user has chosen a state.
+        """
+        from backstay.resolve.last_whole_state import last_whole_state
+
+        with reporting.waiting("looking for the last deletion"):
+            found = last_whole_state(
+                self.sources, source, self._settings(self.revision), scope, is_whole, reporting, self.store_keys
+            )
+        if found is None:
+            return self
+        state = f"the backup of {found.backup_time:%Y-%m-%d %H:%M:%S}Z"
+        if found.time is not None:
+            state = f"the archive at {found.time:%Y-%m-%d %H:%M:%S}Z"
+        elif "@" in found.at:
+            state = f"the history in {state}"
+        why = "the newest state; the repository shows no deletion of such objects"
+        if found.lost is not None:
+            why = f"the last state before {found.lost} was deleted"
+        reporting.note(printable(f"using {state} ({fragment('--at {}', found.at)}): {why}"))
+        return replace(self, sources=replace(self.sources, at=found.at))
+
+    def _settings(self, revision: int) -> Settings:
+        from backstay.kube.objects import Settings
+        from backstay.kube.release import Release
+
+        release = Release.parse(self.kubernetes_version) if self.kubernetes_version else None
+        return Settings(Revision(revision), self.decryption(), release, self.prefixes, self.with_managed_fields)
 
     @contextmanager
     def both(

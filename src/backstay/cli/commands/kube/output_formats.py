@@ -15,6 +15,7 @@ from backstay import errors
 from backstay.cli import invocation
 from backstay.cli.options.option_groups import CommandBody, Family, attach
 from backstay.cli.options.shared import OUTPUT, collecting, given_flags
+from backstay.cli.output.tables import printable
 from backstay.errors import FormatError
 
 if TYPE_CHECKING:
@@ -179,7 +180,7 @@ def _with_writers(item: JsonObject) -> str:
     from backstay.kube.printers.yaml_text import yaml_of
 
     text = yaml_of(without_managed_fields(item))
-    writers = line_writers(text, item)
+    writers = list(map(printable, line_writers(text, item)))
     width = max(map(len, writers), default=0)
     lines = zip(writers, text.splitlines(), strict=True)
     return "".join(f"{writer:<{width}} | {line}\n" for writer, line in lines) + "\n"

@@ -178,6 +178,21 @@ def chosen(words: Sequence[str], objects: Objects, namespace: str | None) -> Wan
     return Wanted(tuple(dict.fromkeys(resource for resource, _ in named)), frozenset(key for _, key in named))
 
 
+def requests_of(words: Sequence[str]) -> tuple[tuple[str, str], ...]:
+    """The words of `chosen` as pairs of a type and a name, for a search in states that may not have the objects."""
+    from backstay.kube.keys import PREFIXES, Layout
+
+    requests = []
+    for word in (part for argument in words for part in _parts(argument)):
+        kind, _, name = word.partition("/")
+        if not kind or "/" in name:
+            layout = Layout(PREFIXES)
+            identity = next(filter(None, map(layout.identify, layout.candidates(word))), None)
+            kind, name = (identity.group_resource, identity.name) if identity is not None else (word, "")
+        requests.append((kind, name))
+    return tuple(requests)
+
+
 def _parts(word: str) -> list[str]:
     """The parts of `deploy,svc` and `cm/app,cm/web`; a key of etcd may contain commas."""
     parts = [part for part in word.split(",") if part]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import ExitStack
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -9,7 +10,7 @@ import click
 
 from backstay import errors
 from backstay.cli.commands.kube.options import KubeSettings, kube_options
-from backstay.cli.commands.kube.resource_arguments import chosen, replaced, warn_if_absent
+from backstay.cli.commands.kube.resource_arguments import chosen, replaced, requests_of, warn_if_absent
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.shared import Duration
 from backstay.errors import ExitStatus
@@ -29,7 +30,7 @@ _CLAIMS = "persistentvolumeclaims"
     examples="""
     backstay kube restore monday.db -n production --dry-run
     backstay kube restore monday.db -n production
-    backstay kube restore /mnt/backups@latest deployment/web secret/web -n shop
+    backstay kube restore /mnt/backups deployment/web secret/web -n shop
     backstay kube restore live --revision 81234 -n shop
     backstay kube restore /mnt/backups@monday --missing-in /mnt/backups@tuesday
     """,
@@ -81,14 +82,17 @@ def command(
 ) -> int | None:
     """Put the objects of SOURCE that the running cluster lacks back into it, through its API server.
 
-    Objects keep their status, owners, addresses, field managers and surviving volumes. Objects that controllers create again are
-    left to them. Objects that are different now stay as they are, unless you name them with --overwrite, and the exit status is 3.
-    If the command is interrupted, run it again: it continues. Nothing is written to etcd directly.
+    Objects keep their status, owners, addresses, field managers and surviving volumes. The exit status is 0 only if every object
+    is there in the end and works, also those that were left to controllers. Objects that are different now stay as they are,
+    unless you name them with --overwrite, and the exit status is 3. In a repository, the command uses the last state before
+    the objects were deleted, unless you add --at. If it is interrupted, run it again. Nothing is written to etcd directly.
     """
     from backstay.cli.commands.kube.restore_report import plan_text, result_text
     from backstay.cli.output.tables import printable
-    from backstay.kube.api_server import ApiServer, read_access
+    from backstay.kube.api_server import ApiServer, Served, read_access
+    from backstay.kube.history.losses import Scope
     from backstay.kube.printers.label_selectors import read_label_selector
+    from backstay.kube.restore.live_objects import Living
     from backstay.kube.restore.restore import Restore
     from backstay.kube.restore.selection import Wanted
     from backstay.kube.restore.steps import Action
@@ -98,10 +102,12 @@ def command(
     except errors.FormatError as problem:
         raise errors.USAGE.error(problem.what, where="--selector", why=problem.why) from problem
     access = read_access(call.environment, file=kubeconfig, context=context)
-    with (
-        kube.with_other(source, missing_in, call.reporting) as (objects, later),
-        ApiServer(access, call.environment) as api,
-    ):
+    with ExitStack() as opened:
+        api = opened.enter_context(ApiServer(access, call.environment))
+        if missing_in is None:
+            scope = Scope(requests_of(words), namespace, labels)
+            kube = kube.before_loss(source, scope, Living(api, Served(api), namespace).has_whole, call.reporting)
+        objects, later = opened.enter_context(kube.with_other(source, missing_in, call.reporting))
         named = chosen(words, objects, namespace)
         single, whole_types = replaced(overwrite, objects, namespace)
         wanted = Wanted(named.resources, named.keys | single if named.keys else named.keys, namespace, labels, later)
@@ -110,8 +116,13 @@ def command(
             is_other_cluster=into_other_cluster,
         )  # fmt: skip
         if not call.dry_run:
-            with call.reporting.waiting("waiting until deleted namespaces are gone"):
-                restore.wait_for_namespaces()
+            try:
+                with call.reporting.waiting("waiting until deleted namespaces are gone"):
+                    restore.wait_for_namespaces()
+            except errors.NamespaceEnding:
+                stuck = restore.abandoned_plan()
+                call.show(_plain(stuck, objects, access, kube, is_verified=True), lambda: result_text(stuck, 0))
+                raise
         with call.reporting.waiting("comparing with the cluster"):
             plan = restore.plan()
         if not plan.steps and warn_if_absent([objects], named.resources, namespace, call.reporting):
@@ -126,8 +137,11 @@ def command(
             )
         heading = f"{source}, revision {objects.revision}  ->  {access.server} ({access.context})"
         if call.dry_run:
-            call.show(_plain(plan, objects, access), lambda: f"{printable(heading)}\n\n{plan_text(plan)}")
-            is_whole = not any(step.problem or step.action is Action.CONFLICT for step in plan.steps)
+            call.show(
+                _plain(plan, objects, access, kube, is_verified=False),
+                lambda: f"{printable(heading)}\n\n{plan_text(plan)}",
+            )
+            is_whole = not any(step.problem or step.held or step.action is Action.CONFLICT for step in plan.steps)
             return None if is_whole else ExitStatus.WARNINGS
         count = len(plan.writing)
         if count:
@@ -142,17 +156,18 @@ def command(
                 why="some objects are not restored yet",
                 next_step="run the same command again to restore the others",
             ) from None
-        call.show(_plain(plan, objects, access), lambda: result_text(plan, whole))
+        call.show(_plain(plan, objects, access, kube, is_verified=True), lambda: result_text(plan, whole))
         restore.require_success(plan)
     return None
 
 
-def _plain(plan: Plan, objects: Objects, access: Access) -> dict[str, Plain]:
+def _plain(plan: Plan, objects: Objects, access: Access, kube: KubeSettings, *, is_verified: bool) -> dict[str, Plain]:
     from backstay.cli.commands.kube.restore_report import plan_plain
 
     return {
         "revision": int(objects.revision),
+        "at": kube.sources.at,
         "server": access.server,
         "context": access.context,
-        "objects": plan_plain(plan),
+        "objects": plan_plain(plan, is_verified=is_verified),
     }

@@ -10,22 +10,25 @@ from backstay.cli.output.object_changes import value_text
 from backstay.cli.output.tables import printable
 from backstay.kube.compare import MISSING, FieldChange
 from backstay.kube.compare.redaction import hidden_field
+from backstay.kube.export.creators import Creator
 from backstay.kube.redaction import is_secret
 from backstay.kube.resources import is_of_kubernetes
-from backstay.kube.restore.steps import Action, Plan, Step
+from backstay.kube.restore.steps import Action, Outcome, Plan, Step
 from backstay.kube.restore.volumes import Fate
 from backstay.kube.safe_access import text
 from backstay.kube.secret_values import SecretValues
 from backstay.text.plural import counted, plural
 
-_ROLES = "roles or bindings"
+_ROLES = ("role or binding", "roles or bindings")
+_WORKLOADS, _REVISIONS = ("workload", "workloads"), ("revision of a workload", "revisions of workloads")
+_CUSTOM = ("custom object", "custom objects")
 _GROUPS = {
-    "persistentvolumeclaims": "claims", "serviceaccounts": "accounts", "services": "services", "secrets": "secrets",
-    "configmaps": "configmaps", "pods": "workloads", "replicationcontrollers": "workloads",
-    "roles.rbac.authorization.k8s.io": _ROLES, "rolebindings.rbac.authorization.k8s.io": _ROLES,
-    "clusterroles.rbac.authorization.k8s.io": _ROLES, "clusterrolebindings.rbac.authorization.k8s.io": _ROLES,
+    "customresourcedefinitions": ("definition", "definitions"), "persistentvolumes": ("volume", "volumes"),
+    "persistentvolumeclaims": ("claim", "claims"), "serviceaccounts": ("account", "accounts"),
+    **dict.fromkeys(("roles", "rolebindings", "clusterroles", "clusterrolebindings"), _ROLES),
+    **dict.fromkeys(("pods", "replicationcontrollers"), _WORKLOADS),
 }  # fmt: skip
-_ORDER = ("claims", "accounts", _ROLES, "services", "secrets", "configmaps", "custom objects", "workloads", "others")
+"""Other types have the names that kubectl gives them."""
 _MOST_NAMED = 10
 
 
@@ -40,6 +43,16 @@ def plan_text(plan: Plan) -> str:
             lines.append(f"{what}{_named(map(_title, steps))}")
     if kept := sum(1 for _ in plan.of(Action.KEEP)):
         lines.append(f"KEEP    {kept} {plural(kept, 'is', 'are')} as in the backup")
+    if awaited := [step for step in plan.steps if step.is_awaited and step.is_expected and step.was_missing]:
+        kinds = Counter((step.identity.kind.lower(), step.identity.resource) for step in awaited)
+        named = ", ".join(counted(count, *words) for words, count in kinds.items())
+        lines.append(f"EXPECT  {named}: controllers create them, and the restore checks that")
+    if held := [step for step in create if step.held]:
+        lines += [
+            "",
+            "BEING DELETED  Kubernetes cannot take a deletion back, so the restore waits until these are gone",
+        ]
+        lines += [*(f"  {_title(step)}  {printable(step.held)}" for step in held[:_MOST_NAMED]), *_more(held)]
     conflicts = list(plan.of(Action.CONFLICT))
     if conflicts:
         lines += ["", "CONFLICT  stays as it is, unless you add --overwrite TYPE/NAME", *_differing(conflicts)]
@@ -69,20 +82,29 @@ def plan_text(plan: Plan) -> str:
     if missed:
         lines += [
             "NOT RESTORED",
-            *(f"  {_title(step)}  {printable(step.why)}" for step in missed[:_MOST_NAMED]),
+            *(f"  {_title(step)}  {printable(step.problem)}" for step in missed[:_MOST_NAMED]),
             *_more(missed),
         ]
     return "\n".join(lines)
 
 
 def result_text(plan: Plan, whole: int) -> str:
-    """The number of restored objects, then the objects that differ from the backup or still contain another object's old uid."""
-    if not plan.writing and not any(plan.of(Action.CONFLICT)):
+    """The number of restored objects, then every object that is missing, does not work, differs or contains an old uid."""
+    outcomes = Counter(step.outcome for step in plan.steps)
+    if not plan.writing and not outcomes[Outcome.FAILED] and not outcomes[Outcome.DIFFERENT]:
         return "Nothing to restore."
     done = [written for written in plan.writing if written.is_done]
     lines = [f"{counted(len(done), 'object')} restored, {whole} as in the backup"]
-    for step in done:
-        if step.fields or step.problem:
+    if outcomes[Outcome.BY_CONTROLLER]:
+        lines[0] += f"; controllers created {outcomes[Outcome.BY_CONTROLLER]} more"
+    if unneeded := [step for step in plan.steps if step.outcome is Outcome.NOT_NEEDED]:
+        lines += [
+            f"  left out: {count}, because {why}" for why, count in Counter(step.why for step in unneeded).items()
+        ]
+    for step in plan.steps:
+        if step.problem:
+            lines.append(f"  {_title(step)}  {printable(step.problem.partition(chr(10))[0])}")
+        elif step.fields or step.action is Action.CONFLICT:
             lines += _step_lines(step)
     uids = {written.reference: text(written.living, "metadata", "uid") for written in done}
     for step in done:
@@ -94,8 +116,8 @@ def result_text(plan: Plan, whole: int) -> str:
     return "\n".join(lines)
 
 
-def plan_plain(plan: Plan) -> list[Plain]:
-    """All steps as data."""
+def plan_plain(plan: Plan, *, is_verified: bool) -> list[Plain]:
+    """All steps as data. A plan that has not run has no outcomes."""
     return [
         {
             "action": step.action.value,
@@ -105,6 +127,8 @@ def plan_plain(plan: Plan) -> list[Plain]:
             "why": step.why,
             "fields": [_field(field) for field in shown_fields(step)],
             "problem": step.problem,
+            "outcome": step.outcome.value if is_verified else "",
+            "held": step.held,
             "volume": _fate(plan, step),
             "formerUids": [str(uid) for uid in step.former_uids],
         }
@@ -133,18 +157,19 @@ def _field(field: FieldChange) -> Plain:
 
 
 def _counted(steps: Iterable[Step]) -> str:
-    counts = Counter(map(_group, steps))
-    return ", ".join(
-        f"{counts[name]} {name if counts[name] > 1 else name.removesuffix('s')}" for name in _ORDER if counts[name]
-    )
+    return ", ".join(counted(count, *words) for words, count in Counter(map(_group, steps)).items())
 
 
-def _group(step: Step) -> str:
-    if not is_of_kubernetes(step.identity.group):
-        return "custom objects"
-    return _GROUPS.get(step.identity.group_resource) or (
-        "workloads" if step.identity.group in ("apps", "batch") else "others"
-    )
+def _group(step: Step) -> tuple[str, str]:
+    """What the plan calls one object like this, and several."""
+    identity = step.identity
+    if not is_of_kubernetes(identity.group):
+        return _CUSTOM
+    if step.creator is Creator.HISTORY:
+        return _REVISIONS
+    if identity.group in ("apps", "batch"):
+        return _WORKLOADS
+    return _GROUPS.get(identity.resource) or (identity.kind.lower(), identity.resource)
 
 
 def _differing(steps: Sequence[Step]) -> Iterator[str]:

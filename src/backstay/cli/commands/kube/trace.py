@@ -11,7 +11,7 @@ from backstay.cli.commands.kube.options import KubeSettings, kube_options
 from backstay.cli.commands.kube.progress import awaited
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.shared import Duration, Format
-from backstay.cli.output.terminal import wants_colours
+from backstay.cli.output.terminal import terminal_text, wants_colours
 from backstay.errors import ExitStatus
 
 if TYPE_CHECKING:
@@ -97,8 +97,8 @@ def trace(
 
 
 def _line(step: Step) -> str:
-    from backstay.cli.output.object_changes import painted
     from backstay.cli.output.tables import printable
+    from backstay.cli.output.terminal import painted
 
     name = f"{step.identity.kind or step.identity.resource} {step.identity.name}"
     by = ", ".join(dict.fromkeys(str(author) for author in step.authors))
@@ -112,7 +112,7 @@ def _line(step: Step) -> str:
 def _print_json(step: Step) -> None:
     from backstay.cli.output.json_yaml import json_text
 
-    click.echo(json_text(_event_plain(step), pretty=False))
+    click.echo(terminal_text(json_text(_event_plain(step), pretty=False)))
 
 
 def _event_plain(step: Step) -> dict[str, Plain]:

@@ -1,0 +1,71 @@
+"""Objects that are being deleted: which finalizers hold them, and what happens when the controllers of those finalizers run.
+
+Nothing can take a deletion back, so such an object counts as lost. `kube lost`, `kube restore` and the console use these words.
+"""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from backstay.kube.compare.sets import Change, ObjectChange
+from backstay.kube.safe_access import mapping, text
+from backstay.kube.values import JsonObject
+
+_CONSEQUENCES = {
+    "kubernetes": "Kubernetes deletes every object in the namespace",
+    "foregroundDeletion": "Kubernetes deletes the objects that it owns",
+    "orphan": "the objects that it owns stay, without an owner",
+    "customresourcecleanup.apiextensions.k8s.io": "Kubernetes deletes every object of this type",
+    "kubernetes.io/pvc-protection": "it goes when no Pod uses it, and a volume with the policy Delete then loses its data",
+    "kubernetes.io/pv-protection": "it goes when its claim is deleted, and with the policy Delete its data goes too",
+    "external-provisioner.volume.kubernetes.io/finalizer": "with the policy Delete, the storage driver deletes the data",
+    "service.kubernetes.io/load-balancer-cleanup": "the cloud deletes the load balancer and releases its address",
+    "batch.kubernetes.io/job-tracking": "it goes when its Job has counted it",
+    "resources-finalizer.argocd.argoproj.io": "if Argo CD runs, it deletes everything that the application deployed",
+}
+_UNKNOWN = "if the finalizer's controller runs, it deletes what the object stands for, possibly outside the cluster"
+
+
+class PendingDeletion(NamedTuple):
+    """A deletion that has begun and has not ended."""
+
+    since: str
+    finalizers: tuple[str, ...]
+
+    @property
+    def consequence(self) -> str:
+        """What happens when the deletion goes on."""
+        known = (_CONSEQUENCES.get(name) or _CONSEQUENCES.get(name.partition("/")[0]) for name in self.finalizers)
+        return "; ".join(dict.fromkeys(words or _UNKNOWN for words in known)) or "it goes when its grace period ends"
+
+    def __str__(self) -> str:
+        return f"held by {', '.join(self.finalizers)}: {self.consequence}" if self.finalizers else self.consequence
+
+
+def is_terminating(json: JsonObject | None) -> bool:
+    """Whether the deletion of the object has begun."""
+    return bool(text(json, "metadata", "deletionTimestamp"))
+
+
+def is_same_and_whole(before: JsonObject | None, now: JsonObject | None) -> bool:
+    """Whether `now` is still the object `before`, and is not being deleted. `before` is None if it cannot be read."""
+    return (
+        now is not None
+        and not is_terminating(now)
+        and text(before, "metadata", "uid") in ("", text(now, "metadata", "uid"))
+    )
+
+
+def pending_deletion(json: JsonObject | None) -> PendingDeletion | None:
+    """The deletion of the object; None if it is not being deleted."""
+    if not is_terminating(json):
+        return None
+    parts = ("metadata", "spec") if text(json, "kind") == "Namespace" else ("metadata",)
+    lists = (mapping(json, part).get("finalizers") for part in parts)
+    names = tuple(str(name) for found in lists if isinstance(found, list) for name in found)
+    return PendingDeletion(text(json, "metadata", "deletionTimestamp"), names)
+
+
+def unfinished_deletion(change: ObjectChange) -> PendingDeletion | None:
+    """The deletion of an object that counts as deleted, although the later state still has it."""
+    return pending_deletion(change.after.json) if change.change is Change.DELETED and change.after is not None else None

@@ -1,0 +1,59 @@
+"""Connects objects that name each other by uid: an object with its owners, and a PersistentVolume with its claim.
+
+A restored object has a new uid. So an object that outlived it, or that was written before it, needs a patch.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from backstay.kube.export.creators import controller_of
+from backstay.kube.export.references import Reference
+from backstay.kube.finalizers import is_terminating
+from backstay.kube.restore.steps import Step
+from backstay.kube.safe_access import is_true, mapping, mappings, text
+from backstay.kube.values import JsonObject
+
+LookUp = Callable[[Reference], JsonObject | None]
+
+
+def link_patch(step: Step, found: JsonObject, look_up: LookUp) -> JsonObject:
+    """The merge patch that connects `found`, the cluster's object of `step`; empty if it needs none.
+
+    The patch fails if somebody changes the object first.
+    """
+    patch: JsonObject = {}
+    if (owners := _owners(step, found, look_up)) is not None:
+        patch["metadata"] = {"ownerReferences": owners}
+    claim = claim_of(found, look_up) if step.identity.group_resource == "persistentvolumes" else None
+    # Kubernetes binds a new claim to a volume that is reserved for its name, but not a claim that has lost this volume.
+    if text(claim, "status", "phase") == "Lost" and not text(found, "spec", "claimRef", "uid"):
+        patch["spec"] = {"claimRef": {"uid": text(claim, "metadata", "uid")}}
+    if patch:
+        patch["metadata"] = {
+            **mapping(patch, "metadata"),
+            "resourceVersion": text(found, "metadata", "resourceVersion"),
+        }
+    return patch
+
+
+def claim_of(volume: JsonObject, look_up: LookUp) -> JsonObject | None:
+    """The claim in the cluster that the volume names, if this claim also names the volume."""
+    namespace, name = (text(volume, "spec", "claimRef", part) for part in ("namespace", "name"))
+    claim = look_up(Reference("", "PersistentVolumeClaim", namespace, name)) if name else None
+    return claim if text(claim, "spec", "volumeName") == text(volume, "metadata", "name") else None
+
+
+def _owners(step: Step, found: JsonObject, look_up: LookUp) -> list[JsonObject] | None:
+    """The owner references of `found` with those that it lacks; None if it lacks none."""
+    present = references = mappings(found, "metadata", "ownerReferences")
+    for owner, reference in step.owners:
+        living = look_up(reference)
+        uid = text(living, "metadata", "uid")
+        if not uid or is_terminating(living) or any(text(other, "uid") == uid for other in references):
+            continue
+        others = [other for other in references if text(other, "uid") != text(owner, "uid")]
+        if is_true(owner, "controller") and controller_of({"metadata": {"ownerReferences": others}}):
+            continue  # another controller has adopted it
+        references = [*others, {**owner, "uid": uid}]
+    return None if references is present else references

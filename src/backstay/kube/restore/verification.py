@@ -1,0 +1,132 @@
+"""Looks at the cluster after the writes, until every object of the plan is accounted for or nothing changes any more.
+
+    written or kept           it exists, is not being deleted, has its owners, and works (`health`)
+    left to a controller      it exists, or a successor does (`successors`)
+
+The restore writes an object that has vanished since the plan, and one that its controller does not create in time. Any other
+object that is not well gets a `problem`.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Sequence
+
+from backstay.kube.export.creators import Creator
+from backstay.kube.finalizers import pending_deletion
+from backstay.kube.restore.health import defect
+from backstay.kube.restore.links import link_patch
+from backstay.kube.restore.live_objects import Living
+from backstay.kube.restore.object_writer import NotYet, Refused, Writer
+from backstay.kube.restore.planner import Planner
+from backstay.kube.restore.steps import Action, Plan, Step
+from backstay.kube.restore.successors import absent
+
+PATIENCE_SECONDS = 10.0
+"""How long a controller gets for an object that the restore can also write itself."""
+_FIRST_PAUSE_SECONDS, _LONGEST_PAUSE_SECONDS = 0.1, 2.0
+
+
+class Verification:
+    """The verification of one plan. `write` carries out more steps."""
+
+    def __init__(
+        self, plan: Plan, planner: Planner, living: Living, writer: Writer, write: Callable[[list[Step]], None]
+    ) -> None:
+        self._plan = plan
+        self._planner = planner
+        self._living = living
+        self._writer = writer
+        self._write = write
+        self._has_linked = False
+
+    def run(
+        self,
+        wait_seconds: float,
+        *,
+        pause: Callable[[float], None] = time.sleep,
+        now: Callable[[], float] = time.monotonic,
+    ) -> bool:
+        """Set `problem`, `fields` and `living` of the steps. Returns whether it gave up after `wait_seconds` without progress."""
+        patience = min(wait_seconds, PATIENCE_SECONDS)
+        if not self._plan.writing or any(step.problem for step in self._plan.writing):
+            wait_seconds = patience  # nothing was set in motion, or the writes have waited already
+        watched = [step for step in self._plan.steps if step.is_expected and not step.problem]
+        looked_at, fewest = watched, len(watched)
+        begun = moved = now()
+        seconds = _FIRST_PAUSE_SECONDS
+        while True:
+            unwell, missing = self._look(looked_at)
+            is_due = now() - begun >= patience
+            unwritten = [step for step in missing if not step.is_done or step.lacks_only_links]
+            if late := [step for step in unwritten if is_due or not step.is_awaited]:
+                self._take_over(late)
+                looked_at = watched = [
+                    step for step in watched if step.is_expected and (step.is_done or step not in late)
+                ]
+                moved = now()
+                continue
+            if not unwell and looked_at is watched:
+                return False
+            if len(unwell) < fewest:
+                fewest, moved = len(unwell), now()
+            is_over = now() - moved >= wait_seconds
+            if is_over and looked_at is watched:
+                return True
+            if not unwell or is_over:
+                looked_at = watched  # the last look is at everything
+                continue
+            workloads = {step.workload for step in unwell} - {None}
+            looked_at = [step for step in watched if step.problem or step.workload in workloads]
+            pause(seconds)
+            seconds = min(2 * seconds, _LONGEST_PAUSE_SECONDS)
+
+    def _look(self, steps: Sequence[Step]) -> tuple[list[Step], list[Step]]:
+        """The steps that are not well, and those of them whose objects are missing and can be written."""
+        self._living.forget()
+        missing = []
+        for step in steps:
+            step.problem = ""
+            if step.is_awaited:
+                continue
+            found = self._living.of(step)
+            if (deletion := pending_deletion(found)) is not None:
+                step.problem = f"it is being deleted; {deletion}"
+            elif found is None:
+                step.problem = "somebody or a controller deleted the object again"
+            else:
+                step.living = found
+                step.problem = self._link(step) or self._defect(step)
+                step.fields = self._planner.remaining(step) if step.is_done else ()
+                continue
+            missing.append(step)
+        if self._has_linked:
+            self._has_linked = False
+            self._living.forget()  # Pods are counted by the owners of their ReplicaSets
+        for step in absent([step for step in steps if step.is_awaited], self._living):
+            if self._planner.is_obsolete(step):
+                continue
+            step.problem = f"{step.workload or 'its controller'} has not created it again"
+            if step.creator is Creator.CONTROLLER:
+                missing.append(step)
+        return [step for step in steps if step.problem], missing
+
+    def _link(self, step: Step) -> str:
+        """Connect the object with its owners or its claim; returns why that failed."""
+        try:
+            if patch := link_patch(step, step.living or {}, self._living.referred):
+                self._writer.patch(step, patch)
+                self._has_linked = True
+        except (NotYet, Refused) as problem:
+            return f"it is not connected with its owner or claim: {problem}"
+        step.is_done |= step.lacks_only_links
+        return ""
+
+    def _defect(self, step: Step) -> str:
+        is_other = self._planner.is_other_cluster
+        return defect(step, step.living or {}, self._living.referred, is_other_cluster=is_other)
+
+    def _take_over(self, steps: list[Step]) -> None:
+        for step in steps:
+            self._planner.take_over(step)
+        self._write([step for step in steps if step.action is Action.CREATE])

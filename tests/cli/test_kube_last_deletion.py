@@ -1,0 +1,141 @@
+"""Without --at, `kube lost` and `kube restore` take the last state of a repository in which the chosen objects were whole."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from datetime import timedelta
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from backstay.blobs.local import LocalStore
+from backstay.cli.app import run
+from backstay.etcd import Client, ConnectionOptions
+from tests.support import peers
+from tests.support.etcd_process import EtcdProcess
+from tests.support.followed_cluster import BatchWriter
+from tests.support.sample_repository import Cluster, SampleRepository
+from tests.support.sampling import few
+from tests.support.small_api_server import small_api_server
+
+
+class History:
+    """A cluster with its repository. The ConfigMap `old` was deleted on purpose, a day before the present."""
+
+    def __init__(self, directory: Path, etcd: EtcdProcess, capsys: pytest.CaptureFixture[str]) -> None:
+        self._directory, self._etcd, self._capsys = directory, etcd, capsys
+        (directory / "near").mkdir()
+        self.cluster, self._repo = (
+            Cluster(),
+            SampleRepository(LocalStore(directory / "near"), plaintext=True, spill=directory),
+        )
+        self._seconds: list[tuple[int, int]] = []
+        for name in ("kube-system", "shop", "other", "shop/old", "shop/a", "shop/b", "other/c"):
+            self.put(name)
+        self.back_up()
+        self.delete("shop/old")
+        self.wait(days=1)
+        self.back_up()
+
+    def put(self, name: str, **metadata: str) -> None:
+        namespace, _, own = name.rpartition("/")
+        metadata |= {"name": own, "uid": name, **({"namespace": namespace} if namespace else {})}
+        whole = {"apiVersion": "v1", "kind": "ConfigMap" if namespace else "Namespace", "metadata": metadata}
+        self.cluster.put(key_of(name), json.dumps(whole).encode())
+        self.wait(seconds=1)
+
+    def delete(self, *names: str) -> None:
+        for name in names:
+            self.cluster.delete(key_of(name))
+            self.wait(seconds=1)
+
+    def wait(self, **length: int) -> None:
+        self._seconds.append((int(self._repo.now.timestamp()), self.cluster.revision))
+        self._repo.now += timedelta(**length)
+
+    def back_up(self, *, compacts: bool = True) -> None:
+        if compacts:
+            self.cluster.compact(self.cluster.revision)
+        self._batches, self._seconds = BatchWriter(self._repo, self._repo.back_up(self.cluster)), []
+
+    def archive(self) -> None:
+        self._batches.cut(self.cluster, seconds=sorted(dict(self._seconds).items()))
+        self._seconds = []
+
+    def start(self) -> None:
+        """Give the running etcd the present state."""
+        with Client(ConnectionOptions.of([self._etcd.endpoint])) as client:
+            client.kv.delete_range(b"/", range_end=b"0")
+            for key, value in self.cluster.live().items():
+                client.kv.put(key, value)
+
+    def lost(self, *words: str) -> set[str]:
+        found = self._run("lost", "--endpoints", self._etcd.endpoint, *words, "--from")
+        return {each["name"] for each in found["changes"] if each["change"] == "deleted"}
+
+    def restore(self, *words: str) -> set[str]:
+        with small_api_server(self._etcd.endpoint, self._directory / "kubeconfig") as server:
+            found = self._run("restore", "--kubeconfig", str(server.kubeconfig), "--wait", "0s", "-y", after=words)
+        return {each["name"] for each in found["objects"] if each["outcome"] == "restored"}
+
+    def _run(self, *words: str, after: tuple[str, ...] = ()) -> Any:
+        environment = {"BACKSTAY_STATE_DIR": str(self._directory / "state")}
+        status = run(["kube", *words, str(self._directory / "near"), *after, "-o", "json"], environment)
+        out, self.said = self._capsys.readouterr()
+        assert status in (0, 3), self.said
+        return json.loads(out)
+
+
+def key_of(name: str) -> bytes:
+    return f"/registry/{'configmaps' if '/' in name else 'namespaces'}/{name}".encode()
+
+
+@pytest.fixture(scope="module")
+def etcd(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EtcdProcess]:
+    with EtcdProcess(peers.newest(), tmp_path_factory.mktemp("etcd") / "data") as running:
+        yield running
+
+
+@pytest.fixture
+def history(tmp_path: Path, etcd: EtcdProcess, capsys: pytest.CaptureFixture[str]) -> History:
+    return History(tmp_path, etcd, capsys)
+
+
+@pytest.mark.parametrize("kept_in", few(["archive and backup", "backup", "nothing", "history", "archive"], 2))
+def test_a_deleted_namespace_comes_back_whole_and_a_second_run_takes_the_same_state(
+    kept_in: str, history: History
+) -> None:
+    history.put("shop/new")
+    history.put("shop", deletionTimestamp="2026-12-24T18:30:00Z")
+    history.delete("shop/a")
+    history.wait(minutes=10)
+    if kept_in == "backup":
+        history.back_up()  # of the namespace while it is Terminating
+    history.delete("shop/b", "shop/new", "shop")
+    if kept_in.startswith("archive"):
+        history.archive()
+    if kept_in not in ("nothing", "archive"):
+        history.back_up(compacts=kept_in != "history")
+    history.start()
+    whole = {"shop", "a", "b"} | (set() if kept_in in ("nothing", "backup") else {"new"})
+    assert history.lost() == history.lost("-n", "shop") == whole
+    assert "the last state before" in history.said and "--at" in history.said
+    assert history.lost("configmaps") == whole - {"shop"}
+    assert history.restore("cm/b") == {"shop", "b"}
+    assert history.restore("-n", "shop") == whole - {"shop", "b"}
+    assert history.restore("-n", "shop") == set()
+
+
+def test_the_last_accident_among_the_chosen_objects_counts_and_at_changes_nothing(history: History) -> None:
+    history.delete("shop/a", "shop/b")
+    history.wait(minutes=10)
+    history.delete("other/c")
+    history.archive()
+    history.start()
+    assert history.lost() == {"c"}
+    assert history.lost("-n", "shop") == {"a", "b"}
+    assert history.lost("--at", "latest") == {"a", "b", "c"}
+    assert "the last state before" not in history.said
+    assert history.restore("configmap", "old", "c") == {"old", "c"}

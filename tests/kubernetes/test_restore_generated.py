@@ -1,0 +1,229 @@
+"""Generated accidents on a real API server with its controllers: `kube restore` brings everything back, or names what it did not.
+
+A case deletes a namespace, a kind, a definition, an owner or any object, with one of the propagation policies. The comparison
+with the state before shares no code with backstay. All cases use one cluster, so each also works on the results of the others.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import copy
+import json
+import random
+import sys
+from collections import Counter
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import pytest
+
+from backstay.cli.app import run
+from tests.support import peers
+from tests.support.kubelet import PKI
+from tests.support.kubernetes_api import KubernetesApi, Refused
+from tests.support.kubernetes_cases import differences
+from tests.support.kubernetes_cli import ClusterCli
+from tests.support.operator_cluster import FastControlPlane, Json, Name, OperatorCluster, wait_for
+from tests.support.peers import Tool
+
+pytestmark = [pytest.mark.kubernetes, pytest.mark.timeout(900)]
+
+State = dict[Name, Json]
+CASES = 200
+DEFINITIONS = "customresourcedefinitions.apiextensions.k8s.io"
+SPARED = ("apiservices", "ipaddresses", "servicecidrs", "flowschemas", "prioritylevelconfigurations")
+"""The API server needs these to answer the test itself."""
+PASSING = ("foregroundDeletion", "orphan", "customresourcecleanup.apiextensions.k8s.io", "kubernetes.io/pvc-protection",
+           "batch.kubernetes.io/job-tracking")  # fmt: skip
+"""Finalizers that Kubernetes removes by itself in this cluster."""
+
+
+class Site(NamedTuple):
+    cluster: OperatorCluster
+    connection: list[str]
+    kubeconfig: Path
+
+
+class Accident(NamedTuple):
+    victims: list[Name]
+    words: list[str]
+    """What a user would ask `kube restore` for."""
+
+
+@pytest.fixture(scope="module")
+def site(kubernetes: Tool, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
+    with FastControlPlane(
+        tmp_path_factory.mktemp("generated") / "host", peers.newest(), api_server=kubernetes.directory / "kube-apiserver",
+        api_server_flags=["--etcd-compaction-interval=20s"], controllers=kubernetes.directory / "kube-controller-manager",
+    ) as plane:  # fmt: skip
+        plane.wait_ready()
+        with KubernetesApi(plane.ports.api_server, plane.path(PKI) / "ca.crt").kept_open() as api:
+            cluster = OperatorCluster(api)
+            cluster.fill()
+            assert len({resource for resource, _, _ in cluster.state()}) >= 25
+            yield Site(cluster, ClusterCli(plane, kubernetes).connection, plane.path(PKI) / "administrator.conf")
+
+
+@pytest.mark.parametrize("seed", range(CASES))
+def test_everything_is_back_or_is_named(
+    seed: int, site: Site, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    chance, cluster, backup = random.Random(seed), site.cluster, tmp_path / "backup.db"
+    before = cluster.wait_until_quiet()
+    assert run(["snapshot", "save", str(backup), *site.connection], {"HOME": str(tmp_path)}) == 0
+    victims, words = accident(chance, before)
+    policy = chance.choice(["Background", "Foreground", "Orphan"])
+    for victim in victims:
+        with contextlib.suppress(Refused):  # Kubernetes protects some objects, and has deleted others with their owners
+            cluster.api.delete(f"{cluster.path(victim)}?propagationPolicy={policy}")
+    held = held_by_others(victims, before)
+    if chance.random() < 0.7:  # the other restores race with the garbage collector
+        cluster.wait_until_quiet()
+
+    def restore(wait: str) -> tuple[int, set[Name], str]:
+        capsys.readouterr()
+        options = ["--kubeconfig", str(site.kubeconfig), "--wait", wait, "-y", "-o", "json"]
+        status = run(["kube", "restore", str(backup), *words, *options], {})
+        said = capsys.readouterr()
+        found = json.JSONDecoder().raw_decode(said.out)[0]["objects"]
+        named = [each for each in found if each["outcome"] in ("failed", "different")]
+        return (
+            status,
+            {(each["resource"], each["namespace"], each["name"]) for each in named},
+            said.err + json.dumps(named),
+        )
+
+    status, named, said = restore("2s" if held else "60s")
+    first = status
+    if held:
+        assert status != 0, said
+        assert not (unnamed := set(missing(before, cluster.state(), named))), f"{unnamed}\n{said}"
+        for name in held:
+            wait_for(lambda name=name: is_going(cluster, name), f"{name} is not deleted")  # type: ignore[misc]
+            cluster.change(name, lambda found: found["metadata"].update(finalizers=[]))
+        status, named, said = restore("60s")
+    wrong = compare(before, cluster.state())
+    with capsys.disabled():
+        sys.stdout.write(f" {seed}: {policy} {' '.join(words) or victims[0]}, status {first}\n")
+    backup.unlink()
+    if status == 0:
+        assert not wrong, f"{wrong}\n{said}"
+    else:
+        # Only a claim can be in the way: its StatefulSet creates an empty one at once. The volume keeps the data.
+        assert named and {name for _, _, name in named} == {"data-db-0"}, said
+        assert {name for _, _, name in wrong} <= {"data-db-0"}, wrong
+
+
+def accident(chance: random.Random, state: State) -> Accident:
+    names = sorted(name for name in state if name[0].partition(".")[0] not in SPARED)
+    uids = {owner["uid"] for each in state.values() for owner in each["metadata"].get("ownerReferences", ())}
+    own = [name for name in names if name[0] != "namespaces" or not name[2].startswith(("kube-", "default"))]
+    sort = chance.choice(["namespace", "kind", "kind", "definition", "owner", "owner", "owner", "object", "object"])
+    if sort == "kind":
+        resource = chance.choice(sorted({name[0] for name in names} - {"namespaces", DEFINITIONS}))
+        victims, words = [name for name in names if name[0] == resource], [resource]
+    else:
+        candidates = {
+            "namespace": [name for name in own if name[0] == "namespaces"],
+            "definition": [name for name in own if name[0] == DEFINITIONS],
+            "owner": [name for name in own if state[name]["metadata"]["uid"] in uids],
+            "object": own,
+        }[sort]
+        resource = chance.choice(sorted({name[0] for name in candidates}))
+        victim = chance.choice([name for name in candidates if name[0] == resource])
+        # Nobody asks for a Pod or a slice of a controller by its generated name.
+        is_generated = "generateName" in state[victim]["metadata"] or resource == "pods"
+        words = [resource if is_generated else f"{resource}/{victim[2]}", *(["-n", victim[1]] if victim[1] else [])]
+        victims, words = [victim], ["-n", victim[2]] if sort == "namespace" else words
+    return Accident(victims, [] if resource != "nodes" and chance.random() < 0.1 else words)
+
+
+def held_by_others(victims: list[Name], state: State) -> list[Name]:
+    """The deleted objects that stay until somebody removes their finalizers."""
+    return [
+        name
+        for name, each in state.items()
+        if {name, ("namespaces", "", name[1]), (DEFINITIONS, "", name[0])} & set(victims)
+        and set(each["metadata"].get("finalizers", ())) - set(PASSING)
+        and (name[0] != "persistentvolumes" or each["status"]["phase"] == "Bound")
+    ]
+
+
+def is_going(cluster: OperatorCluster, name: Name) -> bool:
+    return "deletionTimestamp" in cluster.api.read(cluster.path(name))["metadata"]
+
+
+def missing(before: State, after: State, named: set[Name]) -> Iterator[Name]:
+    """The objects that are gone and are not named. Kubernetes may still be emptying a namespace that is named."""
+    for name, each in before.items():
+        is_covered = {name, ("namespaces", "", name[1]), (DEFINITIONS, "", name[0])} & named
+        if (
+            name not in after
+            and not is_covered
+            and not family(name, each)
+            and name[0] != "ipaddresses.networking.k8s.io"
+        ):
+            yield name
+
+
+def family(name: Name, each: Json) -> Name | None:
+    """What a Pod or a slice of a controller has in common with its successor."""
+    owners = each["metadata"].get("ownerReferences")
+    if name[0] not in ("pods", "endpointslices.discovery.k8s.io") or not owners:
+        return None
+    return name[0], name[1], owners[0]["name"]
+
+
+def compare(before: State, after: State) -> dict[Name, object]:
+    """The differences that docs/guide/undelete.md does not list."""
+    uids = {each["metadata"]["uid"] for each in after.values()}
+    wrong: dict[Name, object] = {}
+    families = [Counter(family(name, each) for name, each in state.items()) for state in (before, after)]
+    for name, each in before.items():
+        if (group := family(name, each)) is not None:
+            if families[1][group] < (families[0][group] if name[0] == "pods" else 1):
+                wrong[group] = "too few"
+        elif name not in after:
+            wrong[name] = "missing"
+        elif each != after[name] and (paths := list(differences(lasting(name, each), lasting(name, after[name])))):
+            wrong[name] = paths
+        elif any(owner["uid"] not in uids for owner in after[name]["metadata"].get("ownerReferences", ())):
+            wrong[name] = "its owner does not exist"
+        elif name[0].endswith("example.test") and not managers(each) <= managers(after[name]):
+            wrong[name] = "it has lost a field manager"
+    return wrong
+
+
+def managers(each: Json) -> set[tuple[str, str]]:
+    entries = each["metadata"].get("managedFields", ())
+    return {(entry["manager"], entry.get("subresource", "")) for entry in entries if entry["manager"] != "backstay"}
+
+
+def lasting(name: Name, each: Json) -> Json:
+    """The object without what is new after a restore: uids, times, counters, tokens, and the status that Kubernetes computes."""
+    each = copy.deepcopy(each)
+    metadata, status = each["metadata"], each.pop("status", {})
+    generation = metadata.get("generation")
+    for field in ("uid", "resourceVersion", "creationTimestamp", "generation", "managedFields"):
+        metadata.pop(field, None)
+    if name[0].startswith("persistentvolume"):
+        each["status"] = status["phase"]
+    elif name[0].endswith("example.test"):
+        for part in (status, *status.get("conditions", ())):
+            part["observedGeneration"] = part.get("observedGeneration") == generation
+        each["status"] = status
+    elif name[0] == "secrets" and "token" in each.get("data", {}):
+        each["data"]["token"] = "new"
+    stripped: Json = without_uids(each)
+    return stripped
+
+
+def without_uids(value: Any) -> Any:
+    new = ("uid", "resourceVersion", "last-change-trigger-time")
+    if isinstance(value, dict):
+        parts = {name: without_uids(part) for name, part in value.items() if not name.endswith(new)}
+        return {name: part for name, part in parts.items() if part != {}}
+    if isinstance(value, str) and value.startswith("kube-api-access-"):
+        return "the volume with the token"
+    return [without_uids(element) for element in value] if isinstance(value, list) else value
