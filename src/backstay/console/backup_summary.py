@@ -46,7 +46,7 @@ class Verdict(NamedTuple):
 
 
 class Drop(NamedTuple):
-    """Many keys were deleted between two backups."""
+    """The number of keys fell between two backups. That is the net difference: more keys may have been deleted."""
 
     before: Backup
     after: Backup

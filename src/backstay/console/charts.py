@@ -28,6 +28,11 @@ class Label(NamedTuple):
     text: str
     is_important: bool
 
+    @property
+    def room(self) -> float:
+        """The width to the right of the text's position, in per cent."""
+        return 100 - float(self.x.removesuffix("%"))
+
 
 class Hole(NamedTuple):
     """A time without backups."""

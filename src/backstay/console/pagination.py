@@ -7,13 +7,16 @@ sort=-Age     the largest first
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from backstay.console.key_index import Index
 from backstay.console.request_context import Visit
 from backstay.console.source_cache import State
 from backstay.console.tables import Table, cell_order, is_number
+from backstay.console.text_format import moment, read_stamp
+from backstay.formats.mvcc import KeyValue
+from backstay.kube import safe_access
 from backstay.sources import key_bytes, key_text
 from backstay.text.values import size_text
 
@@ -91,7 +94,7 @@ def part_of(visit: Visit, begin: int, total: int, key: Callable[[int], bytes]) -
 def listing(
     visit: Visit, state: State, rows: Sequence[int], table: Table | None, matches: Mapping[int, tuple[str, str]] | None
 ) -> Listing:
-    """The objects in `rows` of the index. Without a `table`, no value is read. `matches` are the matches of a search in values."""
+    """The objects in `rows` of the index. `matches` are the matches of a search in values."""
     index = state.index
     ordered = _sorted(visit, state, rows, table, matches or {})
     begin = _begin(index, ordered, key_bytes(visit.given("after")))
@@ -99,10 +102,14 @@ def listing(
     of_kind = dict(table.cells(shown)) if table is not None else {}
     texts = [text for text in next(iter(of_kind.values()), ()) or _plain(state, None) if text != BYTES]
     texts = [*(texts if matches is None else (*texts[: 2 if of_kind else 3], "Where", "Value")), BYTES]
+    times = (
+        write_times(visit, state, state.items([index.key(row) for row in sorted(shown)])) if LAST_WRITE in texts else {}
+    )
     found = []
     for row in shown:
         identity, cells = state.identity(row), {**_plain(state, row), **of_kind.get(row, {})}
         cells |= zip(("Where", "Value"), matches[row] if matches else (), strict=False)
+        cells[LAST_WRITE] = times.get(index.key(row), cells[LAST_WRITE])
         about = "" if of_kind else ", ".join(filter(None, (cells["Kind"], identity.namespace)))
         found.append(Row(visit.object(identity), [cells.get(column, "") for column in texts], about))
     titles = [
@@ -116,6 +123,18 @@ def listing(
         for position, text in enumerate(texts)
     ]
     return Listing(titles, found, part_of(visit, begin, len(ordered), lambda position: index.key(ordered[position])))
+
+
+def write_times(visit: Visit, state: State, items: Iterable[KeyValue]) -> dict[bytes, str]:
+    """When each key was last written, if its object has that time: in its field managers, or as its creation."""
+    found, now = {}, visit.site.clock.now()
+    for item in items if state.has_objects else ():
+        metadata = safe_access.mapping(state.objects.decode(item).json, "metadata")
+        stamps = [safe_access.text(entry, "time") for entry in safe_access.mappings(metadata, "managedFields")]
+        created = safe_access.text(metadata, "creationTimestamp")
+        if time := read_stamp(created if item.version == 1 else max(stamps, default="")):
+            found[item.key] = moment(time, now)
+    return found
 
 
 def _plain(state: State, row: int | None) -> dict[str, str]:

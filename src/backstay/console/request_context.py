@@ -13,7 +13,7 @@ from backstay import errors
 from backstay.console.backup_list import Backup
 from backstay.console.charts import Ruler
 from backstay.console.responses import Page, Words
-from backstay.console.site import Book, Site
+from backstay.console.site import LIVE, Book, Site
 from backstay.console.source_cache import Shelf, State
 from backstay.console.text_format import short_moment, stamp
 from backstay.console.urls import address
@@ -47,6 +47,11 @@ class Moment(NamedTuple):
     at: str = ""
     revision: int = 0
     backup: Backup | None = None
+
+    @property
+    def is_running(self) -> bool:
+        """Whether this is the present state of the running etcd, with which the visitor compares a backup or a file."""
+        return self.at == LIVE
 
     @property
     def time(self) -> datetime | None:
@@ -93,6 +98,8 @@ class Visit:
     def moment_of(self, name: str, revision: int = 0) -> Moment:
         """The moment in the query value `name`; the newest backup if it is empty. Raises `Elsewhere` as `moment` does."""
         wanted = self.given(name)
+        if (name, wanted) == ("to", LIVE):
+            return Moment() if self.book.is_live else Moment(LIVE)
         if not self.book.is_repository:
             if name != "at":
                 return Moment("", self.revision(name))
@@ -154,6 +161,10 @@ class Visit:
         names = [identity.namespace, identity.name] if identity.namespace else [identity.name]
         return self.link("object", identity.group_resource, *names, **query)
 
+    def since(self, moment: Moment) -> str:
+        """The address that compares a moment with the running etcd."""
+        return address(self.book.name, "changes", **{"from": moment.at or moment.revision, "to": LIVE})
+
     def neighbours(self, revision: int) -> list[tuple[str, str]]:
         """Labels and addresses of the backups before and after the moment, or of the revisions of a file."""
         moment = self.moment
@@ -192,6 +203,11 @@ class Visit:
     def state(self, moment: Moment | None = None) -> Iterator[State]:
         """The objects at `moment`, or else at the moment of this visit."""
         at, revision, _ = moment or self.moment
+        if at == LIVE:
+            with self.shelf.state(self.site.running) as state:
+                self.origin = f"{self.origin} and {state.objects.source.describe()}"
+                yield state
+            return
         with self.shelf.state(self.book, at, revision) as state:
             source = state.objects.source
             self.remarks = tuple(finding.sentence for finding in source.findings)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from http import HTTPStatus
+from itertools import pairwise
 from typing import Any, NamedTuple, TypeAlias
 
 Words: TypeAlias = tuple[str, ...]
@@ -22,6 +23,9 @@ class Options(NamedTuple):
         """The options for a command."""
         if command[:1] in (("status",), ("show",), ("verify",), ("restore",)):
             return self.repository
+        if command[:1] == ("restore-keys",):
+            keys = (word for pair in pairwise(self.kube) if pair[0] == "--encryption-config" for word in pair)
+            return (*self.repository, *self.source, *keys)
         return (*self.repository, *self.source, *(self.kube if command[:1] == ("kube",) else ()))
 
 

@@ -10,6 +10,7 @@ import asyncio
 import functools
 import itertools
 import logging
+import re
 import sys
 from asyncio.subprocess import Process
 from collections.abc import Callable, Mapping
@@ -37,6 +38,10 @@ _AGAIN_SECONDS = 20.0
 """How long the second request for a page waits. Meanwhile, the browser shows the short page."""
 _AT_A_TIME = 2
 _MOST_WAITING = 16
+_HELD_BYTES = 1 << 20
+"""A shorter output is sent only after its command has succeeded."""
+_SUCCESS = (0, errors.ExitStatus.WARNINGS)
+_UNSAFE_IN_NAMES = re.compile(r'[^ -~]|["\\]')
 _HTML: Headers = (("Content-Type", "text/html; charset=utf-8"),)
 _FILES = {"console.css": "text/css; charset=utf-8", "console.js": "text/javascript; charset=utf-8"}
 _FORMS = {
@@ -51,9 +56,9 @@ _log = logging.getLogger(__name__)
 
 
 class _Connection(HttpConnection):
-    """A connection that is in the set `opened` until it is closed."""
+    """A connection that is in `opened` until it is closed."""
 
-    def __init__(self, serve: Serve, conn: Conn, opened: set[asyncio.Transport]) -> None:
+    def __init__(self, serve: Serve, conn: Conn, opened: dict[asyncio.Transport, Conn]) -> None:
         super().__init__(serve, conn)
         self._opened = opened
         self._own: asyncio.Transport | None = None
@@ -61,12 +66,12 @@ class _Connection(HttpConnection):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         assert isinstance(transport, asyncio.Transport)
         self._own = transport
-        self._opened.add(transport)
+        self._opened[transport] = self._conn
         super().connection_made(transport)
 
     def connection_lost(self, problem: Exception | None) -> None:
         if self._own is not None:
-            self._opened.discard(self._own)
+            self._opened.pop(self._own, None)
         super().connection_lost(problem)
 
 
@@ -82,7 +87,7 @@ class Console:
         self._waiting: dict[str, asyncio.Future[Answer]] = {}
         """Pages that were not ready in time, by their address."""
         self._listening: asyncio.Server | None = None
-        self._connections: set[asyncio.Transport] = set()
+        self._connections: dict[asyncio.Transport, Conn] = {}
         self._commands: set[Process] = set()
         """The commands whose output is being sent, or which are just ending."""
 
@@ -148,7 +153,8 @@ class Console:
             timeout = PATIENCE_SECONDS
             work = functools.partial(answer_to, self._site, self._shelf, request)
             future = asyncio.get_running_loop().run_in_executor(self._workers, work)
-        done, _ = await asyncio.wait((future,), timeout=timeout)
+        is_download = "as" in request.query  # a program would take the short page for the data
+        done, _ = await asyncio.wait((future,), timeout=None if is_download else timeout)
         if done:
             return future.result()
         while len(self._waiting) >= _MOST_WAITING:
@@ -169,24 +175,32 @@ class Console:
         self._commands.add(process)
         complaint = asyncio.ensure_future(process.stderr.read())
         try:
-            first = await process.stdout.read(1 << 16)
-            if not first and await process.wait() != 0:
-                text = (await complaint).decode("utf-8", "replace")
-                exchange.respond(_page(Page("command.html", {"text": text}, HTTPStatus.BAD_GATEWAY)))
-                return
-            name = output.name.replace('"', "").encode("ascii", "replace").decode()
+            try:
+                piece = await process.stdout.readexactly(_HELD_BYTES)
+            except asyncio.IncompleteReadError as ended:
+                piece = ended.partial
+                if await process.wait() not in (_SUCCESS if piece else _SUCCESS[:1]):
+                    text = (await complaint).decode("utf-8", "replace")
+                    exchange.respond(_page(Page("command.html", {"text": text}, HTTPStatus.BAD_GATEWAY)))
+                    return
+            name = _UNSAFE_IN_NAMES.sub("_", output.name)
             saved = (("Content-Disposition", f'attachment; filename="{name}"'),) if name else ()
             exchange.begin(HTTPStatus.OK, (("Content-Type", _FORMS[output.form]), *saved, *SAFETY))
-            while first and exchange.request.method != "HEAD" and not exchange.gone.is_set():
-                await exchange.write(first)
-                first = await process.stdout.read(1 << 16)
-            exchange.end()
-            if not first:  # a signal to a command that is just ending would make asyncio warn in the terminal
-                await process.wait()
+            while piece and exchange.request.method != "HEAD" and not exchange.gone.is_set():
+                await exchange.write(piece)
+                piece = await process.stdout.read(1 << 16)
+            if not piece and await process.wait() not in _SUCCESS:
+                self._abort(exchange.request.conn)  # only this tells the client that a part is missing
+            else:
+                exchange.end()
         finally:
             complaint.cancel()
             await _ended(process)
             self._commands.discard(process)
+
+    def _abort(self, conn: Conn) -> None:
+        for transport in [transport for transport, own in self._connections.items() if own is conn]:
+            transport.abort()
 
 
 async def _ended(process: Process) -> None:

@@ -86,6 +86,8 @@ class Site:
         clock: Clock | None = None,
     ) -> None:
         self.books = {book.name: book for book in books}
+        self.running = Book("", LIVE)
+        """The running etcd of the connection options, for comparisons. It has no pages, and is opened only on request."""
         self.show_secrets = show_secrets
         self.clock = clock or SystemClock()
         self._status = status

@@ -37,15 +37,19 @@ def console(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ConsoleClient]
 
 
 def links_in(body: str) -> set[str]:
-    """All links of a page but downloads."""
-    return {html.unescape(each) for each in re.findall(r'<a [^>]*href="([^"#]+)"', body) if "as=" not in each}
+    """All links of a page, except downloads and those that need a running etcd."""
+    return {
+        html.unescape(each)
+        for each in re.findall(r'<a [^>]*href="([^"#]+)"', body)
+        if not re.search("as=|to=live", each)
+    }
 
 
 def test_the_first_page_is_that_of_the_only_cluster(console: ConsoleClient) -> None:
     assert console.get("/").headers["Location"] == "/prod"
     said = text_of(console.get("/prod").body)
     assert f"{BACKUPS} backups since" in said
-    assert "keys were deleted" in said
+    assert "The number of keys fell by" in said
 
 
 def test_a_deleted_namespace_is_two_clicks_away(console: ConsoleClient) -> None:
@@ -69,7 +73,7 @@ def test_every_link_of_the_pages_works_and_every_command_parses(console: Console
         assert answer.status in (200, 303), (target, text_of(answer.body))
         commands |= {text_of(each) for each in re.findall(r'<div class="command"><code>(.*?)</code>', answer.body)}
         found = links_in(answer.body) if answer.status == 200 else {answer.headers["Location"]}
-        for each in sorted(found - seen):
+        for each in sorted(found - seen) if "list=" not in target else ():  # test_numbers.py follows these lists
             parts = urlsplit(each)
             kind = f"{parts.path.split('/')[2:3]}{sorted(part.partition('=')[0] for part in parts.query.split('&'))}"
             kinds[kind] = kinds.get(kind, 0) + 1

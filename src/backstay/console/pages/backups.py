@@ -20,7 +20,7 @@ from backstay.policy.schedule import Run
 from backstay.repository.notes.verification_results import rank
 
 ROWS = 20
-_TOP, _BOTTOM, _DOTS = 26.0, 158.0, 173.0
+_TOP, _BOTTOM, _DOTS, _BAR = 26.0, 158.0, 173.0, 11.0
 _LINKS = 150
 """If there are more backups than this, each link in the picture stands for several of them."""
 
@@ -152,15 +152,14 @@ def _picture(backups: Sequence[Backup], drop: Drop | None) -> Picture:
     times = [backup.time for backup in backups]
     line = timeline(times, [backup.keys for backup in backups], top=_TOP, bottom=_BOTTOM)
 
-    def dots(lowest: int, highest: int) -> str:
-        return marks(
-            (line.scale.share(backup.time) for backup in backups if lowest <= rank(backup.level) <= highest), _DOTS
-        )
+    def dots(lowest: int, highest: int, height: float = 0) -> str:
+        shares = (line.scale.share(backup.time) for backup in backups if lowest <= rank(backup.level) <= highest)
+        return marks(shares, _DOTS - height / 2, height)
 
     step = -(-len(backups) // _LINKS)
     shown = [backups[min(first + step, len(backups)) - 1] for first in range(0, len(backups), step)]
     return Picture(
-        line, dots(5, 5), dots(4, 4), dots(1, 3), dots(-1, 0), tuple(_areas(shown, line)),
+        line, dots(5, 5), dots(4, 4), dots(1, 3, _BAR), dots(-1, 0), tuple(_areas(shown, line)),
         line.scale.x(drop.after.time) if drop is not None else "", line.labels,
     )  # fmt: skip
 

@@ -7,9 +7,12 @@ from collections.abc import Sequence
 from typing import Any, NamedTuple
 
 from backstay.console.object_versions import Field, fields_between
+from backstay.console.pages import change_list
+from backstay.console.pages.change_list import Entry, target_of, wanted_change
 from backstay.console.request_context import Moment, Visit
 from backstay.console.responses import Words
 from backstay.console.restore_commands import keys_back
+from backstay.console.site import LIVE
 from backstay.console.source_cache import State
 from backstay.console.text_format import counted
 from backstay.console.value_format import preview, value_of
@@ -29,17 +32,22 @@ class Row(NamedTuple):
     """A key that differs. `value` is the beginning of its value if it exists in only one of the two states."""
 
     change: Change
-    key: str
+    key: bytes
     value: str
     fields: Sequence[Field]
 
 
 class Comparison(NamedTuple):
-    """The comparison of two states. `rows` has the first keys that differ, `deleted` all deleted keys."""
+    """The comparison of two states. `rows` has the first keys that differ, `entries` all of them."""
 
     rows: tuple[Row, ...]
-    deleted: tuple[bytes, ...]
+    entries: tuple[Entry, ...]
     counts: Counter[Change]
+
+    @property
+    def deleted(self) -> list[bytes]:
+        """The deleted keys."""
+        return [entry.key for entry in self.entries if entry.change is Change.DELETED]
 
 
 class Folder(NamedTuple):
@@ -64,7 +72,7 @@ def before_last_deletions(source: Source, prefix: str) -> int:
 
 
 def contents(visit: Visit, before: State, after: State, first: Moment, last: Moment) -> dict[str, Any]:
-    """The values of the template `changed_keys.html`."""
+    """The values of the template `changed_keys.html`, or of `change_list.html` if the address asks for a list."""
     wanted = visit.given("prefix")
     name = (
         visit.book.name,
@@ -78,51 +86,65 @@ def contents(visit: Visit, before: State, after: State, first: Moment, last: Mom
         wanted,
     )
     found = visit.shelf.remembered(name, lambda: compare(before, after, Selection.parse(wanted)))
+    words = () if wanted else same_words(visit, first, last)  # no command compares only a prefix
+    if (change := wanted_change(visit)) is not None:
+        entries = [entry for entry in found.entries if visit.given("folder") in ("", beginning(entry.key))]
+        listed = change_list.contents(visit, entries, change, "key", first, last)
+        return {**listed, "words": () if visit.given("folder") else words}
+    deleted = found.deleted
     return {
         "heading": _heading(found, wanted),
         "counts": {change.value: found.counts[change] for change in Change},
-        "folders": _folders(visit, first, found.deleted),
-        "rows": [row for row in found.rows if row.change is not Change.DELETED],
-        "left": max(0, found.counts.total() - len(found.deleted) - MOST_ROWS),
-        "gone": len(found.deleted),
-        "restore": _restore_command(visit, after, found.deleted, first, last) if found.deleted else "",
-        "words": _same(visit, first, last),
+        "folders": _folders(visit, deleted),
+        "rows": [
+            (row, key_text(row.key), target_of(visit, Entry(row.change, row.key), first, last)) for row in found.rows
+        ],
+        "left": max(0, found.counts.total() - len(deleted) - MOST_ROWS),
+        "gone": len(deleted),
+        "restore": _restore_command(visit, after, deleted, first, last) if deleted else "",
+        "words": words,
     }
 
 
 def compare(before: State, after: State, selection: Selection) -> Comparison:
-    """Compare the selected keys of two states. A key that was written again with the same value has not changed."""
+    """Compare the selected keys of two states. As in `kube diff`, a key that was written again has changed."""
     rows: list[Row] = []
-    deleted: list[bytes] = []
+    entries: list[Entry] = []
     counts: Counter[Change] = Counter()
     for key, old, new in differing(before.objects, after.objects, selection):
-        if not selection.matches(key) or (old is not None and new is not None and old.value == new.value):
+        if not selection.matches(key):
             continue
         change = Change.CREATED if old is None else Change.DELETED if new is None else Change.CHANGED
         counts[change] += 1
-        if change is Change.DELETED:
-            deleted.append(key)
-        elif len(rows) < MOST_ROWS:
+        entries.append(Entry(change, key))
+        if change is not Change.DELETED and len(rows) < MOST_ROWS:
             texts = [
                 value_of(item, state.objects, show_secrets=state.show_secrets)
                 for item, state in ((old, before), (new, after))
                 if item is not None
             ]
             value = preview(new, after.objects, show_secrets=after.show_secrets) if new is not None else ""
-            rows.append(Row(change, key_text(key), value, fields_between(*texts) if len(texts) > 1 else ()))
-    return Comparison(tuple(rows), tuple(deleted), counts)
+            rows.append(Row(change, key, value, fields_between(*texts) if len(texts) > 1 else ()))
+    return Comparison(tuple(rows), tuple(entries), counts)
 
 
 def _heading(found: Comparison, wanted: str) -> str:
     where = f" below {wanted}" if wanted else ""
     if found.deleted:
         return f"{counted(len(found.deleted), 'key was', 'keys were')} deleted{where}"
-    if found.counts.total():
-        return f"{counted(found.counts.total(), 'key has', 'keys have')} changed{where}, and none was deleted"
+    return without_deletions(found.counts, "key", where)
+
+
+def without_deletions(counts: Counter[Change], noun: str, where: str) -> str:
+    """The heading of a comparison without a deletion. Its number is one of the numbers below it."""
+    verbs = {Change.CHANGED: "changed", Change.RECREATED: "been created again", Change.CREATED: "been created"}
+    for change, verb in verbs.items():
+        if counts[change]:
+            return f"{counted(counts[change], f'{noun} has', f'{noun}s have')} {verb}{where}, and none was deleted"
     return f"Nothing was deleted or changed{where}"
 
 
-def _folders(visit: Visit, first: Moment, deleted: Sequence[bytes]) -> list[Folder]:
+def _folders(visit: Visit, deleted: Sequence[bytes]) -> list[Folder]:
     folders: dict[str, list[bytes]] = {}
     for key in deleted:
         folders.setdefault(beginning(key), []).append(key)
@@ -132,7 +154,7 @@ def _folders(visit: Visit, first: Moment, deleted: Sequence[bytes]) -> list[Fold
             len(keys),
             ", ".join(map(key_text, keys[:_NAMED]))
             + (f" and {len(keys) - _NAMED:,} more" if len(keys) > _NAMED else ""),
-            visit.link("keys", at=first.at, rev=first.revision, prefix=name),
+            visit.here(list="deleted", folder=name),
         )
         for name, keys in folders.items()
     ]
@@ -140,6 +162,8 @@ def _folders(visit: Visit, first: Moment, deleted: Sequence[bytes]) -> list[Fold
 
 def _restore_command(visit: Visit, after: State, deleted: Sequence[bytes], first: Moment, last: Moment) -> str:
     """The command that restores the keys as they were before the first of them was deleted."""
+    if last.is_running:
+        return keys_back(visit, deleted, first)
     source, wanted = after.objects.source, frozenset(deleted)
     found = [key for key in deleted_keys(source, Selection(), after.objects.settings.at) if key.key in wanted]
     earliest = min(found, key=lambda deleted_key: deleted_key.revision, default=None)
@@ -148,9 +172,12 @@ def _restore_command(visit: Visit, after: State, deleted: Sequence[bytes], first
     return keys_back(visit, deleted, moment)
 
 
-def _same(visit: Visit, first: Moment, last: Moment) -> Words:
+def same_words(visit: Visit, first: Moment, last: Moment) -> Words:
     """The command that prints the same changes."""
     source = visit.book.source
+    if last.is_running:
+        older = first.at or str(first.revision or "")
+        return visit.complete(("kube", "diff", source, LIVE, *(("--at-a", older) if older else ())))
     if visit.book.is_repository:
         return visit.complete(("kube", "diff", source, source, "--at-a", first.at, "--at-b", last.at))
     newest = ("--to", str(last.revision)) if last.revision else ()

@@ -4,14 +4,16 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Sequence
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from backstay.console.backup_list import Backup
 from backstay.console.backup_summary import largest_drop
 from backstay.console.object_versions import Field, field_of
-from backstay.console.pages import changed_keys
+from backstay.console.pages import change_list, changed_keys
+from backstay.console.pages.change_list import Entry, target_of, wanted_change
 from backstay.console.request_context import Elsewhere, Moment, Visit
 from backstay.console.responses import Answer, Output, Words
+from backstay.console.site import LIVE
 from backstay.console.source_cache import State
 from backstay.console.templates import command_text
 from backstay.console.text_format import counted, full_moment, moment, read_stamp
@@ -22,8 +24,11 @@ from backstay.kube.compare.redaction import shown
 from backstay.kube.export.deletion_times import deletions
 from backstay.kube.export.lost import Fate, Volume, lost
 from backstay.kube.export.short_lived import short_lived
+from backstay.kube.finalizers import unfinished_deletion
+from backstay.kube.history.losses import Losses, Scope, beginning
 from backstay.kube.history.revisions import chapters
 from backstay.kube.objects.revision_times import Moments
+from backstay.kube.safe_access import text
 from backstay.kube.values import Identity
 from backstay.sources import key_text
 from backstay.text.values import Revision
@@ -31,9 +36,10 @@ from backstay.text.values import Revision
 MOST_ROWS = 200
 _MOST_FIELDS = 3
 _MOST_COMPARED = 1500
-"""Unless the visitor chooses another moment, a file is compared with the revision before this number of writes."""
+"""If nothing was deleted in its history, a file is compared with the revision before this number of writes."""
 _NAMED = 4
 _NOBODY_KNOWN = "etcd does not store who deleted something; the API server’s audit log does."
+_OTHER_CLUSTER = "The running etcd belongs to another cluster. To choose an etcd, start the console with `--endpoints`."
 _SIGNS = {
     Change.CREATED: ("+", "new"),
     Change.DELETED: ("−", "gone"),
@@ -47,11 +53,18 @@ class Difference(NamedTuple):
 
     change: Change
     identity: Identity
-    key: str
+    key: bytes
     fields: tuple[Field, ...]
     more: int
     written: str = ""
     """When the object was last written, and by which field managers."""
+    held: str = ""
+    """For an object that is being deleted: what holds it, and what happens when the deletion goes on."""
+
+    @property
+    def entry(self) -> Entry:
+        """The row in a list of changes."""
+        return Entry(self.change, self.key, self.identity if self.identity.resource else None, self.held)
 
 
 class Comparison(NamedTuple):
@@ -96,10 +109,11 @@ def page(visit: Visit) -> Answer:
     first, last = _moments(visit)
     wanted = visit.given("ns")
     where = ("-n", wanted) if wanted else ()
+    words = _same(visit, first, last, (*where, *_kind_words(visit)))
     if (form := visit.given("as")) and visit.book.has_objects:
         if form == "yaml":
             return Output(_export(visit, first, last, where), "manifests", "lost.yaml")
-        return Output(_same(visit, first, last, where), form, f"changes.{form}")
+        return Output(words, form, f"changes.{form}")
     with visit.states(first, last) as (before, after):
         visit.book.has_objects = after.has_objects or before.has_objects
         if not visit.book.has_objects:
@@ -108,41 +122,56 @@ def page(visit: Visit) -> Answer:
             (visit.book.name, first.at, first.revision, last.at, last.revision, before.version, after.version, wanted),
             lambda: compare(before, after, wanted or None),
         )
-        ruler = ruler_of(visit, after, first, last, names=("from", "to"))
-        revisions = int(before.objects.revision), int(after.objects.revision)
-    focus = wanted or next(iter(found.namespaces), "")
+        frame = {**_frame(visit, before, after, first, last), "words": words}
+        if last.is_running and len({_cluster_uid(before), _cluster_uid(after)} - {""}) > 1:
+            visit.remarks += (_OTHER_CLUSTER,)
+    if (change := wanted_change(visit)) is not None:
+        kind = visit.given("kind")
+        entries = [other.entry for other in found.differences if kind in ("", other.identity.group_resource)]
+        values = change_list.contents(visit, entries, change, "object", first, last)
+        return visit.page("change_list.html", values["heading"], **frame, **values)
+    focus = wanted or (next(iter(found.namespaces)) if len(found.namespaces) == 1 else "")
     gone = [difference for difference in found.differences if _is_gone(difference, focus)]
     others = [difference for difference in found.differences if not _is_gone(difference, focus)]
     heading, details = _heading(found, wanted)
     return visit.page(
-        "changes.html", heading, current="changes", ruler=ruler, words=_same(visit, first, last, where),
-        heading=heading, details=details, first=first, last=last, revisions=revisions, found=found,
+        "changes.html", heading, **frame, heading=heading, details=details, found=found,
         counts={change.value: found.counts[change] for change in Change},
-        focus=focus, groups=_groups(visit, first, gone, focus), gone=len(gone),
+        focus=focus, groups=_groups(visit, gone, focus), gone=len(gone),
+        held=[(difference, target_of(visit, difference.entry, first, last)) for difference in found.differences if difference.held],
         rows=[_row(visit, first, last, difference) for difference in others[:MOST_ROWS]], left=max(0, len(others) - MOST_ROWS),
         brief=found.short_lived[:MOST_ROWS], there=[volume for volume in found.volumes if volume.fate is not Fate.DELETED],
         restore=command_text(visit.command("kube", "restore", "SOURCE", *(("-n", focus) if focus else ()), moment=first)),
-        moment=last, revision=revisions[1],
     )  # fmt: skip
+
+
+def _frame(visit: Visit, before: State, after: State, first: Moment, last: Moment) -> dict[str, Any]:
+    """The values for the top of the page. The running etcd has no place on the scale."""
+    if last.is_running:
+        ruler = ruler_of(visit, before, first, names=("from",))
+    else:
+        ruler = ruler_of(visit, after, first, last, names=("from", "to"))
+    revisions = int(before.objects.revision), int(after.objects.revision)
+    return {"current": "changes", "ruler": ruler, "first": first, "last": last, "revisions": revisions}
+
+
+def _cluster_uid(state: State) -> str:
+    found = state.objects.get(state.objects.find("namespaces"), "kube-system")
+    return text(found.json, "metadata", "uid") if found is not None else ""
+
+
+def _kind_words(visit: Visit) -> Words:
+    """The type of a list, as an argument. No type begins like an option."""
+    return (visit.given("kind"),) if visit.given("kind")[:1].isalnum() else ()
 
 
 def _keys(visit: Visit, before: State, after: State, first: Moment, last: Moment) -> Answer:
     """The page for an etcd without Kubernetes."""
     found = changed_keys.contents(visit, before, after, first, last)
     if form := visit.given("as"):
-        return Output(found["words"], form, f"changes.{form}")
-    ruler = ruler_of(visit, after, first, last, names=("from", "to"))
-    revisions = int(before.objects.revision), int(after.objects.revision)
-    return visit.page(
-        "changed_keys.html",
-        found["heading"],
-        current="changes",
-        ruler=ruler,
-        first=first,
-        last=last,
-        revisions=revisions,
-        **found,
-    )
+        return Output(changed_keys.same_words(visit, first, last), form, f"changes.{form}")
+    template = "changed_keys.html" if wanted_change(visit) is None else "change_list.html"
+    return visit.page(template, found["heading"], **_frame(visit, before, after, first, last), **found)
 
 
 def compare(before: State, after: State, namespace: str | None) -> Comparison:
@@ -156,7 +185,8 @@ def compare(before: State, after: State, namespace: str | None) -> Comparison:
         if change.change is Change.DELETED and identity.resource == "namespaces":
             keys[change.key] = identity.name
         if change.change is Change.DELETED or listed >= MOST_ROWS:  # the page does not show the fields
-            found.append(Difference(change.change, identity, key_text(change.key), (), 0))
+            held = str(unfinished_deletion(change) or "")
+            found.append(Difference(change.change, identity, change.key, (), 0, held=held))
         else:
             listed += 1
             found.append(_difference(change if before.show_secrets else shown(change)))
@@ -176,7 +206,7 @@ def _difference(change: ObjectChange) -> Difference:
     fields = [] if change.change is Change.RECREATED else change.fields
     texts = tuple(field_of(field.path, field.before, field.after) for field in fields[:_MOST_FIELDS])
     more = max(0, len(fields) - _MOST_FIELDS)
-    return Difference(change.change, change.identity, key_text(change.key), texts, more, _last_write(change))
+    return Difference(change.change, change.identity, change.key, texts, more, _last_write(change))
 
 
 def _last_write(change: ObjectChange) -> str:
@@ -192,7 +222,7 @@ def _moments(visit: Visit) -> tuple[Moment, Moment]:
 
     In a repository, the first moment is then the backup before the largest recent loss of keys, or else the previous backup.
     """
-    if visit.given("from"):
+    if visit.given("from") or visit.given("to") == LIVE:
         return visit.moment_of("from"), visit.moment_of("to")
     backups = visit.site.backups(visit.book)
     if visit.book.is_repository:
@@ -208,7 +238,9 @@ def _moments(visit: Visit) -> tuple[Moment, Moment]:
         visit.book.has_objects = state.has_objects
         oldest, newest = max(1, source.compact_revision), source.revision
         if visit.book.has_objects:
-            oldest = max(oldest, state.index.revision_before(_MOST_COMPARED))
+            scope = Scope(namespace=visit.given("ns") or None, with_other_keys=not visit.given("ns"))
+            loss = beginning(Losses(state.objects, scope).after(Revision(oldest)))
+            oldest = max(oldest, state.index.revision_before(_MOST_COMPARED) if loss is None else loss.revision)
         else:
             oldest = changed_keys.before_last_deletions(source, visit.given("prefix"))
     raise Elsewhere(visit.here(**{"from": oldest, "to": visit.revision("rev") or newest, "rev": None}))
@@ -236,17 +268,16 @@ def _heading(found: Comparison, wanted: str) -> tuple[str, str]:
     where = f" in {wanted}" if wanted else ""
     if len(found.namespaces) == 1:
         ((name, when),) = found.namespaces.items()
-        return f"Namespace {name} was deleted", f"{when}{_NOBODY_KNOWN}"
+        is_held = any(other.held and other.identity.resource == "namespaces" for other in found.differences)
+        return f"Namespace {name} {'is being' if is_held else 'was'} deleted", f"{when}{_NOBODY_KNOWN}"
     if found.namespaces:
         return f"{len(found.namespaces)} namespaces were deleted", f"{', '.join(found.namespaces)}. {_NOBODY_KNOWN}"
     if gone:
         return f"{counted(gone, 'object was', 'objects were')} deleted{where}", _NOBODY_KNOWN
-    if found.counts.total():
-        return f"{counted(found.counts.total(), 'object has', 'objects have')} changed{where}, and none was deleted", ""
-    return f"Nothing was deleted or changed{where}", ""
+    return changed_keys.without_deletions(found.counts, "object", where), ""
 
 
-def _groups(visit: Visit, first: Moment, gone: Sequence[Difference], namespace: str) -> list[Group]:
+def _groups(visit: Visit, gone: Sequence[Difference], namespace: str) -> list[Group]:
     kinds: dict[tuple[str, str], list[str]] = {}
     counts = Counter(difference.identity.group_resource for difference in gone)
     for identity in sorted(
@@ -257,8 +288,7 @@ def _groups(visit: Visit, first: Moment, gone: Sequence[Difference], namespace: 
     found = []
     for (kind, resource), names in kinds.items():
         more = f" and {len(names) - _NAMED:,} more" if len(names) > _NAMED else ""
-        inside = namespace if resource != "namespaces" else None
-        target = visit.link("objects", at=first.at, rev=first.revision, kind=resource, ns=inside)
+        target = visit.here(list="deleted", kind=resource, ns=namespace)
         found.append(Group(kind, len(names), ", ".join(names[:_NAMED]) + more, target))
     return found
 
@@ -270,36 +300,30 @@ def _sort_key(identity: Identity) -> tuple[bool, int]:
 
 def _row(visit: Visit, first: Moment, last: Moment, difference: Difference) -> Row:
     sign, tone = _SIGNS[difference.change]
-    identity = difference.identity
-    moment = first if difference.change is Change.DELETED else last
+    identity, target = difference.identity, target_of(visit, difference.entry, first, last)
     event = {Change.RECREATED: "deleted and created again"}.get(difference.change, difference.change.value)
+    name, scope = identity.name, f"{identity.kind or identity.resource}, {identity.namespace or 'cluster'}"
     if not identity.resource:
-        target = visit.link("key", k=difference.key, at=moment.at, rev=moment.revision)
-        return Row(
-            sign,
-            tone,
-            difference.key,
-            "not an object of Kubernetes",
-            target,
-            difference.fields,
-            difference.more,
-            difference.change.value,
-        )
-    scope = f"{identity.kind or identity.resource}, {identity.namespace or 'cluster'}"
-    target = visit.object(identity, at=moment.at, rev=moment.revision)
-    return Row(sign, tone, identity.name, scope, target, difference.fields, difference.more, event, difference.written)
+        name, scope = key_text(difference.key), "not an object of Kubernetes"
+    return Row(sign, tone, name, scope, target, difference.fields, difference.more, event, difference.written)
 
 
 def _same(visit: Visit, first: Moment, last: Moment, where: Words) -> Words:
     """The command that prints the same changes."""
-    source = visit.book.source
-    if visit.book.is_repository:
-        return visit.complete(("kube", "lost", "--from", f"{source}@{first.at}", "--to", f"{source}@{last.at}", *where))
-    revisions = ("--from", str(max(1, first.revision)), *(("--to", str(last.revision)) if last.revision else ()))
-    return visit.complete(("kube", "diff", source, *revisions, "--ignore-noise", *where))
+    old = ("--at", first.at) if first.at else ("--revision", str(first.revision)) if first.revision else ()
+    new = ("--to-revision", str(last.revision)) if last.revision and not last.at else ()
+    return visit.complete(
+        ("kube", "lost", "--from", visit.book.source, *old, "--to", _source_at(visit, last), *new, *where)
+    )
+
+
+def _source_at(visit: Visit, moment: Moment) -> str:
+    if moment.is_running:
+        return LIVE
+    return f"{visit.book.source}@{moment.at}" if visit.book.is_repository else visit.book.source
 
 
 def _export(visit: Visit, first: Moment, last: Moment, where: Words) -> Words:
     """The command that writes the manifests of deleted objects. Secrets are left out unless the user allowed them."""
-    other = f"{visit.book.source}@{last.at}" if visit.book.is_repository else visit.book.source
+    other = _source_at(visit, last)
     return visit.command("kube", "export", "SOURCE", *where, "--missing-in", other, "-o", "-", moment=first)

@@ -9,7 +9,17 @@ from typing import Any, NamedTuple
 
 from backstay.console.key_index import Index
 from backstay.console.pages.objects import Facet
-from backstay.console.pagination import BYTES, LAST_WRITE, ROWS, Part, Title, chosen_order, part_of, title_of
+from backstay.console.pagination import (
+    BYTES,
+    LAST_WRITE,
+    ROWS,
+    Part,
+    Title,
+    chosen_order,
+    part_of,
+    title_of,
+    write_times,
+)
 from backstay.console.request_context import Visit
 from backstay.console.responses import Answer, Output, Words
 from backstay.console.source_cache import State
@@ -35,6 +45,8 @@ class Row(NamedTuple):
     revision: int
     size: int | None
     """None for a deleted key."""
+    written: str = ""
+    """The time of the last write, if the value has one."""
 
 
 class _Found(NamedTuple):
@@ -60,7 +72,9 @@ def page(visit: Visit) -> Answer:
             return Output((*words[:1], "--values", *words[1:]), form, f"keys.{form}")
         alive, gone = found.alive, found.gone
         rows, part = _rows(visit, state, alive, gone)
-        folders, more = _folders(visit, state, wanted, gone)
+        with_deleted = "--deleted" in found.options
+        all_gone = deleted_keys(state.objects.source, Selection(), state.objects.settings.at) if with_deleted else None
+        folders, more = _folders(visit, state, wanted, all_gone)
         values: dict[str, Any] = {
             "moment": visit.moment,
             "revision": state.objects.revision,
@@ -74,7 +88,7 @@ def page(visit: Visit) -> Answer:
             "wanted": wanted,
             "where": found.where,
             "wider": _PLACES[_PLACES.index(found.place) + 1 :] if wanted and not wanted.endswith("/") else (),
-            "with_deleted": "--deleted" in found.options,
+            "with_deleted": with_deleted,
             "earlier": [] if alive or gone else visit.earlier(),
         }
         ruler = ruler_of(visit, state)
@@ -160,9 +174,13 @@ def _rows(visit: Visit, state: State, alive: Sequence[int], gone: Sequence[Delet
         ordered = sorted(ordered, key=order, reverse=is_descending)
         begin = next((position for position, entry in enumerate(ordered, 1) if key(entry) == after), 0) if after else 0
     shown = ordered[begin : begin + ROWS]
-    items = state.items(sorted(key(entry) for entry in shown if isinstance(entry, int)))
+    items = list(state.items(sorted(key(entry) for entry in shown if isinstance(entry, int))))
+    times = write_times(visit, state, items)
     previews = {item.key: preview(item, state.objects, show_secrets=state.show_secrets) for item in items}
-    rows = [_row(visit, state, entry, previews.get(key(entry), "")) for entry in shown]
+    rows = [
+        _row(visit, state, entry, previews.get(key(entry), ""))._replace(written=times.get(key(entry), ""))
+        for entry in shown
+    ]
     return rows, part_of(visit, begin, len(ordered), lambda position: key(ordered[position]))
 
 
@@ -180,8 +198,12 @@ def _row(visit: Visit, state: State, entry: int | DeletedKey, value: str) -> Row
     return Row(name, visit.link("key", k=name), text, 0, entry.revision, None)
 
 
-def _folders(visit: Visit, state: State, wanted: str, gone: Sequence[DeletedKey]) -> tuple[list[Facet], int]:
-    """Links to the folders above and in the shown folder, and how many small folders were left out. `gone` are the deleted keys."""
+def _folders(visit: Visit, state: State, wanted: str, all_gone: Sequence[DeletedKey] | None) -> tuple[list[Facet], int]:
+    """Links to the folders above and in the shown folder, and how many small folders were left out.
+
+    `all_gone` are the deleted keys of all folders, if the lists show deleted keys.
+    """
+    gone = all_gone or ()
     index, selection = state.index, Selection.parse(wanted)
     inside = selection.prefix if selection.pattern is None else b""
     if inside and not inside.endswith(b"/"):  # people leave the last slash out, or stop in the middle of a name
@@ -193,7 +215,9 @@ def _folders(visit: Visit, state: State, wanted: str, gone: Sequence[DeletedKey]
     del counts[b""]
 
     def link(name: bytes, count: int, label: str) -> Facet:
-        target = visit.here(prefix=_literal(name), q=None, after=None, **{"in": None})
+        target = visit.here(
+            prefix=_literal(name), q=None, after=None, deleted=int(all_gone is not None), **{"in": None}
+        )
         return Facet(label, count, target, wanted in (_literal(name), _literal(name).removesuffix("/")))
 
     above = [

@@ -137,8 +137,8 @@ def _label(name: str) -> str:
 
 
 def _target(visit: Visit, name: str) -> str:
-    """The list of the objects or keys that a tile stands for."""
+    """The list of the objects or keys that a tile stands for; empty if no list has exactly these."""
     if name.endswith("/"):
         return visit.link("keys", prefix=name)
-    is_kind = name not in SPECIAL and " " not in name
-    return visit.link("objects" if visit.book.has_objects else "keys", kind=name if is_kind else None, sort="-Bytes")
+    is_kind = visit.book.has_objects and name not in SPECIAL and " " not in name
+    return visit.link("objects", kind=name, sort="-Bytes") if is_kind else ""

@@ -1,0 +1,65 @@
+"""The list behind a number of the page *Changes*: all objects or keys with one kind of change, 100 at a time."""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Sequence
+from typing import Any, NamedTuple
+
+from backstay import errors
+from backstay.console.pagination import ROWS, part_of
+from backstay.console.request_context import Moment, Visit
+from backstay.console.text_format import counted
+from backstay.kube.compare import Change
+from backstay.kube.values import Identity
+from backstay.sources import key_bytes, key_text
+
+_VERBS = {Change.RECREATED: "created again"}
+
+
+class Entry(NamedTuple):
+    """An object or a key that differs. `identity` is None for a key. `remark` says what holds an object that is being deleted."""
+
+    change: Change
+    key: bytes
+    identity: Identity | None = None
+    remark: str = ""
+
+
+def wanted_change(visit: Visit) -> Change | None:
+    """The kind of change that the address asks to list; None for the summary. Raises `USAGE`."""
+    try:
+        return Change(visit.given("list")) if visit.given("list") else None
+    except ValueError:
+        known = ", ".join(change.value for change in Change)
+        raise errors.USAGE.error(
+            f"`{visit.given('list')}` is not a kind of change",
+            where="list",
+            next_step=f"write one of {known} after `list=`",
+        ) from None
+
+
+def target_of(visit: Visit, entry: Entry, first: Moment, last: Moment) -> str:
+    """The page of an object or key, at a moment at which it exists. Empty if only the running etcd has it."""
+    moment = first if entry.change is Change.DELETED or last.is_running else last
+    if entry.change is Change.CREATED and last.is_running:
+        return ""
+    if entry.identity is None:
+        return visit.link("key", k=key_text(entry.key), at=moment.at, rev=moment.revision)
+    return visit.object(entry.identity, at=moment.at, rev=moment.revision)
+
+
+def contents(
+    visit: Visit, entries: Sequence[Entry], change: Change, noun: str, first: Moment, last: Moment
+) -> dict[str, Any]:
+    """The values of the template `change_list.html`. `entries` are sorted by key."""
+    listed = [entry for entry in entries if entry.change is change]
+    after = key_bytes(visit.given("after"))
+    begin = bisect_right(listed, after, key=lambda entry: entry.key) if after else 0
+    return {
+        "heading": f"{counted(len(listed), f'{noun} was', f'{noun}s were')} {_VERBS.get(change, change.value)}",
+        "rows": [
+            (entry, key_text(entry.key), target_of(visit, entry, first, last)) for entry in listed[begin : begin + ROWS]
+        ],
+        "part": part_of(visit, begin, len(listed), lambda position: listed[position].key),
+    }
