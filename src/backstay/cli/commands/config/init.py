@@ -69,7 +69,7 @@ def _given_counts(
     sudo backstay config init
     backstay config init --to /mnt/backups
     backstay config init --to near=/mnt/backups --to far=s3://bucket/etcd --cluster payments --tier critical
-    backstay config init --to /mnt/backups --to s3://bucket/etcd --schedule 02:00 --keep-daily 7 --keep-weekly 4 --keep-monthly 6
+    backstay config init --to /mnt/backups --schedule 02:00 --keep-daily 7 --keep-weekly 4 --keep-monthly 6
     backstay config init --endpoints http://127.0.0.1:2379 --to /mnt/backups --dry-run
     """,
     changes=True,
