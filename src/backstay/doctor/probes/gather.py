@@ -5,12 +5,13 @@ from __future__ import annotations
 import math
 from collections.abc import Callable
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias
 
 from backstay.doctor.facts import Facts, LiveFacts, StoredFacts
 from backstay.doctor.probes import backups, disks, log_files, machine, members, store
-from backstay.doctor.probes.deadline import Probes
+from backstay.doctor.probes.deadline import Probe, Probes
 from backstay.doctor.unknown import Unknown, known
 from backstay.errors.suggest import OWN, READ_ONLY, suggest
 from backstay.etcd.connection_options import ConnectionOptions
@@ -27,6 +28,12 @@ from backstay.telemetry import Progress
 
 if TYPE_CHECKING:
     from backstay.repository.points.writer_state import RememberedPoint
+
+_HASHES = suggest(OWN, "sudo backstay ctl endpoint hashkv --cluster")
+_FAILED_UNITS = suggest(READ_ONLY, "systemctl list-units --failed")
+
+_Running: TypeAlias = dict[str, Probe[Any]]
+"""Probes that have started, by the name of the fact that each one finds."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,6 +104,7 @@ def _of_files(facts: Facts, search: Search, host: Host, progress: Progress) -> F
 def _of_host(
     asked: Facts, search: Search, probes: Probes, host: Host, clock: Clock, progress: Progress
 ) -> Facts | Unknown:
+    """Three rounds, of which each needs the facts of the one before: the members, the host, and what the backups add."""
     progress.begin("asking the members", None)
     installed = probes.start(
         "the processes",
@@ -104,36 +112,37 @@ def _of_host(
     ).result_or_error()
     if isinstance(installed, Unknown):
         return installed
-    directories = (*search.named_backups, *search.backup_directories)
-    data_dir, silent = installed.data_dir, installed.silent_mounts
+    directories, silent = (*search.named_backups, *search.backup_directories), installed.silent_mounts
     peers = Probes(math.inf).start("the other members", lambda: members.ask_peers(installed, probes, host, clock))
-    saved = probes.start("the backups", lambda: backup_files.look(host, directories, data_dir, silent))
-    others = probes.start("other data directories", lambda: store.other_stores(installed, host))
+    running: _Running = {
+        "backups": probes.start(
+            "the backups", lambda: backup_files.look(host, directories, installed.data_dir, silent)
+        ),
+        "other_stores": probes.start("other data directories", lambda: store.other_stores(installed, host)),
+    }
     facts = replace(installed, live=_live(installed, probes, clock))
 
     progress.begin("looking at the host and the data", None)
-    hashes = probes.start("the members' hashes", lambda: members.hashes(facts, clock), _HASHES)
+    running["hashes"] = probes.start("the members' hashes", lambda: members.hashes(facts, clock), _HASHES)
     files = probes.start("etcd's files", lambda: disks.with_disks(machine.with_files(facts, host, clock), host))
-    completed = _start_local_probes(facts, search, probes, host, progress)
-    with_files = files.result_or_error()
-    if isinstance(with_files, Unknown):
+    running |= _of_services(facts, probes, host) | _of_own_member(facts, search, probes, host, progress)
+    if isinstance(with_files := files.result_or_error(), Unknown):
         return with_files
-    whole = completed(replace(with_files, backups=saved.result(), other_stores=others.result()))
+    whole = replace(_completed(with_files, running), survivors=_survivors(facts, search.seen, progress))
+
     stored = whole.stored if isinstance(whole.stored, StoredFacts) else None
-    large_keys = probes.start("the largest keys", lambda: backups.large_keys(stored, known(whole.backups)))
-    earlier = probes.start("the origin of the backups", lambda: backups.earlier_history(whole, search.remembered))
-    whole = replace(
-        whole,
-        peers=known(peers.result_or_error()),
-        hashes=hashes.result(),
-        large_keys=large_keys.result(),
-        earlier=earlier.result(),
-    )
+    running = {
+        "large_keys": probes.start("the largest keys", lambda: backups.large_keys(stored, known(whole.backups))),
+        "earlier": probes.start("the origin of the backups", lambda: backups.earlier_history(whole, search.remembered)),
+    }
+    last = replace(_completed(whole, running), peers=known(peers.result_or_error()))
     # Read the processes again at the end: an etcd that starts and fails in a loop has changed them in the meantime.
-    return probes.start("the processes", lambda: machine.with_processes(whole, host)).result_or_error()
+    return probes.start("the processes", lambda: machine.with_processes(last, host)).result_or_error()
 
 
-_HASHES = suggest(OWN, "sudo backstay ctl endpoint hashkv --cluster")
+def _completed(facts: Facts, running: _Running) -> Facts:
+    results: dict[str, Any] = {name: probe.result() for name, probe in running.items()}
+    return replace(facts, **results)
 
 
 def _live(facts: Facts, probes: Probes, clock: Clock) -> LiveFacts | None:
@@ -144,60 +153,48 @@ def _live(facts: Facts, probes: Probes, clock: Clock) -> LiveFacts | None:
     return members.without_answer(options, live.why) if isinstance(live, Unknown) else live
 
 
-def _start_local_probes(
-    facts: Facts, search: Search, probes: Probes, host: Host, progress: Progress
-) -> Callable[[Facts], Facts]:
-    """Start the probes of this host's own etcd. Returns a function that waits for them, and adds their results."""
-    etcd, data_dir, server = facts.installation, facts.data_dir, facts.server
-    is_down = not facts.serves
-    units = server_log = images = stored = history = log = kubelet_log = syncs = seen = None
-    if is_down:
-        failed = suggest(READ_ONLY, "systemctl list-units --failed")
-        units = probes.start("the state of the units", lambda: machine.units(facts, host), failed, calls_program=True)
-    if is_down and server is not None:
-        server_log = log_files.journal(server.unit, facts, probes, host)
+def _of_services(facts: Facts, probes: Probes, host: Host) -> _Running:
+    """The images count also while etcd serves, because the next start needs them."""
+    running: _Running = {}
     if facts.is_pod and facts.discovery is not None:
         manifests = [pod.path for pod in facts.discovery.static_pods if pod.programs & machine.CONTROL_PLANE]
-        images = probes.start("the images", lambda: check_images(host, manifests))
-    if etcd is not None and etcd.data_dir is not None and data_dir is not None and not facts.unreadable:
+        running["images"] = probes.start("the images", lambda: check_images(host, manifests))
+    if not facts.serves:
+        running["units"] = probes.start(
+            "the state of the units", lambda: machine.units(facts, host), _FAILED_UNITS, calls_program=True
+        )
+        if facts.server is not None:
+            running["server_log"] = log_files.journal(facts.server.unit, facts, probes, host)
+    return running
+
+
+def _of_own_member(facts: Facts, search: Search, probes: Probes, host: Host, progress: Progress) -> _Running:
+    """While etcd serves, its data and its logs are traces that can prove nothing, so they are not read."""
+    etcd, data_dir, is_down = facts.installation, facts.data_dir, not facts.serves
+    if etcd is None or etcd.data_dir is None or data_dir is None or facts.unreadable:
+        return {}
+    history = partial(store.history, data_dir, etcd.wal_dir, whole=is_down or bool(facts.upgrade_to))
+    running: _Running = {"history": probes.start("the versions in the data", history)}
+    if is_down:
         alone = suggest(OWN, "sudo backstay doctor --data-dir {}", data_dir)
-        is_whole = is_down or bool(facts.upgrade_to)
-        history = probes.start(
-            "the versions in the data", lambda: store.history(data_dir, etcd.wal_dir, whole=is_whole)
-        )
-        if is_down:
-            stored = probes.start(
-                "the state of the data", lambda: store.of_member(data_dir, etcd.wal_dir, progress), alone
-            )
-        if is_down or facts.has_other_cgroup_driver or (facts.live is not None and facts.live.cut_off):
-            log = probes.start("etcd's log", lambda: log_files.of_etcd(host, etcd), calls_program=True)
-        if is_down and etcd.manifest is not None:
-            kubelet_log = log_files.journal(KUBELET, facts, probes, host)
-        if search.probe:
-            syncs = probes.start("the time of a sync", lambda: disks.sync_seconds(data_dir))
-        if search.seen:
-            member = _Member(etcd.name, data_dir, etcd.wal_dir)
-            seen = Probes(math.inf).start(
-                "this member", lambda: survivors.look(member, stands_by=False, progress=progress)
-            )
+        stored = partial(store.of_member, data_dir, etcd.wal_dir, progress)
+        running["stored"] = probes.start("the state of the data", stored, alone)
+    if is_down or facts.has_other_cgroup_driver or (facts.live is not None and facts.live.cut_off):
+        running["log"] = probes.start("etcd's log", lambda: log_files.of_etcd(host, etcd), calls_program=True)
+    if is_down and etcd.manifest is not None:
+        running["kubelet_log"] = log_files.journal(KUBELET, facts, probes, host)
+    if search.probe:
+        running["sync_seconds"] = probes.start("the time of a sync", lambda: disks.sync_seconds(data_dir))
+    return running
 
-    def completed(found: Facts) -> Facts:
-        own = seen.result_or_error() if seen is not None else None
-        rest = (line for line in search.seen if isinstance(own, Survivor) and line.name != own.name)
-        return replace(
-            found,
-            units=units.result() if units is not None else {},
-            images=images.result() if images is not None else None,
-            stored=stored.result() if stored is not None else None,
-            history=history.result() if history is not None else found.history,
-            log=log.result() if log is not None else None,
-            kubelet_log=kubelet_log.result() if kubelet_log is not None else None,
-            server_log=server_log.result() if server_log is not None else None,
-            sync_seconds=syncs.result() if syncs is not None else (),
-            survivors=(own, *rest) if isinstance(own, Survivor) else (),
-        )
 
-    return completed
+def _survivors(facts: Facts, seen: tuple[Survivor, ...], progress: Progress) -> tuple[Survivor, ...]:
+    """This member, and the others of --seen. A person has asked for this comparison, so it has no deadline."""
+    etcd = facts.installation
+    if not seen or etcd is None or etcd.data_dir is None or facts.data_dir is None or facts.unreadable:
+        return ()
+    own = survivors.look(_Member(etcd.name, facts.data_dir, etcd.wal_dir), stands_by=False, progress=progress)
+    return (own, *(line for line in seen if line.name != own.name))
 
 
 class _Member(NamedTuple):
