@@ -101,12 +101,9 @@ def test_a_repair_that_does_harm_is_undone(harm: str, scene: Scene, monkeypatch:
     manifest, before = scene.plane.manifests / "etcd.yaml", scene.files()
     wrong = {"other keys": ("/var/lib/etcd\n", "/var/lib/etcd/new\n")}.get(harm, ("--logger=zap", "--debug"))
     edit = WriteFile.of("do harm", manifest, manifest.read_text().replace(*wrong, 1))
-    last = (
-        Move(scene.root / "absent", scene.root / "target")
-        if harm == "a failed step"
-        else RestartPod("etcd", manifest, True)
-    )
-    monkeypatch.setattr("backstay.cli.commands.doctor.repair_for", lambda *given, **named: Repair("harm", (edit, last)))
+    failing = (Move(scene.root / "absent", scene.root / "target"),) if harm == "a failed step" else ()
+    repair = Repair("harm", (edit, *failing, RestartPod("etcd", manifest, True)))
+    monkeypatch.setattr("backstay.cli.commands.doctor.repair_for", lambda *given, **named: repair)
     monkeypatch.setattr(executor, "SETTLE_SECONDS", 1.0 if harm == "no start" else executor.START_SECONDS)
     outcome = scene.doctor("--fix", "--yes")["outcome"]
     assert outcome["state"] == "undone"

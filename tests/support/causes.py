@@ -125,7 +125,11 @@ def change_key(scene: Scene) -> None:
 
 
 def expire(scene: Scene) -> None:
+    """The test keeps its own certificate, which is that of the API server: no manifest of this host names it."""
+    own = {path: path.read_bytes() for path in scene.plane.path(PKI).glob("apiserver-etcd-client.*")}
     scene.plane.issue_certificates(datetime.now(UTC) - timedelta(days=1))
+    for path, content in own.items():
+        path.write_bytes(content)
 
 
 def run_as_nobody(scene: Scene) -> None:

@@ -29,10 +29,12 @@ from backstay.doctor.repairs.steps import Machine, Repair, Restart
 from backstay.errors import BackstayError
 from backstay.etcd.client import Client
 from backstay.recover.journal import exclusive
+from backstay.snapshot.opened import open_store
 from backstay.snapshot.save.member_choice import running_source
 from backstay.snapshot.save.save import save
 from backstay.sources import Selection, Source
 from backstay.sources.open import open_direct
+from backstay.sources.stored import StoredSource
 from backstay.telemetry import Progress
 from backstay.text.plural import counted
 from backstay.text.values import Revision
@@ -213,18 +215,28 @@ class Executor:
     def _keys_before(self, repair: Repair, facts: Facts) -> KnownKeys | None:
         """The keys of the best copy. A database may lack the newest entries of its log, which etcd applies at its start."""
         self.progress.begin("reading the keys", None)
-        database = facts.stored.path if isinstance(facts.stored, StoredFacts) and facts.stored.revision else None
-        database = repair.keys_from / "member" / "snap" / "db" if repair.keys_from is not None else database
-        with contextlib.suppress(BackstayError):
-            if database is not None or facts.serves:
-                with open_direct(str(database)) if database is not None else self._live(facts) as source:
+        with contextlib.suppress(BackstayError, OSError):
+            if repair.keys_from is not None:
+                return _keys_in(repair.keys_from / "member" / "snap" / "db")
+            if facts.serves:
+                with self._live(facts) as source:
                     return _keys_of(source, source.revision)
+            if isinstance(facts.stored, StoredFacts) and facts.stored.revision:
+                return _keys_in(facts.stored.path)
         return None
 
     def _live(self, facts: Facts) -> Source:
         options = replace(self.machine, options=facts.options).cluster
         serving = [health.endpoint for health in facts.live.healths if not health.problem] if facts.live else []
         return open_direct("live", connect=lambda: Client(options.only(serving[0]), clock=self.machine.clock))
+
+
+def _keys_in(database: Path) -> KnownKeys | None:
+    """An etcd that serves nobody may still run on this file. If it has written meanwhile, what was read proves nothing."""
+    written = database.stat().st_mtime_ns
+    with StoredSource(open_store(database, refuse_in_use=False)) as source:
+        keys = _keys_of(source, source.revision)
+    return keys if database.stat().st_mtime_ns == written else None
 
 
 def _keys_of(source: Source, revision: int) -> KnownKeys:
