@@ -216,11 +216,10 @@ def find_message(text: str) -> Message | None:
     """The message in a pasted text, or None. A meaning that depends on the host counts only if there is no general one."""
     pasted = signatures.normalized(text)
     rows = sorted(signatures.ALL, key=lambda row: not row.is_general)
-    rows = [
-        row for row in rows if row.proves is not CLOSED_TO_ETCD
-    ]  # more often, it is the person who lacks permission
+    # `permission denied` is more often about the person than about etcd.
+    sure = (row for row in rows if row.proves is not CLOSED_TO_ETCD)
     known = [
-        *(_message(row) for row in rows if not row.beside or signatures.says(row.beside, pasted)),
+        *(_message(row) for row in sure if not row.beside or signatures.says(row.beside, pasted)),
         *MESSAGES,
         *map(_message, rows),
     ]
