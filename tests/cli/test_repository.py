@@ -55,10 +55,10 @@ def test_a_golden_snapshot_and_its_data_directory_come_back(cli: RepositoryCli) 
     target = cli.directory / "data"
     report = cli.json("restore", cli.place, "--to", f"{target}/", "-i", cli.key)
     assert (target / "member" / "snap" / "db").is_file()
-    assert report["data_directory"]["keys"] == made["keys"] + 1  # and the mark of the raised revision
+    assert report["data_directory"]["keys"] == made["keys"], "the record of the raised revision is not a key"
     assert not list(cli.directory.glob("*.restoring.db"))
     again = cli.json("backup", cli.place, "--from", target, "--cluster", "other")
-    assert again["keys"] == made["keys"] + 1
+    assert again["keys"] == made["keys"]
 
 
 def test_without_an_identity_times_and_sizes_show_and_nothing_else(cli: RepositoryCli) -> None:

@@ -24,6 +24,7 @@ from backstay.repository.points.source import (
     Classification,
     RecordIndex,
     RecordSource,
+    count_keys,
     without_doomed,
 )
 from backstay.repository.repository import Entropy
@@ -157,9 +158,7 @@ def classification_of(found: native.extension.Classified) -> Classification:
     index = RecordIndex(mains, marks, digests, keys)
     if max(flags, default=0) >= DOOMED:
         index = without_doomed(index, flags)
-    return Classification(
-        bytearray(flags), mains, index, keeps_tombstones, flags.count(NEWEST | PUT), state, everything
-    )
+    return Classification(bytearray(flags), mains, index, keeps_tombstones, count_keys(flags, index), state, everything)
 
 
 class BaseRows:

@@ -20,6 +20,7 @@ from backstay.repository.records import DigestSum, Element
 NEWEST, PUT, DOOMED = 1, 2, 4
 _NOT_NEWEST = ~NEWEST & 0xFF
 _DIGEST_SIZE = 32
+_EMPTY_KEY = int.from_bytes(hashlib.sha256(b"").digest()[:8], "big")
 
 
 class RecordSource(Protocol):
@@ -145,7 +146,7 @@ class Classifier:
     def result(self) -> Classification:
         """The classification, after all elements have been read."""
         flags, digests, index, from_bytes = self._flags, self._digests, self._index, int.from_bytes
-        keys = flags.count(NEWEST | PUT)
+        keys = count_keys(flags, index)
         state, everything = DigestSum(), DigestSum()
         for position, flag in enumerate(flags):
             digest = bytes(digests[_DIGEST_SIZE * position : _DIGEST_SIZE * (position + 1)])
@@ -158,6 +159,11 @@ class Classifier:
         if max(flags, default=0) >= DOOMED:
             index = without_doomed(index, flags)
         return Classification(flags, mains, index, self._keeps_tombstones, keys, state.text, everything.text)
+
+
+def count_keys(flags: bytes | bytearray, index: RecordIndex) -> int:
+    """How many keys exist. The record with which a restore raises the revision has an empty key, which no client can read."""
+    return flags.count(NEWEST | PUT) - (_EMPTY_KEY in index.keys)
 
 
 def classify(source: RecordSource) -> Classification:

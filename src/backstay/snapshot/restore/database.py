@@ -116,7 +116,7 @@ def _prove(
         compact_revision=answer.compact_revision,
         database_size=size,
         record_count=inspection.records.record_count,
-        live_key_count=inspection.records.live_key_count,
+        live_key_count=inspection.records.live_key_count - bool(plan.bump),  # the record of a bump is not a key
     )
 
 
