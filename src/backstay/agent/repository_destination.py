@@ -258,6 +258,8 @@ class OpenRepositoryCopy:
         locked = self._locked_longer(points, now)
         self._state.maintainer.settle(self._repository)
         key = self._state.maintaining_key()
+        if self._recalled(catalogue, facts, key, now):
+            catalogue = read_catalogue(self._repository)
         # If every writer may maintain, the agents mark old points.
         marked = self._marked(catalogue, facts, key, now) if self._repository.trust.has_roles else Done()
         merged = merge(
@@ -313,7 +315,7 @@ class OpenRepositoryCopy:
     def _recalled(self, catalogue: Catalogue, facts: Sequence[Fact], key: SigningKey, now: datetime) -> int:
         """Bring back the points that this host has marked under a shorter policy. Returns their number."""
         own = marks_of(catalogue, self._state.own_marks())
-        kept = [point for point in self._kept_but_leaving(catalogue, facts, now) if point.id in own]
+        kept = [point for point in self._kept_but_leaving(catalogue, facts, now) if point.id in own] if own else []
         if not kept or not self._may_maintain(key):
             return 0
         return recall(self._repository, catalogue, kept, key, clock=self._copy.tools.clock).count

@@ -114,7 +114,7 @@ class Alerts:
         if missed_since is not None and report.has_saved and not is_told:
             # Nobody was told, so no run has failed: none was started.
             text = (
-                f"No backup was made for {span_text(report.started - missed_since)}: {socket.gethostname()} was off, or its "
+                f"{socket.gethostname()} made no backup for {span_text(report.started - missed_since)}: it was off, or its "
                 "timer did not run. The backup has now been made.\n"
             )
             self._send_good_news(f"Backups of {self._cluster} were missed, and work again", text)
