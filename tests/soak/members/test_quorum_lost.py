@@ -23,7 +23,11 @@ CUTS = 10
 
 
 def test_power_cuts_lose_no_acknowledged_write(hosts: Hosts, tell: Report) -> None:
-    """Six writers at every member; of all three directories only that of a follower is left."""
+    """Six writers, and one of three disks is lost: in turn that of the leader, and that of a follower.
+
+    Raft acknowledges a write when a majority has it. So one of any two members has every such write, but not each of them, and
+    the newer of the two logs must found the cluster.
+    """
     missing = written = 0
     for cut in range(CUTS):
         with ExitStack() as opened:
@@ -36,18 +40,20 @@ def test_power_cuts_lose_no_acknowledged_write(hosts: Hosts, tell: Report) -> No
             leader = hosts.leader()
             hosts.power_cut()
         promised = {key: value for writer in writers for key, value in writer.promised().items()}
-        follower, *others = sorted(NAMES, key=lambda name: name == leader)
-        hosts.wipe(*others)
-        hosts.power_on(follower)
-        gone = [word for name in others for word in ("--gone", name)]
-        recover(hosts[follower], "--stand-by")
-        founded = recover(hosts[follower], "--from", hosts[follower].data, *gone)
-        with hosts[follower].client() as client:
+        lost = next(name for name in NAMES if (name == leader) == (cut % 2 == 0))
+        hosts.wipe(lost)
+        logs = {name: parse_survivor(recover(hosts[name], "--look")["survivor"]).log for name in NAMES if name != lost}
+        older, newer = sorted(logs, key=lambda name: logs[name].last)
+        vote = recover(hosts[older], "--stand-by", "--for", newer)["survivor"]
+        recover(hosts[newer], "--stand-by", "--for", newer)
+        hosts.power_on(newer)
+        founded = recover(hosts[newer], "--from", hosts[newer].data, "--seen", vote, "--gone", lost)
+        with hosts[newer].client() as client:
             found = client.kv.range(b"cut-", range_end=b"cut.")
         held = {item.key.decode(): item.value.decode() for item in found.items}
         written += len(promised)
         missing += len(promised.items() - held.items())
-        hosts.join_all(founded, *others)
+        hosts.join_all(founded, older, lost)
     tell("3 power cuts under six writers", f"{CUTS} cuts, {missing} of {written} acknowledged writes are missing")
     assert missing == 0
 
