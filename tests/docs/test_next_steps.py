@@ -57,7 +57,7 @@ def text_of(node: ast.expr) -> str:
     if isinstance(node, ast.FormattedValue):
         return text_of(node.value)
     if isinstance(node, ast.Call) and isinstance(node.func, ast.Name) and node.func.id in ("suggest", "fragment"):
-        template = node.args[1] if node.func.id == "suggest" and isinstance(node.args[0], ast.Name) else node.args[0]
+        template = node.args[1] if node.func.id == "suggest" else node.args[0]
         return text_of(template).replace("{}", "WORD")
     return "WORD"
 

@@ -163,7 +163,7 @@ class Administrator:
         """Either everything is really well, or doctor admits that it is not."""
         site = self._site
         if host is not site.subject or report["cause"] != "none" or report["decision"]:
-            is_all_well = not self._incident.faults and self._incident.probe == "all-answer"
+            is_all_well = not self._incident.faults and self._incident.probe == "all-answer" and not report["unknown"]
             self._require(not is_all_well, "a healthy cluster is not called healthy")
             is_admitted = bool(report["decision"]) or report["cause"] == "none"
             self._require(is_admitted, "there is nothing to type, and nothing to decide")

@@ -212,7 +212,7 @@ class Host(ABC):
         server = self.opened.enter_context(socketserver.ThreadingUnixStreamServer(address, Handler))
         threading.Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()
         self.opened.callback(server.shutdown)
-        for name in ("systemctl", "journalctl", "docker"):
+        for name in ("systemctl", "journalctl", "docker", "ssh"):
             self.write(f"/usr/bin/{name}", _STAND_IN.format(python=sys.executable, address=address, name=name))
             self.plane.path(f"/usr/bin/{name}").chmod(0o755)
 
