@@ -104,7 +104,7 @@ def test_a_repair_that_does_harm_is_undone(harm: str, scene: Scene, monkeypatch:
     failing = (Move(scene.root / "absent", scene.root / "target"),) if harm == "a failed step" else ()
     repair = Repair("harm", (edit, *failing, RestartPod("etcd", manifest, True)))
     monkeypatch.setattr("backstay.cli.commands.doctor.repair_for", lambda *given, **named: repair)
-    monkeypatch.setattr(executor, "SETTLE_SECONDS", 1.0 if harm == "no start" else executor.START_SECONDS)
+    monkeypatch.setattr(executor, "FIRST_PAUSE_SECONDS", 1.0)
     outcome = scene.doctor("--fix", "--yes")["outcome"]
     assert outcome["state"] == "undone"
     assert manifest.read_bytes() == before[manifest][3]

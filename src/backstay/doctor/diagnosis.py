@@ -10,7 +10,7 @@ from backstay.doctor.facts import Facts
 from backstay.doctor.priority import RULES, SYMPTOMS, order_for
 from backstay.doctor.repairs.steps import Repair
 from backstay.doctor.rule import Advice, Check, Decision, Rule
-from backstay.doctor.subjects import disk, installation, process, quota
+from backstay.doctor.subjects import disk, installation, quota
 from backstay.doctor.unknown import Unknown
 from backstay.errors.findings import Finding, Severity
 from backstay.errors.suggest import OWN, Command, options, suggest
@@ -18,15 +18,13 @@ from backstay.errors.suggest import OWN, Command, options, suggest
 NONE = "none"
 CAUSES = frozenset(rule.cause for rule in RULES)
 
-_STARTING = frozenset({"etcd-not-running", "api-server-not-ready"})
-
 
 @dataclass(frozen=True, slots=True)
 class Diagnosis:
     """`cause` is a short, stable name. `summary` and `proof` are for people, and `next_command` is what to type now.
 
     `decision` is what a person must decide or do; then `next_command` only reads. `explains` has the codes of the findings that
-    follow from the cause. `is_starting`: etcd or the API server may be ready soon, without any help.
+    follow from the cause.
     """
 
     cause: str
@@ -38,7 +36,6 @@ class Diagnosis:
     repair: Repair | None = None
     explains: tuple[str, ...] = ()
     unknowns: tuple[Unknown, ...] = ()
-    is_starting: bool = False
 
     @property
     def sentence(self) -> str:
@@ -102,8 +99,7 @@ def _by_rule(rule: Rule, proof: Finding, findings: tuple[Finding, ...], facts: F
     summary = rule.summary(facts) if rule.summary is not None else kind.meaning.partition(". ")[0].rstrip(".")
     if facts.open_recovery == "--resume" and rule is not installation.recovery_open:
         summary += ". Afterwards, run `sudo backstay recover --resume`"
-    is_starting = rule.cause in _STARTING and process.may_be_starting(facts, proof)
-    diagnosis = Diagnosis(rule.cause, summary, findings, proof, is_starting=is_starting)
+    diagnosis = Diagnosis(rule.cause, summary, findings, proof)
     explained = {kind.code for kind in (*rule.proven_by, *rule.needs, *rule.explains)} | SYMPTOMS
     try:
         advice = rule.advise(facts, proof)

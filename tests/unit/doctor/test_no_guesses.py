@@ -67,3 +67,12 @@ def test_pods_that_still_use_their_old_certificates_are_restarted() -> None:
 def test_an_old_release_is_one_warning() -> None:
     old = facts(installation=replace(INSTALLATION, version="3.5.1"), live=live([health(version="3.5.1")]))
     assert [each.severity for each in said(old).findings if each.severity is not Severity.NOTE] == [Severity.WARNING]
+
+
+def test_silence_does_not_prove_that_the_quorum_is_lost() -> None:
+    silent = (peer("cp2", OTHER_URL), peer("cp3", "https://10.0.0.3:2379"))
+    answer = said(
+        facts(live=live([replace(health(), status=None, problem=errors.DEADLINE_EXCEEDED.error("late"))]), peers=silent)
+    )
+    assert answer.summary.startswith("The cluster may have no quorum")
+    assert worst(answer.findings) is Severity.WARNING

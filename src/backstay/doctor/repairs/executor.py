@@ -26,6 +26,7 @@ from backstay.doctor.probes import members
 from backstay.doctor.repairs import journal as journals
 from backstay.doctor.repairs.journal import KnownKeys, RepairJournal
 from backstay.doctor.repairs.steps import Machine, Repair, Restart
+from backstay.doctor.repairs.waiting import is_in_vain, is_up
 from backstay.errors import BackstayError
 from backstay.etcd.client import Client
 from backstay.recover.journal import exclusive
@@ -41,8 +42,8 @@ from backstay.text.values import Revision
 
 START_SECONDS = 240.0
 """For etcd and the API server to start. The kubelet's startup probes allow them as long."""
-SETTLE_SECONDS = 10.0
-"""If doctor names the same other cause for this long, etcd will not start by waiting."""
+FIRST_PAUSE_SECONDS, LONGEST_PAUSE_SECONDS = 5.0, 30.0
+"""Between two examinations. In between, etcd is only asked whether it serves. A failure counts if two in a row show it."""
 
 REPAIRED, APPLIED, UNDONE = "repaired", "applied", "undone"
 _POLL_SECONDS = 0.5
@@ -159,11 +160,11 @@ class Executor:
                 journal.add("undone", step=str(number))
         journal.add("rolled-back")
         if journal.served and journal.repair.affects_etcd:
-            self._wait()
+            self._wait(journal)
         return Outcome(UNDONE, why, journal.path)
 
     def _prove(self, journal: RepairJournal) -> tuple[str, str]:
-        facts, before = self._wait(), journal.known_keys
+        facts, before = self._wait(journal), journal.known_keys
         if not facts.serves:
             return (
                 (UNDONE, "etcd served before the repair, but not after it")
@@ -192,25 +193,22 @@ class Executor:
             f"etcd serves, and has the same {counted(after.keys, 'key')} at revision {after.revision} as before",
         )
 
-    def _wait(self) -> Facts:
-        """The facts as soon as nothing is starting any more. A cause other than a start must last a while to count."""
-        clock = self.machine.clock
-        deadline, since, last = clock.monotonic() + START_SECONDS, clock.monotonic(), ""
+    def _wait(self, journal: RepairJournal) -> Facts:
+        """The facts as soon as etcd is up, or will not come up. A full examination slows the start, so they become rarer."""
+        clock, options = self.machine.clock, self.machine.options
+        since, deadline = clock.now(), clock.monotonic() + START_SECONDS
+        pause, has_failed, serves = FIRST_PAUSE_SECONDS, False, False
         self.progress.begin("waiting for etcd", None)
         while True:
-            facts, diagnosis = self.examine()
-            if diagnosis.cause != last or diagnosis.is_starting:
-                since, last = clock.monotonic(), diagnosis.cause
-            is_settled = (facts.serves and not diagnosis.is_starting) or clock.monotonic() - since >= SETTLE_SECONDS
-            if is_settled or clock.monotonic() > deadline:
-                return facts
-            pause = clock.monotonic() + SETTLE_SECONDS / 2
-            clock.sleep(_POLL_SECONDS)
-            while clock.monotonic() < pause and (facts.serves or not self._serves(facts)):
+            until = min(clock.monotonic() + pause, deadline)
+            while clock.monotonic() < until and (serves or options is None or not members.ask(options, clock).serves):
                 clock.sleep(_POLL_SECONDS)
-
-    def _serves(self, facts: Facts) -> bool:
-        return facts.options is not None and members.ask(facts.options, self.machine.clock).serves
+            facts, diagnosis = self.examine()
+            had_failed, has_failed = has_failed, is_in_vain(facts, diagnosis, since, has_served=journal.served)
+            if is_up(facts, diagnosis) or (had_failed and has_failed) or clock.monotonic() >= deadline:
+                return facts
+            options, serves = facts.options, facts.serves
+            pause = FIRST_PAUSE_SECONDS if has_failed else min(2 * pause, LONGEST_PAUSE_SECONDS)
 
     def _keys_before(self, repair: Repair, facts: Facts) -> KnownKeys | None:
         """The keys of the best copy. A database may lack the newest entries of its log, which etcd applies at its start."""

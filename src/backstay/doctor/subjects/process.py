@@ -17,7 +17,6 @@ from backstay.doctor.unknown import Unknown
 from backstay.doctor.urls import port_of
 from backstay.errors.findings import Finding, FindingKind, Severity, declare
 from backstay.errors.suggest import READ_ONLY, Command, suggest
-from backstay.host import UnitState
 
 FEWEST_FILES = 150
 """etcd reserves this number of files for itself."""
@@ -195,20 +194,6 @@ def machine(facts: Facts) -> Iterator[Finding]:
         if holder not in facts.etcd_processes or (facts.lock and facts.lock.waiting):
             who = f"process {holder.pid} ({holder.name}) has locked this file"
             yield DATABASE_LOCKED.at(f"{facts.data_dir}/member/snap/db", who)
-
-
-def may_be_starting(facts: Facts, proof: Finding) -> bool:
-    """Whether something is about to start etcd or the API server, so that it makes sense to wait."""
-    if proof.code == ETCD_NOT_LISTENING.code:
-        return proof.severity is Severity.ERROR or facts.log is None
-    if proof.code == ETCD_NOT_RUNNING.code and isinstance(facts.log, Log) and facts.log.last_error:
-        return False
-    is_changing = not isinstance(facts.units, Unknown) and UnitState.CHANGING in facts.units.values()
-    return (
-        is_changing
-        or (facts.is_pod and facts.kubelet_runs)
-        or bool(facts.api_server and facts.api_server.is_running and facts.serves)
-    )
 
 
 def _why_down(facts: Facts) -> str:

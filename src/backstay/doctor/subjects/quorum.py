@@ -109,7 +109,9 @@ def members(facts: Facts) -> Iterator[Finding]:
         if facts.serves and not peer.url and not peer.is_unstarted:
             yield MEMBER_UNREACHABLE.at(f"member {peer.name}", f"its peer port on {peer.host} accepts no connection")
     if facts.etcd_processes and not statuses and 2 * len(silent) > len(facts.peers):
-        yield NO_QUORUM.at(str(facts.installation), f"etcd waits for {listed(peer.name for peer in silent)}")
+        # No member has said that it lacks a leader. A firewall or a high load looks the same.
+        names = listed(("this member", *(peer.name for peer in silent)))
+        yield replace(NO_QUORUM.at(str(facts.installation), f"{names} do not answer doctor"), severity=Severity.WARNING)
     highest = max((status.raft_applied_index for _, status in statuses), default=0)
     for health, status in statuses:
         if not status.leader:
@@ -180,7 +182,12 @@ def _describe(facts: Facts) -> str:
         return f"{len(running)} of {total} members run, but have no leader{since}: they may be overloaded, or not reach each other"
     answers = f"{listed(running)} {plural(len(running), 'runs', 'run')}, " if running else ""
     needs = f"It needs {total // 2 + 1} of its {total} members"
-    return f"The cluster has no quorum{since}. {needs}: {answers}{listed(silent)} {plural(len(silent), 'does', 'do')} not answer"
+    has = "has" if (facts.live is not None and facts.live.statuses) or _holds_elections(facts) else "may have"
+    return f"The cluster {has} no quorum{since}. {needs}: {answers}{listed(silent)} {plural(len(silent), 'does', 'do')} not answer"
+
+
+def _holds_elections(facts: Facts) -> bool:
+    return any("is starting a new election" in line for line in facts.lines)
 
 
 def _with_host(peer: Peer) -> str:

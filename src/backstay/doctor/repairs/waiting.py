@@ -1,0 +1,46 @@
+"""Decides when the wait for etcd after a repair is over. Pure.
+
+A slow host takes minutes to start etcd, and giving up too early would undo a right repair. So an etcd that does not run, does not
+answer, or cannot be examined is a reason to wait, and a message from before the repair is no evidence.
+"""
+
+from __future__ import annotations
+
+from datetime import datetime
+
+from backstay.doctor.diagnosis import NONE, Diagnosis
+from backstay.doctor.facts import Facts
+from backstay.doctor.logs import Log, is_error
+from backstay.doctor.unknown import Unknown
+from backstay.host import UnitState
+
+_OF_A_START = (
+    *(NONE, "etcd-not-running", "server-not-running", "kubelet-fails", "ended-from-outside", "database-locked"),
+    *("quorum-lost", "member-unreachable", "deadline-exceeded", "api-server-not-ready", "mount-silent"),
+)
+"""The causes that doctor may name while everything is starting as it should."""
+
+
+def is_up(facts: Facts, diagnosis: Diagnosis) -> bool:
+    """Whether etcd serves, and no API server is about to start."""
+    is_coming = facts.kubelet_runs or (facts.api_server is not None and facts.api_server.is_running)
+    return facts.serves and not (diagnosis.cause == "api-server-not-ready" and is_coming)
+
+
+def is_in_vain(facts: Facts, diagnosis: Diagnosis, since: datetime, *, has_served: bool) -> bool:
+    """Whether there is evidence that etcd will not serve. The repair has ended at `since`; etcd `has_served` before it."""
+    if facts.serves or facts.blocked is not None:
+        return False
+    log = facts.log if isinstance(facts.log, Log) else Log("", (), ())
+    new_lines = [line for line, time in zip(log.lines, log.times, strict=True) if time is not None and time >= since]
+    if not facts.etcd_processes and (any(map(is_error, new_lines)) or not _may_be_started(facts)):
+        return True
+    if diagnosis.cause == "quorum-lost" and not has_served:  # the other hosts need their repair too
+        return bool(facts.etcd_processes) and not all(peer.listens for peer in facts.peers)
+    is_old_news = diagnosis.proof is not None and diagnosis.proof.subject == log.place and not new_lines
+    return diagnosis.cause not in _OF_A_START and not is_old_news
+
+
+def _may_be_started(facts: Facts) -> bool:
+    is_changing = isinstance(facts.units, Unknown) or UnitState.CHANGING in facts.units.values()
+    return is_changing or facts.server_runs or (facts.is_pod and facts.kubelet_runs)

@@ -1,0 +1,40 @@
+"""After a repair, doctor gives up only on evidence. Otherwise a slow host would get a right repair undone."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from datetime import timedelta
+
+import pytest
+
+from backstay.doctor.facts import Facts
+from backstay.doctor.repairs.waiting import is_in_vain
+from backstay.doctor.unknown import Unknown
+from backstay.host import Process
+from tests.support.doctor_triggers import TRIGGERS, down
+from tests.support.doctor_units import said
+from tests.unit.doctor.healthy import NOW, log_of
+
+KUBELET = Process(7, "kubelet", ("kubelet",), 0)
+
+
+def failed(seconds_after_the_repair: int, error: str) -> Facts:
+    line = f'{NOW + timedelta(seconds=seconds_after_the_repair):%FT%TZ} stderr F {{"level":"fatal","msg":"{error}"}}'
+    return replace(down(log=log_of("0.log", [line])), processes=(KUBELET,))
+
+
+@pytest.mark.parametrize(
+    ("after", "gives_up"),
+    [
+        pytest.param(replace(down(), processes=(KUBELET,)), False, id="not started yet"),
+        pytest.param(failed(-9, "something new"), False, id="an old error"),
+        pytest.param(failed(-9, "invalid value 8G for flag -quota-backend-bytes"), False, id="the old reason"),
+        pytest.param(down(units=Unknown("the units", "no answer in time")), False, id="systemd is slow"),
+        pytest.param(TRIGGERS["no-quorum"](), False, id="no leader yet"),
+        pytest.param(failed(9, "something new"), True, id="a new error"),
+        pytest.param(down(), True, id="no kubelet"),
+        pytest.param(replace(TRIGGERS["disk-full"](), live=None), True, id="a second cause"),
+    ],
+)
+def test_only_evidence_ends_the_wait(after: Facts, gives_up: bool) -> None:
+    assert is_in_vain(after, said(after), NOW, has_served=True) is gives_up
