@@ -16,9 +16,13 @@ README, HELM, UNDELETE = "README.md", "docs/guide/helm.md", "docs/guide/undelete
 ETCD_IMAGE = f"etcd:{INSTALLED.etcd}-0"
 
 
+DRILLED = f"etcd {INSTALLED.etcd} started on it and has all data"
+
+
 def set_up(host: Host) -> None:
+    """Nightly backups in two places, of which two are kept."""
     host.check("mkdir -p /mnt/nas; mount -t tmpfs nas /mnt/nas")
-    host.type(README, "sudo backstay config init --to /mnt/backups --to /mnt/nas")
+    host.type(README, "sudo backstay config init --to /mnt/backups --to /mnt/nas", "--schedule 02:00 --keep-daily 2")
 
 
 def backups(host: Host, repository: str = "near") -> list[str]:
@@ -50,26 +54,41 @@ def test_a_snapshot_is_drilled_by_a_real_etcd_wherever_the_node_has_one(host: Ho
     assert "passed: a real etcd" in drill(), "with docker's image"
 
 
-def test_the_timer_saves_again_an_hour_later(host: Host) -> None:
+def test_the_timer_saves_drills_and_deletes(host: Host) -> None:
     set_up(host)
-    started = host.type(README, "sudo backstay deploy systemd --start")
-    assert "saved to 2 of 2 places" in started.text
+    started = host.type(README, "sudo backstay deploy systemd --start").text
+    assert "saved to 2 of 2 places" in started
+    assert started.count(DRILLED) == 2, "inside the sandbox of the unit"
     (first,) = backups(host)
     created = host.create("later")
 
-    host.check("date -s '+61 minutes'")
-    host.until("test $(backstay list near | wc -l) -ge 3")
-    assert first in backups(host)
+    for night in (2, 3, 4):
+        host.check("date -s 'tomorrow 01:59:50'")
+        host.until(f"test $(journalctl -u backstay-etcd | grep -c 'saved to 2 of 2') = {night}", 300)
+        host.until("systemctl is-active backstay-etcd | grep inactive")
+    assert "deleted: 1 backup" in host.check("journalctl -u backstay-etcd -o cat")
+    assert len(backups(host)) == len(backups(host, "far")) == 2
+    assert first not in backups(host)
+    assert host.backstay("status", status=(0, 3))[0]["rto"]["measured_by"]["level"] == "drilled"
     host.check("sudo backstay restore near --to back.db")
     assert created in host.check(f"backstay keys back.db {created}")
 
 
-def test_the_cronjob_saves_and_the_chart_takes_it_over(host: Host) -> None:
+def test_the_cronjob_saves_drills_and_deletes_and_the_chart_takes_it_over(host: Host) -> None:
     set_up(host)
     host.import_backstay()
     host.check(f"backstay deploy cronjob --image {image_name()} | kubectl apply --validate=false -f -")
-    host.until("kubectl get jobs -n kube-system -o jsonpath='{.items[*].status.succeeded}' | grep 1")
-    assert len(backups(host)) == len(backups(host, "far")) == 1
+    host.check("""kubectl patch cronjob backstay-etcd -n kube-system -p '{"spec": {"suspend": true}}'""")
+    logs = []
+    for night in range(4):
+        host.check("date -s 'tomorrow 02:00'")
+        host.check(f"kubectl create job -n kube-system --from cronjob/backstay-etcd night-{night}")
+        host.check(f"kubectl wait -n kube-system --for condition=complete job/night-{night} --timeout 5m")
+        logs.append(host.check(f"kubectl logs -n kube-system job/night-{night}"))
+    assert all(DRILLED in log for log in logs), "with the etcd of the node's image"
+    assert "deleted: 1 backup" in logs[-1]
+    assert len(backups(host)) == len(backups(host, "far")) == 2
+    before = set(backups(host))
 
     host.type(
         HELM,
@@ -79,7 +98,7 @@ def test_the_cronjob_saves_and_the_chart_takes_it_over(host: Host) -> None:
         **{f"backstay-{backstay.__version__}.tgz": "./chart"},
     )
     host.type(HELM, "helm test backstay -n kube-system --logs", "--timeout 10m")
-    assert len(backups(host)) == 2
+    assert set(backups(host)) - before
 
 
 def test_a_deleted_namespace_comes_back_and_its_pods_run(host: Host, scenario: Scenario) -> None:

@@ -36,7 +36,7 @@ kind: JoinConfiguration
 controlPlane: {{certificateKey: "{key}"}}
 discovery: {{bootstrapToken: {{apiServerEndpoint: "10.0.0.1:6443", token: "{token}", unsafeSkipCAVerification: true}}}}
 nodeRegistration: {{imagePullPolicy: Never, ignorePreflightErrors: [NumCPU, SystemVerification], taints: []}}
-patches: {{directory: /root/patches}}
+patches: {{directory: patches}}
 timeouts: {{controlPlaneComponentHealthCheck: 15m, kubeletHealthCheck: 10m, kubernetesAPICall: 5m, etcdAPICall: 10m}}
 """
 

@@ -1,6 +1,6 @@
 """The files of a guest: Debian 12 with systemd, containerd and docker, and conda-forge's kubelet, kubeadm, kubectl and helm.
 
-    /root/images/       the archives of all images, of both releases
+    ~root/images/       the archives of all images, of both releases
     /opt/upgrade/       kubeadm and the kubelet of the next release
     /opt/judge/         etcd's own programs, with which the tests look; a kubeadm node has none on its PATH
 

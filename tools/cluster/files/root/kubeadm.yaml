@@ -2,7 +2,7 @@
 apiVersion: kubeadm.k8s.io/v1beta4
 kind: InitConfiguration
 nodeRegistration: {imagePullPolicy: Never, ignorePreflightErrors: [NumCPU, SystemVerification], taints: []}
-patches: {directory: /root/patches}
+patches: {directory: patches}
 skipPhases: [addon]
 timeouts: {controlPlaneComponentHealthCheck: 15m, kubeletHealthCheck: 10m, kubernetesAPICall: 5m}
 ---
