@@ -6,12 +6,12 @@ from dataclasses import dataclass
 
 import pytest
 
-from tests.support.real_cluster import ETCD_MANIFEST, MANIFESTS, Host, Scenario
+from tests.support.real_cluster import ETCD_MANIFEST, MANIFESTS, Boot, Host, Scenario
 
 pytestmark = pytest.mark.cluster
 
 PKI = "/etc/kubernetes/pki/etcd"
-API_SERVER_MANIFEST = f"{MANIFESTS}/kube-apiserver.yaml"
+ETCD_READY = "curl --silent --fail http://127.0.0.1:2381/readyz"
 QUOTA, CERTIFICATES = (f"docs/guide/failures/{name}.md" for name in ("quota-exceeded", "certificate-expired"))
 
 
@@ -22,53 +22,56 @@ class Fault:
     script: str
 
 
-def edit(expression: str, manifest: str = ETCD_MANIFEST) -> str:
-    return f"sed '{expression}' {manifest} >/run/edited; cat /run/edited >{manifest}"
+def edit(expression: str) -> str:
+    return f"sed '{expression}' {ETCD_MANIFEST} >/run/edited; cat /run/edited >{ETCD_MANIFEST}"
 
 
 def add(flag: str) -> str:
     return edit(rf"s#^    - etcd$#&\n    - {flag}#")
 
 
-SETTINGS = (
+FAULTS = (
     Fault("a flag that this etcd does not have", "settings-wrong", add("--debug")),
     Fault("a size with a unit", "settings-wrong", add("--quota-backend-bytes=8G")),
+    Fault("a slash after the port", "settings-wrong", edit(r"s#- --listen-peer-urls=.*#&/#")),
     Fault("an unknown cipher suite", "settings-wrong", add("--cipher-suites=TLS_NONE")),
     Fault("https without a certificate", "settings-wrong", edit("/- --cert-file=/d")),
-    Fault("a slash after the port", "settings-wrong", edit(r"s#- --listen-peer-urls=.*#&/#")),
-)
-FILES = (
     Fault("the manifest was moved away", "manifest-missing", f"mv {ETCD_MANIFEST} /etc/kubernetes/"),
     Fault("a copy beside the manifest", "manifest-copy", f"cp {ETCD_MANIFEST} {ETCD_MANIFEST}.bak"),
-    Fault("a directory of a proxy", "database-damaged", "mkdir /var/lib/etcd/proxy; pkill -KILL -x etcd"),
-    Fault("another key", "certificate-wrong", f"openssl genrsa -out {PKI}/server.key 2048; pkill -KILL -x etcd"),
-    Fault("the API server has another port", "api-server-not-ready", edit("s#0.1:2379#0.1:2390#", API_SERVER_MANIFEST)),
+    Fault("a directory of a proxy", "database-damaged", "mkdir /var/lib/etcd/proxy"),
+    Fault("another key", "certificate-wrong", f"openssl genrsa -out {PKI}/server.key 2048"),
+    Fault("a missing certificate", "certificate-wrong", f"mv {PKI}/peer.crt ."),
 )
+_RESTART = "pkill -KILL '^(etcd|kube-)'; systemctl restart kubelet"
 
 
-@pytest.mark.parametrize("faults", [SETTINGS, FILES], ids=["settings", "files"])
+@pytest.mark.parametrize("faults", [FAULTS[:5], FAULTS[5:]], ids=["settings", "files"])
 def test_each_repair_keeps_all_keys_and_can_be_undone(
-    host: Host, scenario: Scenario, faults: tuple[Fault, ...]
+    boot: Boot, scenario: Scenario, faults: tuple[Fault, ...]
 ) -> None:
+    """On a node with only etcd's pod: an API server would make each of the restarts four times as long."""
+    (host,) = boot("control-plane")
+    host.run(f"mv {MANIFESTS}/kube-* .; {_RESTART}")
+    host.readiness = ETCD_READY
+    host.check("cp -a /etc/kubernetes healthy")
+
     def files() -> str:
         return host.checksums(MANIFESTS, "/etc/kubernetes/pki") + host.check("ls /var/lib/etcd")
 
-    def fix(cause: str) -> None:
-        host.until_cause(cause)
-        assert host.backstay(f"doctor --fix --cause {cause} --yes", status=(0, 3))["outcome"]["state"] == "repaired"
-
     for fault in faults:
         with scenario.outage(host, f"({fault.name})"):
-            host.check(fault.script)
+            host.run(f"{fault.script}; {_RESTART}")
             broken = files()
             scenario.begin_repair()
-            fix(fault.cause)
-        assert scenario.lost == set(), fault.name
+            host.until_cause(fault.cause)
+            fixed = host.backstay(f"doctor --fix --cause {fault.cause} --yes", status=(0, 3))
+            assert fixed["outcome"]["state"] == "repaired"
+        assert scenario.after == scenario.before, fault.name
         assert files() != broken
 
         host.backstay("doctor --undo --yes", status=(0, 3, 4))
         assert files() == broken, fault.name
-        fix(fault.cause)
+        host.run(f"rm -rf /etc/kubernetes /var/lib/etcd/proxy; cp -a healthy /etc/kubernetes; {_RESTART}")
 
 
 def test_a_database_at_its_quota_takes_writes_again(host: Host, scenario: Scenario) -> None:

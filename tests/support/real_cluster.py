@@ -61,6 +61,7 @@ class Host:
     def __init__(self, guest: Guest) -> None:
         self.guest, self.name = guest, guest.name
         self.run, self.check, self.until = guest.run, guest.check, guest.until
+        self.readiness = READY
 
     def type(self, page: str, command: str, more: str = "", *, status: tuple[int, ...] = (0,), **own: str) -> Result:
         """Run a command that `page` prints, with the words `more` after it. `own` has (printed=ours) for files and names."""
@@ -90,11 +91,11 @@ class Host:
 
     def until_ready(self) -> None:
         """Wait until this host's API server answers `ok` at /readyz."""
-        self.until(READY)
+        self.until(self.readiness)
 
     def stored_keys(self) -> set[str]:
         """The keys in etcd that stay unless somebody deletes them."""
-        listed = self.until("ectl get '' --prefix --keys-only")
+        listed = self.until("ectl get '' --prefix --keys-only --dial-timeout 3s --command-timeout 10s")
         return {key for key in listed.split() if not _SHORT_LIVED.match(key)}
 
     def import_backstay(self) -> None:
