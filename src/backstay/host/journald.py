@@ -29,6 +29,12 @@ def read_run(journalctl: Path, run: str) -> tuple[str, ...]:
     return _lines(journalctl, "--output=cat", f"_SYSTEMD_INVOCATION_ID={run}")
 
 
+def last_run(journalctl: Path, unit: str) -> str:
+    """The invocation id of the last run of `unit` that has printed something; "" if there is none."""
+    ids = _lines(journalctl, "--output=cat", "--output-fields=_SYSTEMD_INVOCATION_ID", f"_SYSTEMD_UNIT={unit}")
+    return ids[-1] if ids else ""
+
+
 def _lines(journalctl: Path, *chosen: str) -> tuple[str, ...]:
     command = [str(journalctl), "--no-pager", "--quiet", f"--lines={LINES}", *chosen]
     try:

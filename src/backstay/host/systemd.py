@@ -13,7 +13,7 @@ from pathlib import Path
 from backstay import errors
 from backstay.errors.suggest import arguments
 from backstay.host.interface import UnitState
-from backstay.host.journald import read_run
+from backstay.host.journald import last_run, read_run
 from backstay.runtime.child_processes import environment_for
 
 COMMAND_SECONDS = 90.0
@@ -70,9 +70,13 @@ class Systemd:
 
     def output(self, unit: str) -> tuple[str, ...]:
         """What the last run of `unit` printed; empty if this host has no journal."""
-        run = self._run("show", "--property=InvocationID", "--value", unit).stdout.strip()
-        journalctl = shutil.which("journalctl")
-        return read_run(Path(journalctl), run) if journalctl and run else ()
+        if (found := shutil.which("journalctl")) is None:
+            return ()
+        # systemd forgets the id of a run that has succeeded, unless another unit refers to this one.
+        run = self._run("show", "--property=InvocationID", "--value", unit).stdout.strip() or last_run(
+            Path(found), unit
+        )
+        return read_run(Path(found), run) if run else ()
 
     def _act(self, *words: str) -> None:
         while (done := self._run(*words)).returncode == _UNDER_WAY and self.state(words[-1]) is not UnitState.ABSENT:
