@@ -59,3 +59,13 @@ def test_a_cluster_that_went_on_from_an_earlier_backup_gives_no_numbers(tmp_path
     old.put(b"key", b"another")
     old.put(b"key", b"and more")
     assert "another history" in loss_of(snapshot, old, tmp_path).why_unknown
+
+
+@pytest.mark.parametrize("seed", SEEDS[:5])
+def test_data_that_ends_before_the_snapshot_gives_no_numbers(seed: int, tmp_path: Path) -> None:
+    """The first record of every API server is the same, so a new cluster can look like the beginning of the lost one."""
+    source = random.Random(seed)
+    old = aged(started(source), source)
+    snapshot = aged(old, source)
+    snapshot.put(b"key", b"later")
+    assert "before the snapshot" in loss_of(snapshot, old, tmp_path).why_unknown

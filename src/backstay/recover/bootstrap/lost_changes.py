@@ -78,7 +78,7 @@ def find_loss(
             ) as then,
             StoredSource(open_directory(old_directory, wal_directory=old_log, database_alone=True)) as now,
         ):
-            if why := why_unrelated(then, now):
+            if why := why_unrelated(then, now) or _why_too_old(then, now):
                 return unknown(why, old_directory)
             return _compare(then, now, old_directory)
     except (BackstayError, OSError) as problem:
@@ -116,6 +116,13 @@ def why_unrelated(one: StoredSource, other: StoredSource) -> str:
     return "" if has_common else f"the old data has no record in common with the snapshot: {_ANOTHER_CLUSTER}"
 
 
+def _why_too_old(then: StoredSource, now: StoredSource) -> str:
+    """Data that ends before the snapshot cannot show what came after it. All clusters begin with the same records."""
+    if now.revision >= then.revision:
+        return ""
+    return f"the old data ends at revision {now.revision}, before the snapshot: the disk was emptied, or this member was behind"
+
+
 def _items(source: StoredSource, revision: Revision) -> Iterator[KeyValue]:
     return (item for item in source.items(Selection(), revision) if item.key)
 
@@ -123,8 +130,6 @@ def _items(source: StoredSource, revision: Revision) -> Iterator[KeyValue]:
 def _compare(then: StoredSource, now: StoredSource, old_directory: Path) -> Loss:
     created, changed, deleted = _Collected(), _Collected(), _Collected()
     for before, after in _pairs(_keys(then), _keys(now)):
-        if before is not None and before.mod_revision > now.revision:
-            continue  # written after the last revision of the old store: the snapshot is newer
         if before is None and after is not None:
             created.add(after.key)
         elif after is None and before is not None:
