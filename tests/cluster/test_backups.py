@@ -20,9 +20,9 @@ DRILLED = f"etcd {INSTALLED.etcd} started on it and has all data"
 
 
 def set_up(host: Host) -> None:
-    """Nightly backups in two places, of which two are kept."""
+    """Nightly backups in two places, of which three are kept."""
     host.check("mkdir -p /mnt/nas; mount -t tmpfs nas /mnt/nas")
-    host.type(README, "sudo backstay config init --to /mnt/backups --to /mnt/nas", "--schedule 02:00 --keep-daily 2")
+    host.type(README, "sudo backstay config init --to /mnt/backups --to /mnt/nas", "--schedule 02:00 --keep-daily 3")
 
 
 def backups(host: Host, repository: str = "near") -> list[str]:
@@ -62,14 +62,14 @@ def test_the_timer_saves_drills_and_deletes(host: Host) -> None:
     (first,) = backups(host)
     created = host.create("later")
 
-    for night in (2, 3, 4):
-        host.check("date -s 'tomorrow 01:59:50'")
+    for night in (2, 3, 4, 5):  # the fourth backup marks the first one, and the fifth deletes it
+        host.check("date -s '+2 days'")
         host.until(f"test $(journalctl -u backstay-etcd | grep -c 'saved to 2 of 2') = {night}", 300)
         host.until("systemctl is-active backstay-etcd | grep inactive")
     assert "deleted: 1 backup" in host.check("journalctl -u backstay-etcd -o cat")
-    assert len(backups(host)) == len(backups(host, "far")) == 2
+    assert len(backups(host)) == len(backups(host, "far")) == 3
     assert first not in backups(host)
-    assert host.backstay("status", status=(0, 3))[0]["rto"]["measured_by"]["level"] == "drilled"
+    assert host.backstay("status")[0]["rto"]["measured_by"]["level"] == "drilled"
     host.check("sudo backstay restore near --to back.db")
     assert created in host.check(f"backstay keys back.db {created}")
 
@@ -80,14 +80,14 @@ def test_the_cronjob_saves_drills_and_deletes_and_the_chart_takes_it_over(host: 
     host.check(f"backstay deploy cronjob --image {image_name()} | kubectl apply --validate=false -f -")
     host.check("""kubectl patch cronjob backstay-etcd -n kube-system -p '{"spec": {"suspend": true}}'""")
     logs = []
-    for night in range(4):
-        host.check("date -s 'tomorrow 02:00'")
+    for night in range(5):
+        host.check("date -s '+2 days'")
         host.check(f"kubectl create job -n kube-system --from cronjob/backstay-etcd night-{night}")
         host.check(f"kubectl wait -n kube-system --for condition=complete job/night-{night} --timeout 5m")
         logs.append(host.check(f"kubectl logs -n kube-system job/night-{night}"))
     assert all(DRILLED in log for log in logs), "with the etcd of the node's image"
     assert "deleted: 1 backup" in logs[-1]
-    assert len(backups(host)) == len(backups(host, "far")) == 2
+    assert len(backups(host)) == len(backups(host, "far")) == 3
     before = set(backups(host))
 
     host.type(
