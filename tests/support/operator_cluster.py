@@ -73,13 +73,7 @@ class OperatorCluster:
         """Every object, except records such as Events."""
         found = {}
         for resource, served in self._types.items():
-            try:
-                items = self.api.read(f"{served['base']}/{served['name']}")["items"]
-            except Refused as refused:
-                if refused.status != 404:  # its definition is deleted
-                    raise
-                continue
-            for each in items:
+            for each in self._list(f"{served['base']}/{served['name']}"):
                 found[resource, each["metadata"].get("namespace", ""), each["metadata"]["name"]] = each
         return found
 
@@ -114,6 +108,21 @@ class OperatorCluster:
 
         wait_for(is_quiet, "the controllers do not come to rest")
         return states[1]
+
+    def _list(self, path: str) -> list[Json]:
+        items: list[Json] = []
+
+        def is_answered() -> bool:
+            try:
+                items.extend(self.api.read(path)["items"])
+            except Refused as refused:
+                if refused.status not in (404, 429):  # its definition is deleted, or has just been created
+                    raise
+                return refused.status == 404
+            return True
+
+        wait_for(is_answered, f"{path} cannot be listed")
+        return items
 
     def _discover(self) -> None:
         groups = self.api.read("/apis")["groups"]
