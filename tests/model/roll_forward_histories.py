@@ -261,7 +261,7 @@ def overwritten_tail(peer: Peer, place: Path, seed: int) -> Counter[str]:
                 [requests.Put(b"a", b"in vain %d" % number) for number in range(chosen.randint(5, 40))]
             )
             old.kill()
-        stale, common = Original(old.data_dir), len(life.backups)
+        stale, common, common_revision = Original(old.data_dir), len(life.backups), life.revision
         for other in others:
             other.launch()
         with Driver(_leader_first([other.wait_ready() for other in others])[0], life) as driver:
@@ -278,7 +278,9 @@ def overwritten_tail(peer: Peer, place: Path, seed: int) -> Counter[str]:
                     keeps = min(consistent_index(backup.database), original.last_index)
                     directory = original.wreck(Path(folder, "wreck"), wreck, chosen, keeps=keeps)
                     # To adopt a tail is the user's decision. Only a later backup or the archive can show that it is wrong.
-                    later = archive.records(backup.revision) if adopt_log and number < common else ()
+                    # A backup of 3.4 counts as later only after a write, because it has neither the new term nor the new index.
+                    is_later = backup.revision > common_revision if peer.release < (3, 5) else number >= common
+                    later = archive.records(backup.revision) if adopt_log and not is_later else ()
                     case = f"{peer}, seed {seed}, {path.name}, {wreck}, adopt_log={adopt_log}"
                     endings[_foreign_case([life], backup, directory, case, adopt_log=adopt_log, archive=later)] += 1
                 shutil.rmtree(directory)

@@ -9,8 +9,9 @@ import pytest
 from tests.model.roll_forward_histories import STRANGERS, overwritten_tail, own_history, strangers
 from tests.support import peers
 from tests.support.peers import Peer
-from tests.support.sampling import few
+from tests.support.sampling import Sample, few
 
+HISTORIES = 1_000
 RELEASES = len(peers.VERSIONS)
 
 
@@ -18,12 +19,11 @@ def _seed(peer: Peer, number: int) -> int:
     return number * RELEASES + peers.VERSIONS.index(peer.version)
 
 
-@pytest.mark.parametrize("number", few(range(1_000 // RELEASES), 1))
 def test_the_result_has_the_hash_that_etcd_reported_at_its_revision(
-    etcd_peer: Peer, number: int, tmp_path: Path
+    etcd_peer: Peer, sample: Sample, tmp_path: Path
 ) -> None:
-    endings = own_history(etcd_peer, tmp_path, _seed(etcd_peer, number))
-    assert endings.total() >= 4
+    for number in sample(range(HISTORIES // RELEASES), HISTORIES):
+        assert own_history(etcd_peer, tmp_path, _seed(etcd_peer, number)).total() >= 4
 
 
 @pytest.mark.parametrize("kind", few(STRANGERS, 3))
@@ -33,12 +33,12 @@ def test_a_log_of_another_cluster_never_gives_a_mixture(newest_peer: Peer, kind:
 
 
 @pytest.mark.soak
-@pytest.mark.parametrize("number", range(5 * len(STRANGERS)))
-def test_no_release_gives_a_mixture_of_two_clusters(etcd_peer: Peer, number: int, tmp_path: Path) -> None:
-    strangers(etcd_peer, tmp_path, _seed(etcd_peer, number), STRANGERS[number % len(STRANGERS)])
+def test_no_release_gives_a_mixture_of_two_clusters(etcd_peer: Peer, tmp_path: Path) -> None:
+    for number in range(5 * len(STRANGERS)):
+        strangers(etcd_peer, tmp_path, _seed(etcd_peer, number), STRANGERS[number % len(STRANGERS)])
 
 
 @pytest.mark.soak
-@pytest.mark.parametrize("number", range(4))
-def test_a_tail_that_a_new_leader_has_overwritten_is_not_applied(etcd_peer: Peer, number: int, tmp_path: Path) -> None:
-    overwritten_tail(etcd_peer, tmp_path, _seed(etcd_peer, number))
+def test_a_tail_that_a_new_leader_has_overwritten_is_not_applied(etcd_peer: Peer, tmp_path: Path) -> None:
+    for number in range(4):
+        overwritten_tail(etcd_peer, tmp_path, _seed(etcd_peer, number))
