@@ -61,6 +61,7 @@ class Host:
     def __init__(self, guest: Guest) -> None:
         self.guest, self.name = guest, guest.name
         self.run, self.check, self.until = guest.run, guest.check, guest.until
+        self.url = f"https://{guest.address}:2379"
         self.readiness = READY
 
     def type(self, page: str, command: str, more: str = "", *, status: tuple[int, ...] = (0,), **own: str) -> Result:
