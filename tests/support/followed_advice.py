@@ -30,7 +30,9 @@ _READS = re.compile(
     r"backstay (explain|status|list|pki show|snapshot (verify|status)|ctl (member list|endpoint)|recover --look|"
     r"doctor(?!.* --(fix|undo)))"
 )
-_ABOUT_ALL_DATA = re.compile(r"\b(each|every|all|other) (host|member)s?\b[^.]*\b(move|remove|delete|wipe)\b[^.]*\bdata")
+_ABOUT_ALL_DATA = re.compile(
+    r"\b(each|every|all|other) (host|member)s?\b[^.;]*\b(move|remove|delete|wipe)\b[^.;]*\bdata"
+)
 _VALUE = re.compile(rb"acknowledged-\d{3}")
 _CHANGED_BY_ETCD = re.compile(r"^(run|var/log|var/lib/backstay|etcd\.log)|-json\.log$|/(snap|wal|log)(/|$)")
 
