@@ -178,9 +178,9 @@ def test_a_recovery_is_resumed_after_a_power_cut_and_kubeadm_upgrades_the_result
         f" | sed s/{INSTALLED.etcd}/{UPGRADE.etcd}/ | kubectl replace --validate=false -f -"
     )
     with scenario.outage(host, "(upgrade)"):
-        host.check(
+        host.check(  # the guest has no cpuset and no CoreDNS, and needs more than kubeadm's 15 seconds for a Job
             f"/opt/upgrade/kubeadm upgrade apply v{UPGRADE.kubernetes} --yes --patches patches"
-            " --ignore-preflight-errors SystemVerification,CoreDNSUnsupportedPlugins,CoreDNSMigration"
+            " --ignore-preflight-errors SystemVerification,CreateJob,CoreDNSUnsupportedPlugins,CoreDNSMigration"
         )
     assert scenario.lost == set()
     assert UPGRADE.etcd in host.check("ectl endpoint status")

@@ -273,6 +273,7 @@ TRIGGERS: dict[str, Callable[[], Facts]] = {
     "unit-command-failed": lambda: says("Starting etcd...", "etcd.service: Control process exited, code=exited, status=1"),
     "log-empty": lambda: facts(live=None, stored=own_files(revision=1, last=0)),
     "mount-silent": lambda: facts(silent_mounts=(Mount("nas:/b", Path("/backup"), "nfs4"),)),
+    "checks-unfinished": lambda: facts(blocked=Unknown("the processes", "no answer in time")),
     "mount-blocks": lambda: facts(silent_mounts=(Mount("nas:/b", Path("/backup"), "nfs4"),), blocked=Unknown("files", "late")),
     "api-server-etcd-authority": lambda: facts(
         installation=replace(INSTALLATION, paths={"cert-file": Path("/s.crt")}),

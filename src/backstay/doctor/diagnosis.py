@@ -61,6 +61,9 @@ def _diagnose(findings: tuple[Finding, ...], facts: Facts) -> Diagnosis:
     if facts.survivors:  # the user gave lines of `recover --look`, so most members are lost
         lost = Diagnosis("quorum-lost", recovery.describe_survivors(facts), findings)
         return _advised(lost, recovery.bootstrap_from_survivors(facts), codes & SYMPTOMS)
+    if facts.blocked is not None and disk.CHECKS_UNFINISHED.code in codes:
+        unfinished = Diagnosis(disk.CHECKS_UNFINISHED.code, "doctor could not finish its checks in time", findings)
+        return _advised(unfinished, facts.blocked, codes)
     if facts.upgrade_to and facts.blocked is None:
         return _of_upgrade(findings, facts)
     for rule in order_for(facts):

@@ -66,6 +66,13 @@ def test_the_next_command_tests_the_way_to_the_server(source: str, host: str) ->
     assert "/var/lib/etcd" in found.sentence
 
 
+def test_a_late_probe_without_a_silent_mount_blames_no_mount() -> None:
+    found = said(Facts(NOW, blocked=Unknown("the processes", "no answer in time")))
+    assert (found.cause, found.repair) == ("checks-unfinished", None)
+    assert "the processes" in found.decision
+    assert [finding.severity.name for finding in found.findings] == ["WARNING"]
+
+
 def test_work_that_waits_is_given_up_and_other_work_is_finished(server: threading.Event) -> None:
     assert Probes(0).start("the mount", server.wait).result() == Unknown("the mount", "no answer in time")
     assert Probes(600).start("seven", lambda: 7).result() == 7

@@ -41,6 +41,13 @@ MOUNT_BLOCKS = declare(
     "or settings are there, etcd waits too.",
     "start the server of this file system, or repair the network to it; do not restore a backup, because nothing is lost",
 )
+CHECKS_UNFINISHED = declare(
+    "checks-unfinished",
+    Severity.WARNING,
+    "doctor could not finish its checks in time, so it does not know whether something is broken. The host may be overloaded, "
+    "or a disk may not answer.",
+    "run doctor again; change nothing before",
+)
 DISK_FULL = declare(
     "disk-full",
     Severity.ERROR,
@@ -183,7 +190,7 @@ def mounts(facts: Facts) -> Iterator[Finding]:
         kind = MOUNT_BLOCKS if facts.blocked is not None else MOUNT_SILENT
         yield kind.at(str(mount.place), f"{mount.source} ({mount.kind}) does not answer within {ANSWER_SECONDS:.0f} s")
     if facts.blocked is not None and not facts.silent_mounts:
-        yield MOUNT_BLOCKS.at(facts.blocked.what, facts.blocked.why)
+        yield CHECKS_UNFINISHED.at(facts.blocked.what, facts.blocked.why)
     if facts.unmounted is not None:
         yield DISK_UNMOUNTED.at(str(facts.unmounted), "this host mounts a disk here at boot, but none is mounted now")
     if facts.is_log_mounted and facts.has_no_data:
