@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 
 from tools.cluster.disks import KINDS, Disks
-from tools.cluster.guest import GuestFailed
+from tools.cluster.guest import GuestFailed, KernelPanic
 from tools.cluster.hypervisor import hypervisor
 from tools.image.root import ImageFailed
 from tools.peers.sources import Unavailable
@@ -19,7 +19,11 @@ def main(kinds: list[str]) -> int:
     disks = Disks(hypervisor())
     try:
         for kind in kinds or KINDS:
-            disks.with_backstay(kind)
+            try:
+                disks.with_backstay(kind)
+            except KernelPanic:
+                sys.stdout.write("cluster: the kernel of a guest has crashed; trying once more\n")
+                disks.with_backstay(kind)
     except (Unavailable, ImageFailed, GuestFailed, OSError) as problem:
         sys.stderr.write(f"cluster: {problem}\n")
         return 1

@@ -23,8 +23,10 @@ from tools.cluster.switch import Switch
 
 PATIENCE_SECONDS = 900.0
 """For a boot, a command or a state. Only a broken test waits so long."""
-_CONFINED = ("setpriv", "--pdeathsig", "KILL", "unshare", "--net", "--pid", "--fork", "--kill-child")
-"""The hypervisor has no network of the host, and all its processes end with ours."""
+_CONFINED = (
+    "setpriv", "--pdeathsig", "KILL", "unshare", "--net", "--pid", "--fork", "--kill-child", "sh", "-c", '"$@"; exit', "sh",
+)  # fmt: skip
+"""The hypervisor has no network of the host, and all its processes end with ours. As process 1, it could not abort."""
 _PAUSE_SECONDS = 3.0
 _PIECE_BYTES = 2000
 """The serial line of user-mode Linux may stall after a request of more than 4 kB."""
@@ -34,6 +36,10 @@ _BOOTED = 0
 
 class GuestFailed(Exception):
     """A guest has ended, did not answer, or a command in it has failed."""
+
+
+class KernelPanic(GuestFailed):
+    """The kernel of a guest has crashed. User-mode Linux does that about once an hour, so the work is worth a second try."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,6 +80,11 @@ class Guest:
     def is_on(self) -> bool:
         """Whether the guest runs."""
         return self._process is not None and self._process.poll() is None
+
+    @property
+    def has_panicked(self) -> bool:
+        """Whether the kernel has crashed."""
+        return b"Kernel panic" in (self.place / "console.log").read_bytes()
 
     def power_on(self, *parameters: str) -> None:
         """Start to boot, with these parameters for the kernel. The first command waits until the guest is up."""
@@ -163,9 +174,10 @@ class Guest:
             for line in lines:
                 if line.endswith(b"\n"):  # a power cut may have torn the last one
                     self._answer(**json.loads(line))
+        failure = KernelPanic if self.has_panicked else GuestFailed
         while self._waiting:
             script, answer = self._waiting.popitem()[1]
-            answer.set_exception(GuestFailed(f"{self.name} ended during `{script}`: see {self.place / 'console.log'}"))
+            answer.set_exception(failure(f"{self.name} ended during `{script}`: see {self.place / 'console.log'}"))
 
     def _answer(self, number: int, status: int, out: str, err: str) -> None:
         script, answer = self._waiting.pop(number)
