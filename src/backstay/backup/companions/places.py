@@ -185,11 +185,13 @@ _FINDERS: Mapping[str, Callable[[HostFiles, EtcdHost], Iterator[Place]]] = {
 def _of_control_plane(files: HostFiles, found: EtcdHost) -> Iterator[Place]:
     """The files that the flags of the static pods name, and those of the control plane's units."""
     for manifest in files.names(files.host_path(found.manifests), "[!.]*"):
-        with contextlib.suppress(OSError, ValueError):  # discovery reports a manifest that it needs and cannot read
+        try:
             for container in read_pod(files.read(manifest)).containers:
                 program = next((name for name in CONTROL_PLANE if container.arguments_of(name) is not None), "")
                 words = container.arguments_of(program) if program else container.words
                 yield from _of_flags(program, words or (), container.on_host)
+        except (OSError, ValueError):  # discovery reports it; the backup must still have the key of its Secrets
+            yield from _encryption_in(files, [manifest])
     for program in CONTROL_PLANE:
         if program != "etcd":
             yield from _of_unit(files, program)
