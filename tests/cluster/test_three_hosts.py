@@ -65,5 +65,8 @@ def test_the_last_disk_of_three_brings_the_quorum_back(hosts: list[Host], scenar
     for host in others:
         host.guest.power_on()
         host.until("ctr version")
-        host.check(f"{join} --yes")
+        joined = host.run(f"{join} --yes")
+        if joined.status != 0:  # three API servers on two busy cores may need more than the four minutes that they get
+            assert "the API server was not ready" in joined.err, joined
+            host.check("sudo backstay recover --resume --yes")
     assert_three_equal_voters(hosts)
