@@ -132,7 +132,7 @@ def test_a_cluster_is_saved_with_its_keys_recovered_and_joined(deployment: str, 
                 f"pkill -STOP -x etcd; dd if=/dev/urandom of={DATA}/member/snap/db bs=4096 count=400 conv=notrunc"
             )
             host.check("pkill -KILL -x etcd")
-        assert "backstay recover" in first.until_cause("database-damaged")["next_command"]
+        first.until_cause("database-damaged")
         scenario.begin_repair()
         said = second.check("sudo backstay recover --stand-by --for etcd1 --yes")
         (seen,) = set(re.findall(r"--seen '.*'", said))

@@ -40,7 +40,7 @@ def with_entry_of(location: str, access: Access) -> Access:
     if access.named is not None:
         return access
     try:
-        file = find(access.config, access.environment, Path.cwd())
+        file = find(access.config, access.environment, Path())
         configuration = load(file)
         wanted = location_key(location if "://" in location else str(Path(location).absolute()))
     except (errors.BackstayError, OSError):

@@ -38,7 +38,7 @@ def test_the_versions_file_names_the_other_servers_that_tests_need() -> None:
     tools = {release.name: release for release in catalogue.wanted() if not release.is_etcd}
     assert set(tools) == {
         "age", "axe-core", "azurite", "helm", "kubernetes", "kubernetes-1.22", "kubernetes-1.30", "kubernetes-1.34",
-        "promtool", "python-clients", "rclone", "restic", "sshd", "transit", "versitygw",
+        "promtool", "postfix", "alertmanager", "python-clients", "rclone", "restic", "sshd", "transit", "versitygw",
     }  # fmt: skip
     gateway = tools["versitygw"]
     module = catalogue.module_directory(gateway)

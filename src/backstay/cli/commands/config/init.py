@@ -59,7 +59,7 @@ def _count_options(function: CommandBody) -> CommandBody:
 def _given_counts(
     *, keep_last: int | None, keep_hourly: int | None, keep_daily: int | None, keep_weekly: int | None,
     keep_monthly: int | None, keep_yearly: int | None,
-) -> dict[str, int]:  # fmt: skip
+) -> Mapping[str, int]:  # fmt: skip
     numbers = (keep_last, keep_hourly, keep_daily, keep_weekly, keep_monthly, keep_yearly)
     return {key: number for key, number in zip(COUNTS, numbers, strict=True) if number is not None}
 

@@ -29,7 +29,7 @@ def answer(scene: Scene, word: str) -> str:
 
 
 def is_back(scene: Scene) -> str:
-    """All objects are as they were on Monday."""
+    """People's objects are as they were on Monday. `kube lost` also lists the rollout history, which the lab does not ask for."""
     if not scene.path(BACKUP).exists():
         raise Unsolvable(f"{BACKUP} is gone")
     if scene.values is None:
@@ -39,7 +39,7 @@ def is_back(scene: Scene) -> str:
         found = [
             change
             for change in lost(before, open_objects(living), namespace="production").changes
-            if change.change is not Change.CREATED
+            if change.change is not Change.CREATED and change.identity.resource != "replicasets"
         ]
     if not found:
         return ""
