@@ -27,9 +27,9 @@ ETCD_MANIFEST = f"{MANIFESTS}/etcd.yaml"
 FIGURES = "figures"
 """The name under which a test's report carries a row for the summary."""
 _SHORT_LIVED = re.compile(
-    r"/registry/(events|leases|masterleases|pods|apiextensions|secrets/kube-system/bootstrap)|compact_rev_key"
+    r"/registry/(events|leases|masterleases|pods|apiextensions|secrets/kube-system/(bootstrap|kubeadm-certs))|compact_rev_key"
 )
-"""Keys that Kubernetes deletes and creates by itself within minutes."""
+"""Keys that Kubernetes deletes and creates by itself, such as the tokens with which hosts have joined."""
 _SHOP = f"""\
 {{apiVersion: v1, kind: Namespace, metadata: {{name: production}}}}
 ---
