@@ -105,7 +105,7 @@ RULES = (
     members.no_data,
     members.learner_waits,
     members.begun_apart,
-    members.apart,
+    members.data_apart,
     members.cannot_join,
     disk.too_slow,
     data.log_empty,

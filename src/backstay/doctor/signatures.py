@@ -142,7 +142,8 @@ def _has_served(facts: Facts) -> bool:
 def _has_failed_at_start(facts: Facts) -> bool:
     """Whether a command has failed before etcd's newest start, or after etcd was ready, but before systemd called it started.
 
-    systemd reports a failed ExecStop= in the same words. A command that waits for an etcd without a leader is no cause either.
+    systemd reports a failed ExecStop= in the same words. A command that waits for an etcd without a leader
+    does not count as a cause either.
     """
     steps = _steps(facts)
     while steps[-1:] == ["Starting "]:  # systemd tries again

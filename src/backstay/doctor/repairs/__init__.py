@@ -4,7 +4,7 @@ steps         a repair is a list of typed steps; each can be repeated, and most 
 settings      turns "set this flag" into steps that write files, and checks them by reading the result as etcd would
 certificates  steps that sign a certificate again
 journal       records a repair on disk, so that another process can finish or undo it
-waiting       decides when the wait for etcd is over
+etcd_start    decides when the wait for etcd is over
 executor      saves, runs, proves, and undoes if etcd is worse off
 """
 

@@ -24,9 +24,9 @@ from backstay.doctor.diagnosis import Diagnosis
 from backstay.doctor.facts import Facts, StoredFacts
 from backstay.doctor.probes import members
 from backstay.doctor.repairs import journal as journals
+from backstay.doctor.repairs.etcd_start import is_in_vain, is_up
 from backstay.doctor.repairs.journal import KnownKeys, RepairJournal
 from backstay.doctor.repairs.steps import Machine, Repair, Restart
-from backstay.doctor.repairs.waiting import is_in_vain, is_up
 from backstay.errors import BackstayError
 from backstay.etcd.client import Client
 from backstay.recover.journal import exclusive

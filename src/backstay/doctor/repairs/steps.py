@@ -79,10 +79,10 @@ class Step(ABC):
     def apply(self, machine: Machine) -> None:
         """Make the change."""
 
-    def undo(self, machine: Machine) -> None:  # noqa: B027
+    def undo(self, machine: Machine) -> None:  # noqa: B027 (a step such as a compaction has no way back)
         """Take the change back."""
 
-    def require_unchanged(self) -> None:  # noqa: B027
+    def require_unchanged(self) -> None:  # noqa: B027 (only steps that change files can be outdated)
         """Raise `REPAIR_REFUSED` if somebody else has changed what this step changes."""
 
     def diff(self, *, is_undo: bool = False) -> Iterator[str]:

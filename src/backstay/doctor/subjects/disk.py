@@ -38,7 +38,7 @@ MOUNT_BLOCKS = declare(
     "mount-blocks",
     Severity.ERROR,
     "doctor cannot finish its checks, because it waits for a mounted file system whose server does not answer. If etcd's data "
-    "or settings are there, etcd waits too.",
+    "or settings are on it, etcd waits too.",
     "start the server of this file system, or repair the network to it; do not restore a backup, because nothing is lost",
 )
 CHECKS_UNFINISHED = declare(

@@ -330,7 +330,7 @@ def removed(facts: Facts, proof: Finding) -> Advice:
 
 
 @rule("data-apart", CLUSTER_MISMATCH, MEMBER_WENT_BACK, MEMBER_DIFFERS, explains=(MEMBER_BEHIND,))
-def apart(facts: Facts, proof: Finding) -> Advice:
+def data_apart(facts: Facts, proof: Finding) -> Advice:
     """Copy the data of the majority. If somebody has restored a backup here on purpose, that is not what they want."""
     advice = _join_or_ask(facts, proof)
     if isinstance(advice, str) and proof.code == CLUSTER_MISMATCH.code and (facts.revision or 0) > FIRST_REVISION:

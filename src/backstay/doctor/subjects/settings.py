@@ -184,6 +184,7 @@ def _drop_variables(draft: Draft) -> None:
             f"delete {variable_of(name)}",
             rf"^ *- name: [\"']?{variable_of(name)}[\"']?\r?\n +value: .*\n",
             "",
+            # mypy cannot infer the type of a lambda with a default, which binds this round's name.
             lambda after, name=name: name not in after.set_twice and after.flags == etcd.flags,  # type: ignore[misc]
         )
 

@@ -187,12 +187,12 @@ class Reader(Closing):
         is_running = lasts(lambda: is_locked(files.database), self._clock)
         problem: BackstayError | None = None
         if not is_running:
-            whole = caught(lambda: self._patiently(lambda: self.verify(self._file(candidate))))
+            whole = caught(lambda: self._retry(lambda: self.verify(self._file(candidate))))
             if isinstance(whole, Reading):
                 whole.why_incomplete = why_incomplete(whole.store, files)
                 return whole
             problem = whole
-        database = caught(lambda: self._patiently(lambda: self._database(candidate, files, is_running=is_running)))
+        database = caught(lambda: self._retry(lambda: self._database(candidate, files, is_running=is_running)))
         if isinstance(database, BackstayError):
             problem = problem or database
         elif is_running and database.is_empty():
@@ -228,7 +228,7 @@ class Reader(Closing):
             if any(not part.why_incomplete for part in database):
                 return
             if _begins_with_the_cluster(files.log):
-                alone = caught(lambda: self._patiently(lambda: self._log_alone(directory, files)))
+                alone = caught(lambda: self._retry(lambda: self._log_alone(directory, files)))
                 yield from [alone] if isinstance(alone, Reading) else []
             yield from rolled(self._bases(directory, failed))
 
@@ -300,7 +300,7 @@ class Reader(Closing):
         moment = next((found for found in moments if isinstance(found, Reading)), None)
         return moment.store.records(Revision(base.revision + 1)) if moment is not None else ()
 
-    def _patiently(self, read: Callable[[], T]) -> T:
+    def _retry(self, read: Callable[[], T]) -> T:
         """Repeat `read` while etcd interferes: an etcd that fails again and again holds its locks for a moment each time."""
         for _ in range(_ATTEMPTS - 1):
             with contextlib.suppress(errors.DirectoryInUse, errors.SourceChanged):

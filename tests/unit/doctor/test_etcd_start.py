@@ -8,7 +8,7 @@ from datetime import timedelta
 import pytest
 
 from backstay.doctor.facts import Facts
-from backstay.doctor.repairs.waiting import is_in_vain
+from backstay.doctor.repairs.etcd_start import is_in_vain
 from backstay.doctor.unknown import Unknown
 from backstay.host import Process
 from tests.support.doctor_triggers import TRIGGERS, down
