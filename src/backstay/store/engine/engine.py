@@ -123,6 +123,8 @@ class Engine:
             entry = self._entries.txn(encoded or b"") if is_short else encode_request(request)
             if len(entry) > self.options.max_request_bytes:
                 raise Refused(request_errors.REQUEST_TOO_LARGE)
+        if isinstance(body, requests.Compaction):
+            self.hub.wake_resting()
         applied = apply_request(self.state, request)
         if applied.refused is not None:
             raise Refused(applied.refused)

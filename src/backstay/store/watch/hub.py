@@ -190,9 +190,9 @@ class WatchHub:
     def collect(self) -> list[Delivery]:
         """The batches to send now, in order. Some of the watchers that are behind get one batch each, in turns."""
         self._prepare_puts()
-        ready, self._ready = self._ready, []
         if self._resting:
-            self._wake_resting()
+            self.wake_resting()
+        ready, self._ready = self._ready, []
         if self._behind:
             waiting = (watcher for watcher in self._behind if not watcher.stream.is_stalled)
             for watcher in list(islice(waiting, CATCHING_UP_AT_ONCE)):
@@ -201,13 +201,18 @@ class WatchHub:
                 ready += self._catch_up(watcher)
         return ready
 
-    def _wake_resting(self) -> None:
-        """Let resting watchers read new revisions. A change of keys changes every stored value, so it ends them."""
+    def wake_resting(self) -> None:
+        """Prepare the events of new revisions for resting watchers. A change of keys changes every stored value, so it ends them.
+
+        Call this before a compaction: it must not overtake a watcher that had caught up.
+        """
         for watcher in [watcher for watcher in self._resting if watcher.next_revision <= self._state.revision]:
-            if self._resting.pop(watcher) is self._state.sealing:
-                self._behind[watcher] = None
-            else:
+            if self._resting.pop(watcher) is not self._state.sealing:
                 watcher.is_ended = True
+                continue
+            self._behind[watcher] = None
+            while watcher in self._behind and not watcher.stream.is_stalled:
+                self._ready += self._catch_up(watcher)
 
     @property
     def has_more(self) -> bool:

@@ -189,3 +189,22 @@ def test_history_is_the_same_by_revision_and_by_key(monkeypatch: pytest.MonkeyPa
             spec = WatchSpec(key, end, start, previous=True)
             assert seen(1, spec) == seen(7, spec) == seen(10_000, spec)
     assert len(seen(7, WatchSpec(b"\0", b"\0", compacted + 1))) == 301
+
+
+@pytest.mark.parametrize("sealed", [False, True])
+@pytest.mark.parametrize("seed", range(10))
+def test_no_compaction_overtakes_a_watcher_that_had_caught_up(seed: int, sealed: bool) -> None:
+    store, source = engine(), random.Random(seed)
+    store.watch(store.hub.open_stream(), WatchSpec(b"\0", b"\0", sealed=sealed))
+    batches: list[WatchBatch] = []
+    for _ in range(20):
+        for number in range(source.choice([1, 3, 3, hub.REVISIONS_PER_BATCH + 5])):
+            store.put(b"key%d" % (number % 3), b"")
+        if source.random() < 0.3:
+            batches += [batch for _, batch in store.hub.collect()]
+        if source.random() < 0.7:
+            run(store, Compaction(store.state.revision))
+            store.drop_history()
+    batches += [batch for _, batch in store.hub.collect()]
+    revisions = [event.item.mod_revision for batch in batches for event in batch.events]
+    assert revisions == list(range(2, store.state.revision + 1))
