@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass, field
+from dataclasses import field
 from pathlib import Path
 
 from backstay.backup.changed_records import Computing
-from backstay.backup.companions.collect import collect_available
 from backstay.durable import Disk, scratch_directory
 from backstay.errors.findings import Finding
 from backstay.etcd.connection_options import ConnectionOptions
 from backstay.repository.points.companions import CompanionSet
 from backstay.runtime.clock import Clock
+from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot.save import SaveReport, saved_without_name
 from backstay.snapshot.save.member_choice import ChosenMember, running_source
 from backstay.telemetry import Progress
@@ -47,7 +47,11 @@ class CompanionOptions:
 
     def collected(self) -> tuple[CompanionSet | None, tuple[Finding, ...]]:
         """Read the files. A missing one is only a finding: a backup without it is better than none."""
-        return collect_available(self.root, self.wanted, self.recipients) if self.wanted else (None, ())
+        if not self.wanted:
+            return None, ()
+        from backstay.backup.companions.collect import collect_available
+
+        return collect_available(self.root, self.wanted, self.recipients)
 
 
 @contextmanager

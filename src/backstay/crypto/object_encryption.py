@@ -31,7 +31,7 @@ from __future__ import annotations
 import hashlib
 import hmac
 import struct
-from dataclasses import dataclass, field
+from dataclasses import field
 from enum import IntEnum
 from functools import cached_property
 from typing import NamedTuple
@@ -42,6 +42,7 @@ from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
 from backstay import errors
+from backstay.runtime.quick_dataclass import dataclass
 
 MAGIC = b"BSTY1"
 TRAILER_MAGIC = b"BSTY"

@@ -8,13 +8,13 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
 
 from backstay import errors
 from backstay.etcd.client import Client
 from backstay.etcd.connection_options import ConnectionOptions, Endpoint
 from backstay.etcd.messages.results import Alarm, AlarmType, MemberStatus
 from backstay.runtime.clock import Clock
+from backstay.runtime.quick_dataclass import dataclass
 from backstay.text.plural import counted
 from backstay.text.values import hex_id
 

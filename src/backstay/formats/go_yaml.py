@@ -11,11 +11,13 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from typing import Any
-
-import yaml
+from functools import cache
+from typing import TYPE_CHECKING, Any
 
 from backstay.text.encoding import decode_text, odd_line
+
+if TYPE_CHECKING:  # loaded at the first document: discovery needs this module on every host, and many have no YAML file
+    import yaml
 
 _TAG = "tag:yaml.org,2002:"
 _MOST_VALUES = 1_000_000
@@ -28,19 +30,24 @@ _WORDS: tuple[tuple[str, str, Sequence[str]], ...] = (
 )  # fmt: skip
 
 
-class Loader(getattr(yaml, "CSafeLoader", yaml.SafeLoader)):  # type: ignore[misc]  # chosen at run time
+@cache
+def _loader() -> type[yaml.SafeLoader]:
     """libyaml's parser, which refuses deep nesting at once. It recognises numbers and booleans as Go's library does."""
+    import yaml
 
-    yaml_implicit_resolvers: dict[str, list[tuple[str, re.Pattern[str]]]] = {}  # noqa: RUF012 - PyYAML reads it from the class
-    bool_values = yaml.SafeLoader.bool_values | {"y": True, "n": False}
+    class Loader(getattr(yaml, "CSafeLoader", yaml.SafeLoader)):  # type: ignore[misc]  # chosen at run time
+        yaml_implicit_resolvers: dict[str, list[tuple[str, re.Pattern[str]]]] = {}  # noqa: RUF012 - PyYAML reads it from the class
+        bool_values = yaml.SafeLoader.bool_values | {"y": True, "n": False}
 
-
-for _name, _pattern, _first in _WORDS:
-    Loader.add_implicit_resolver(_TAG + _name, re.compile(rf"(?:{_pattern})\Z"), list(_first))
+    for name, pattern, first in _WORDS:
+        Loader.add_implicit_resolver(_TAG + name, re.compile(rf"(?:{pattern})\Z"), list(first))
+    return Loader
 
 
 def require_few_aliases(document: yaml.Node) -> None:
     """Raise `ValueError` if aliases multiply the document: eleven short lines can stand for billions of values."""
+    import yaml
+
     sizes: dict[int, int] = {}
 
     def size(node: yaml.Node) -> int:
@@ -60,9 +67,11 @@ def require_few_aliases(document: yaml.Node) -> None:
 
 def load_yaml(content: bytes | str) -> Any:
     """The first document; None if there is none. Raises `ValueError` with the line of the fault."""
+    import yaml
+
     text = decode_text(content) if isinstance(content, bytes) else content
     try:
-        loader = Loader(text)
+        loader = _loader()(text)
         node = loader.get_node() if loader.check_node() else None
         if node is None:
             return None

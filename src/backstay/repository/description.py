@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from datetime import datetime
 from enum import Enum
 
@@ -10,6 +9,7 @@ from backstay import errors
 from backstay.crypto.signatures import SigningKey, read_document, sign_document
 from backstay.repository import object_names
 from backstay.repository.document_fields import head_of, open_document, time_text
+from backstay.runtime.quick_dataclass import dataclass
 
 
 class Encryption(Enum):

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import dataclass
 from datetime import datetime
 from functools import partial
 
@@ -24,6 +23,7 @@ from backstay.repository.description import Description, Encryption, decode_desc
 from backstay.repository.lineage.signature_cache import CheckedManifests
 from backstay.repository.run.reader import missing
 from backstay.repository.trust.documents import Trust, TrustedRecipient, TrustedWriter, decode_trust, encode_trust
+from backstay.runtime.quick_dataclass import dataclass
 from backstay.text.plural import counted
 
 Entropy = Callable[[int], bytes]

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
 from pathlib import Path
 
 from backstay import errors
@@ -16,6 +15,7 @@ from backstay.crypto.key_slots import AgeIdentity
 from backstay.durable import Disk, durable_directory, durable_file, refuse_occupied, translated
 from backstay.repository.points.companions import Companion, CompanionFile, companions_of, contents_of
 from backstay.repository.points.reader import PointReader
+from backstay.runtime.quick_dataclass import dataclass
 
 _DIRECTORY_MODE = 0o700
 

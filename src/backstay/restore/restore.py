@@ -8,7 +8,7 @@ snapshot, from a file without a name.
 from __future__ import annotations
 
 from contextlib import ExitStack
-from dataclasses import dataclass, field
+from dataclasses import field
 from pathlib import Path
 
 from backstay import errors
@@ -22,6 +22,7 @@ from backstay.restore.rebuild import Rebuilt, rebuild
 from backstay.restore.temporary_snapshot import open_private
 from backstay.runtime import native
 from backstay.runtime.clock import Clock
+from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.canonical import SnapshotFile
 from backstay.snapshot.restore import Changes, NewCluster, RestorePlan, RestoreResult, Target

@@ -8,13 +8,13 @@ This takes as much memory as a restore; the store is never in memory as a whole.
 from __future__ import annotations
 
 import tempfile
-from dataclasses import dataclass
 from pathlib import Path
 
 from backstay.durable import DurableFile, Held, LocalDisk, translated
 from backstay.repository.points.reader import PointReader
 from backstay.repository.repository import Entropy
 from backstay.restore.rebuild import Rebuilt, rebuild
+from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot.canonical import SnapshotFile
 from backstay.snapshot.opened import OpenedStore
 from backstay.snapshot.opened.open import open_nameless

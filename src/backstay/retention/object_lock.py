@@ -8,7 +8,6 @@ and `extend`, a failure is only a finding, so a backup succeeds without its lock
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import NamedTuple
 
@@ -20,6 +19,7 @@ from backstay.policy.retention.policy import Policy
 from backstay.repository import object_names
 from backstay.repository.lineage.manifest import Manifest, RunReference
 from backstay.repository.repository import Repository
+from backstay.runtime.quick_dataclass import dataclass
 
 NOT_LOCKED = declare(
     "objects-not-locked",

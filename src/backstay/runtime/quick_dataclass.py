@@ -18,10 +18,9 @@ if TYPE_CHECKING:
     from dataclasses import dataclass as dataclass
 else:
 
-    def dataclass(*, frozen: bool, slots: bool) -> Callable[[type], type]:
-        """Create a frozen class with slots; this module supports no other kind."""
-        assert frozen and slots
-        return _made
+    def dataclass(**options: bool) -> Callable[[type], type]:
+        """Create a frozen class with slots quickly, and any other kind with the standard library."""
+        return _made if options == {"frozen": True, "slots": True} else dataclasses.dataclass(**options)
 
 
 class _Factory:

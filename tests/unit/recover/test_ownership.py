@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from backstay.recover.host.ownership import give_tree, label_of
+from backstay.host.ownership import give_tree, label_of
 
 NOBODY = 65534
 

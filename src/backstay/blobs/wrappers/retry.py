@@ -12,7 +12,6 @@ from __future__ import annotations
 
 import random
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
 from datetime import datetime
 from itertools import zip_longest
 from typing import NamedTuple, TypeVar
@@ -21,6 +20,7 @@ from backstay import errors
 from backstay.blobs.interface import CHUNK_BYTES, Blob, BlobStore, Chunks, Content, can_repeat, pieces
 from backstay.blobs.wrappers.base import ForwardingStore
 from backstay.runtime.clock import Clock
+from backstay.runtime.quick_dataclass import dataclass
 from backstay.text.plural import counted
 
 T = TypeVar("T")

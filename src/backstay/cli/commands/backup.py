@@ -40,7 +40,6 @@ from backstay.resolve.clusters import host_root, reach
 from backstay.resolve.connection_options import ConnectionSettings
 from backstay.resolve.repositories import Access
 from backstay.resolve.repository_names import configured_cluster, connection_to
-from backstay.retention.object_lock import lock
 from backstay.runtime.clock import Clock, SystemClock
 from backstay.runtime.malloc import keep_small_blocks
 from backstay.snapshot.opened import OpenedStore, Unpacking, open_file, open_store
@@ -176,6 +175,8 @@ def command(
             )  # fmt: skip
             locked: tuple[Finding, ...] = ()
             if configured is not None and call.access.named is not None and call.access.named.entry.lock:
+                from backstay.retention.object_lock import lock
+
                 policy = call.access.named.entry.retention(configured.tier)
                 locked = lock(opened, report.point.manifest, report.point.new_runs, policy)
             is_held = bool(why) and _held(opened, report, why, state.signing_key(), clock, call.reporting)

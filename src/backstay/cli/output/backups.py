@@ -4,23 +4,26 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from datetime import datetime
+from typing import TYPE_CHECKING, TypeAlias
 
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.reporter import Reporting
 from backstay.cli.output.tables import printable
-from backstay.repository.archive.timeline import State
 from backstay.repository.lineage.catalogue import Catalogue
 from backstay.repository.lineage.manifest import Manifest, PointFacts
-from backstay.repository.notes.verification_results import Fact, PointFact
 from backstay.repository.points.name_conflicts import NAME_SHARED, name_conflicts
 from backstay.repository.repository import Repository
 from backstay.text.values import Revision, compaction_text, size_text
+
+if TYPE_CHECKING:
+    from backstay.repository.archive.timeline import State
+    from backstay.repository.notes.verification_results import Fact, PointFact
 
 SEALED = "sealed"
 """Printed instead of a value that can be read only with an identity."""
 
 
-Verified = tuple[Fact, PointFact] | None
+Verified: TypeAlias = "tuple[Fact, PointFact] | None"
 """The record of a verification, and the result of one backup in this record; None if the backup was never verified."""
 
 

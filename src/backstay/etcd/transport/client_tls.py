@@ -6,18 +6,17 @@ to find out which file is bad.
 
 from __future__ import annotations
 
-import grp
 import os
 import ssl
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from datetime import datetime
-from pathlib import Path
 from typing import TYPE_CHECKING
 
 from backstay import errors
 from backstay.etcd.connection_options import Credentials, Endpoint
+from backstay.etcd.credential_files import unreadable
 from backstay.https.pem import Block, blocks_of, tidy_pem
 from backstay.runtime.clock import Clock
 
@@ -120,31 +119,6 @@ def check(credentials: Credentials, clock: Clock) -> None:
         leaf = _certificates(credentials.cert, _read(credentials.cert, "--cert"))[0]
         _check_dates(credentials.cert, leaf, now)
         _check_key(credentials, leaf, _read(credentials.key, "--key"))
-
-
-def unreadable(path: str, problem: OSError, *, flag: str = "") -> errors.BackstayError:
-    """`CREDENTIALS_UNREADABLE` for `path`. The next step suggests sudo, or the group that may read the file."""
-    what = f"cannot read `{path}`" + (f" ({flag})" if flag else "")
-    why = problem.strerror or str(problem)
-    if isinstance(problem, PermissionError):
-        group = readable_by_group(Path(path))
-        step = "run the command with sudo" + (f", or as a member of the group `{group}`" if group else "")
-    elif isinstance(problem, FileNotFoundError):
-        step = "check the path"
-    else:
-        step = ""
-    return errors.CREDENTIALS_UNREADABLE.error(what, where=path, why=why, next_step=step)
-
-
-def readable_by_group(path: Path) -> str:
-    """The name of the group that may read `path`; empty if there is none or it is unknown."""
-    try:
-        status = path.stat()
-        if not status.st_mode & 0o040:
-            return ""
-        return grp.getgrgid(status.st_gid).gr_name
-    except (OSError, KeyError):  # a parent directory is unreadable, or the group has no name
-        return ""
 
 
 def _read(path: str, flag: str) -> bytes:

@@ -10,8 +10,8 @@ from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from backstay.errors import BackstayError
+from backstay.etcd import credential_files
 from backstay.etcd.connection_options import Credentials
-from backstay.etcd.transport import client_tls
 from backstay.host.discovery.host_files import HostFiles, Presence
 
 
@@ -82,7 +82,7 @@ def _obstacle(files: HostFiles, pair: Pair) -> BackstayError | None:
 
 def _unreadable(files: HostFiles, host_path: str) -> BackstayError | None:
     problem = files.why_unreadable(host_path)
-    return client_tls.unreadable(str(files.path(host_path)), problem) if problem is not None else None
+    return credential_files.unreadable(str(files.path(host_path)), problem) if problem is not None else None
 
 
 def _authority_near(files: HostFiles, certificate: str) -> str:

@@ -7,7 +7,7 @@ that was searched, so this process can open them.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from enum import Enum
 from pathlib import Path
 from types import MappingProxyType
@@ -15,6 +15,7 @@ from types import MappingProxyType
 from backstay.errors import BackstayError
 from backstay.errors.findings import Finding
 from backstay.etcd.connection_options import Credentials
+from backstay.runtime.quick_dataclass import dataclass
 
 
 class InstallationKind(Enum):

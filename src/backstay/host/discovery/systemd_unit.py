@@ -13,10 +13,11 @@ from __future__ import annotations
 import posixpath
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 
 from backstay.host.discovery import command_lines, systemd_syntax
 from backstay.host.discovery.host_files import HostFiles, Presence
+from backstay.runtime.quick_dataclass import dataclass
 from backstay.text.encoding import marked_encoding
 
 DIRECTORIES = (

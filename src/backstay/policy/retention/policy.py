@@ -8,10 +8,10 @@ push an old one out. A point is kept if any rule or count keeps it.
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
 from datetime import UTC, timedelta, tzinfo
 
 from backstay.policy.retention.periods import Period
+from backstay.runtime.quick_dataclass import dataclass
 
 DAY = timedelta(days=1)
 CALENDAR = {"hourly": "h", "daily": "d", "weekly": "w", "monthly": "mo", "yearly": "y"}

@@ -5,7 +5,6 @@ preflight        reasons why the control plane would not start again
 facts            the facts of the host; `plan` is the part of every plan that describes the host
 control_plane    stops and starts the control plane
 data_dir_swap    replaces the old data directory by the new one, or undoes that
-ownership        gives the new data directory to the user that etcd runs as
 new_host         installs the files of a lost host; `kubelet_certificate` adds one that may be missing
 bootstrap_guard  changes the manifest, so that etcd founds no cluster on an empty disk
 """

@@ -27,8 +27,8 @@ from backstay.host.control_plane import (
     is_locked,
     processes_of,
 )
+from backstay.host.ownership import give_tree
 from backstay.recover.host.data_dir_swap import put_in_place, take_out
-from backstay.recover.host.ownership import give_tree
 from backstay.recover.host.plan import HostPlan
 from backstay.recover.step_context import Result, Work
 

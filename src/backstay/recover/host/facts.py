@@ -21,8 +21,8 @@ from backstay.host.api_server_readiness import DEFAULT_PORT, LOOPBACK, address_o
 from backstay.host.control_plane import API_SERVER, Component, Supervisor, components_of
 from backstay.host.discovery import EtcdHost, FilesOfStoppedHost, HostFiles, Installation, discover
 from backstay.host.discovery.static_pod import read_flags
+from backstay.host.ownership import label_of
 from backstay.recover.host.eligibility import choose_etcd, refuse_unmounted, refuse_unwritable
-from backstay.recover.host.ownership import label_of
 from backstay.recover.host.plan import ID_FORMAT, HostPlan, Owner
 from backstay.recover.host.preflight import refuse_obstacles
 from backstay.runtime.clock import Clock

@@ -10,7 +10,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
 from datetime import UTC, datetime
 
 from backstay.crypto.signatures import SigningKey, sign_document
@@ -19,6 +18,7 @@ from backstay.repository.document_fields import Fields, head_of, time_text
 from backstay.repository.lineage.commit import put_once
 from backstay.repository.notes.note import read_notes
 from backstay.repository.repository import Entropy, Repository
+from backstay.runtime.quick_dataclass import dataclass
 
 LEVELS = ("listed", "intact", "authentic", "coherent", "rebuilt", "drilled")
 """The levels of verification, from lowest to highest. Each level includes all lower levels."""

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from datetime import datetime, timedelta
 
 from backstay import errors
@@ -22,6 +22,7 @@ from backstay.repository.document_fields import Fields, head_of, open_document, 
 from backstay.repository.lineage.commit import put_once
 from backstay.repository.lineage.manifest import Manifest
 from backstay.repository.repository import Entropy, Repository
+from backstay.runtime.quick_dataclass import dataclass
 
 PREFIX = "holds/"
 LONGEST_REASON = 500

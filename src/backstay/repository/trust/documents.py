@@ -12,7 +12,7 @@ from __future__ import annotations
 import hashlib
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from datetime import datetime
 from typing import Any
 
@@ -22,6 +22,7 @@ from backstay.crypto.object_encryption import damaged
 from backstay.crypto.signatures import SigningKey, read_document, sign_document
 from backstay.repository import object_names
 from backstay.repository.document_fields import Fields, head_of, open_document, time_text
+from backstay.runtime.quick_dataclass import dataclass
 
 _WITH_ROLES = 2
 """The format of a document with roles."""

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from enum import Enum
 
+from backstay.runtime.quick_dataclass import dataclass
 from backstay.text.plural import counted
 from backstay.text.values import Revision
 

@@ -14,7 +14,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import contextmanager
-from dataclasses import dataclass
 from enum import Enum
 from typing import TYPE_CHECKING
 
@@ -23,6 +22,7 @@ from backstay.errors import BackstayError
 from backstay.formats import hashkv
 from backstay.formats.hashkv import HashRule
 from backstay.runtime.clock import Clock
+from backstay.runtime.quick_dataclass import dataclass
 from backstay.text.values import MemberId, Revision, hex_id
 
 if TYPE_CHECKING:

@@ -9,7 +9,7 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from backstay import errors
 from backstay.errors import BackstayError
@@ -18,6 +18,7 @@ from backstay.etcd.connection_options import ConnectionOptions, Endpoint
 from backstay.etcd.health import EndpointHealth, choose_snapshot_member, health_of
 from backstay.etcd.messages.results import MemberStatus
 from backstay.runtime.clock import Clock
+from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot.save.hash_check import HashSource, answers_only_of
 from backstay.snapshot.save.save import SnapshotSource
 from backstay.text.values import MemberId

@@ -6,10 +6,10 @@ from its data directory.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from pathlib import Path
 
 from backstay.durable import Disk, durable_file, translated
+from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.canonical import SnapshotFile, build_canonical
 from backstay.snapshot.opened import Unpacking

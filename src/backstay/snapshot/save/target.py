@@ -7,7 +7,6 @@ the disk after the check, so writing can still fail.
 from __future__ import annotations
 
 import os
-from dataclasses import dataclass
 from pathlib import Path
 
 from backstay import errors
@@ -16,6 +15,7 @@ from backstay.durable import missing_directory, require_room
 from backstay.durable.free_space import FreeBytes
 from backstay.errors import BackstayError
 from backstay.runtime.clock import Clock
+from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot.opened import lacks_its_log, open_file
 from backstay.snapshot.opened.file_type import HEAD_BYTES, is_database
 from backstay.text.values import Revision

@@ -21,7 +21,7 @@ from backstay.durable import LocalDisk
 from backstay.errors import ExitStatus
 from backstay.errors.suggest import OWN, fragment, suggest
 from backstay.formats.times import lacks_offset, read_time
-from backstay.recover.host.ownership import give_restored
+from backstay.host.ownership import give_restored
 from backstay.repository.archive.moments import open_chosen
 from backstay.repository.archive.timeline import State
 from backstay.repository.lineage.manifest import Manifest

@@ -7,7 +7,6 @@ directory.directory_options("DIR/")  the argument for `plan_restore`; None for a
 from __future__ import annotations
 
 import functools
-from dataclasses import dataclass
 from pathlib import Path
 
 import click
@@ -17,6 +16,7 @@ from backstay.cli.command_groups import Option, SwitchOption
 from backstay.cli.options.option_groups import CommandBody, Family, attach
 from backstay.errors.suggest import fragment
 from backstay.restore.restore import DataDirOptions, is_directory_target
+from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot.restore import Changes, LeaseTreatment, members
 from backstay.snapshot.restore.targets import all_targets, own_target
 

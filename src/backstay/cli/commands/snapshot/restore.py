@@ -6,7 +6,7 @@ This module reads the arguments, and shows the plan or the report. `backstay.sna
 from __future__ import annotations
 
 import contextlib
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from pathlib import Path
 
 import click
@@ -27,7 +27,8 @@ from backstay.cli.output.result import show
 from backstay.cli.output.tables import bullets, columns, pairs, printable
 from backstay.durable import LocalDisk
 from backstay.errors.suggest import OWN, ROUTINE, suggest
-from backstay.recover.host.ownership import give_restored
+from backstay.host.ownership import give_restored
+from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.opened import Unpacking
 from backstay.snapshot.restore import Changes, LeaseTreatment, RestorePlan, RestoreResult, members

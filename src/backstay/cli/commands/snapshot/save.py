@@ -39,7 +39,6 @@ from backstay.snapshot.opened import Unpacking
 from backstay.snapshot.opened.downloads import shown
 from backstay.snapshot.save import Comparison, SaveReport, Target, Verdict, check_target, resolve_target, save
 from backstay.snapshot.save.member_choice import ChosenMember, running_source
-from backstay.snapshot.save.offline import save_stored
 from backstay.text.values import compaction_text, hex_id, size_text
 
 _FORMATS = {EtcdFormat.JSON: Format.JSON, EtcdFormat.YAML: Format.YAML}
@@ -154,6 +153,8 @@ def _save_stored(
         plan: dict[str, Plain] = {"file": str(target), "source": shown(source)}
         show(plan, form, lambda: pairs([("Would save", target), ("From", shown(source))]))
         return
+    from backstay.snapshot.save.offline import save_stored
+
     progress = reporting.watch()
     try:
         report = save_stored(
