@@ -4,7 +4,9 @@
 //! A restore needs both: it writes the first digest at the end of the file, and compares the second
 //! with the digest in the backup. If the processor has SHA instructions, two digests take hardly
 //! longer than one: each round of SHA-256 waits for the previous round, and the processor can work
-//! on the other digest meanwhile.
+//! on the other digest meanwhile. Without them, each digest gets a core of its own.
+
+use std::thread;
 
 use ring::digest::{Context, SHA256};
 
@@ -75,7 +77,7 @@ impl TwoDigests {
         match &mut self.hashers {
             #[cfg(target_arch = "x86_64")]
             Hashers::Instructions(states) => instructions::compress(states, pages),
-            Hashers::Contexts(both) => both.iter_mut().for_each(|each| each.update(pages)),
+            Hashers::Contexts(both) => update_both(both, pages),
         }
     }
 
@@ -102,6 +104,18 @@ impl TwoDigests {
                 })
             }
         }
+    }
+}
+
+/// Adds `pages` to both digests, on two threads if the system gives us a second one.
+fn update_both([whole, turned]: &mut [Context; 2], pages: &[u8]) {
+    let is_done = thread::scope(|scope| {
+        let second = thread::Builder::new().spawn_scoped(scope, || turned.update(pages));
+        whole.update(pages);
+        second.is_ok()
+    });
+    if !is_done {
+        turned.update(pages);
     }
 }
 

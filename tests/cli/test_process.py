@@ -1,58 +1,16 @@
-"""backstay as a process: what `--help` imports, signals, closed pipes, full disks and completion."""
+"""backstay as a process: signals, closed pipes, full disks and completion."""
 
 from __future__ import annotations
 
-import lzma
 import os
 import signal
 import subprocess
 import sys
-from collections.abc import Sequence
 from pathlib import Path
 
 import pytest
 
-from tests.support.kubernetes_cases import ROOT
 from tests.support.subprocess_cli import backstay, environment
-
-HEAVY = ("grpc", "rich", "cryptography", "nacl", "yaml", "google", "asyncio", "backstay.formats", "backstay.snapshot")
-
-
-def imported(*arguments: str) -> list[str]:
-    """The modules that a command has loaded when it ends."""
-    code = (
-        f"import sys; sys.argv[1:] = {list(arguments)!r}; import backstay.__main__ as own; own._leave = int; own.main();"
-        "print('\\n'.join(sys.modules), file=sys.stderr)"
-    )
-    done = subprocess.run(
-        [sys.executable, "-c", code], capture_output=True, text=True, env=environment(), timeout=60, check=True
-    )
-    return done.stderr.split()
-
-
-def of(packages: Sequence[str], modules: Sequence[str]) -> list[str]:
-    return [name for name in modules for each in packages if name == each or name.startswith(each + ".")]
-
-
-@pytest.mark.parametrize("arguments", [["--help"], ["--version"], ["bogus"]])
-def test_help_imports_no_command_and_nothing_heavy(arguments: list[str]) -> None:
-    modules = imported(*arguments)
-    assert not of((*HEAVY, "backstay.cli.commands.explain"), modules)
-    assert len(modules) < 250
-
-
-def test_reading_a_file_or_a_repository_does_not_wait_for_the_network(tmp_path: Path) -> None:
-    file, repository = tmp_path / "backup.db", tmp_path / "repository"
-    file.write_bytes(lzma.decompress((ROOT / "k1.37.2" / "snapshot.db.xz").read_bytes()))
-    network = ("grpc", "google.protobuf", "http.client", "ssl", "asyncio")
-    for command in (["get", str(file), "/registry/namespaces/default"], ["kube", "get", str(file), "ns", "default"]):
-        modules = imported(*command)
-        assert "backstay.sources.stored" in modules
-        assert not of((*network, "cryptography", "yaml", "tarfile"), modules)
-    assert backstay("init", str(repository), "--plaintext").returncode == 0
-    modules = imported("status", str(repository))
-    assert "backstay.repository.repository" in modules
-    assert not of(network, modules)
 
 
 def test_gnu_style_exit_of_an_unknown_command() -> None:

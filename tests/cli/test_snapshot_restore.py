@@ -189,3 +189,14 @@ def test_a_read_only_place_is_one_clear_error(source: str, tmp_path: Path, capsy
     (tmp_path / "file").touch()
     assert restore(source, "--data-dir=file/data") == 1
     assert "code: target-unwritable" in capsys.readouterr().err
+
+
+def test_the_record_that_raises_the_revision_is_not_counted_as_a_key(
+    source: str, capsys: pytest.CaptureFixture[str]
+) -> None:
+    bump = ("--bump-revision=1000", "--mark-compacted")
+    keys = restored_json(capsys, source, "--data-dir=plain")["result"]["live_key_count"]
+    assert restored_json(capsys, source, "--data-dir=raised", *bump)["result"]["live_key_count"] == keys
+    assert restored_json(capsys, "raised", "--data-dir=again")["result"]["live_key_count"] == keys
+    run(["snapshot", "verify", "raised", "-o", "json"], {})
+    assert json.loads(capsys.readouterr().out)["keys"] == keys

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import hashlib
+import os
 from pathlib import Path
 
 import pytest
@@ -119,6 +120,23 @@ def test_a_bit_that_the_disk_changes_is_found_before_the_file_has_its_name(
         restored(repo, tmp_path / "target", Forgetful())
     assert raised.value.kind is errors.POINT_UNPROVEN
     assert not list(tmp_path.iterdir())
+
+
+@pytest.mark.parametrize("offset", [20, 4096 + 20, 8192, 8200, 8300, -4096, -1])
+def test_no_directory_is_made_from_a_temporary_file_that_the_disk_has_changed(
+    repo: SampleRepository, offset: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    class Forgetful(LocalDisk):
+        def write_at(self, descriptor: int, data: bytes, at: int) -> None:
+            super().write_at(descriptor, data, at)
+            place = offset % os.fstat(descriptor).st_size
+            super().write_at(descriptor, bytes([os.pread(descriptor, 1, place)[0] ^ 0x40]), place)
+
+    monkeypatch.setattr("backstay.restore.temporary_snapshot.LocalDisk", Forgetful)
+    with pytest.raises(BackstayError) as raised:
+        restored(repo, tmp_path / "target", LocalDisk(), is_directory=True)
+    assert raised.value.kind is errors.POINT_UNPROVEN
+    assert list(tmp_path.iterdir()) == []
 
 
 @pytest.mark.parametrize("kind", ["file", "directory", "link"])

@@ -168,15 +168,16 @@ impl StorePass {
         (PyBytes::new(py, &pages.in_use), pages.reachable)
     }
 
-    /// The number of records, tombstones and live keys, and the newest revision.
+    /// The number of records, tombstones and live keys, the newest revision, and whether the empty key is live.
     #[getter]
-    fn totals(&self) -> (u64, u64, u64, i64) {
+    fn totals(&self) -> (u64, u64, u64, i64, bool) {
         let survey = &self.inspection.survey;
         (
             survey.records,
             survey.tombstones,
             survey.live,
             survey.last_revision(),
+            survey.has_empty_key,
         )
     }
 

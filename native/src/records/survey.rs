@@ -71,6 +71,8 @@ pub struct Survey {
     pub tombstones: u64,
     /// The number of user keys that exist.
     pub live: u64,
+    /// Whether the empty key is among them: the record with which a restore raises the revision.
+    pub has_empty_key: bool,
 }
 
 impl Survey {
@@ -87,6 +89,7 @@ impl Survey {
             records: 0,
             tombstones: 0,
             live: 0,
+            has_empty_key: false,
         }
     }
 
@@ -184,6 +187,9 @@ impl Survey {
         }
         found.insert(life);
         self.live += place & IS_PUT;
+        if key.is_empty() {
+            self.has_empty_key = life.is(IS_PUT);
+        }
         if let Some(before) = before {
             self.live -= before.place & IS_PUT;
             let flags = &mut self.flags[before.position as usize];

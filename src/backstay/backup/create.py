@@ -119,7 +119,7 @@ def plan(
         options.cluster,
         inspection.current_revision,
         inspection.compact_revision,
-        inspection.records.live_key_count,
+        inspection.records.key_count,
         inspection.records.record_count,
         None if memory is None else inspection.current_revision - memory.revision,
         reason,

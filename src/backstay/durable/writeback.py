@@ -13,11 +13,12 @@ _FLUSH_BYTES = 64 << 20
 class Flushing:
     """Flushes a file after every 64 MiB on one thread, and can write the file on a second thread.
 
-    The end of the `with` block waits for both threads, and raises their errors.
+    The end of the `with` block waits for both threads, and raises their errors. A scratch file is only written, because
+    it need not survive a power cut.
     """
 
-    def __init__(self, file: DurableFile) -> None:
-        self._file = file
+    def __init__(self, file: DurableFile, *, is_scratch: bool = False) -> None:
+        self._file, self._is_scratch = file, is_scratch
         self._flusher = ThreadPoolExecutor(1, thread_name_prefix="backstay-flush")
         self._writer = ThreadPoolExecutor(1, thread_name_prefix="backstay-write")
         self._flushes: list[Future[None]] = []
@@ -50,7 +51,7 @@ class Flushing:
     def written(self, size: int) -> None:
         """Report that the caller has written `size` more bytes."""
         self._waiting += size
-        if self._waiting >= _FLUSH_BYTES:
+        if self._waiting >= _FLUSH_BYTES and not self._is_scratch:
             self._flush()
 
     def flush(self) -> None:

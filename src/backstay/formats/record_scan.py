@@ -41,6 +41,13 @@ class KeyspaceTotals:
     tombstone_count: int = 0
     live_key_count: int = 0
     last_revision: int = 0
+    has_empty_key: bool = False
+    """Whether the record with which a restore raises the revision is among the live keys. etcd's `snapshot status` counts it."""
+
+    @property
+    def key_count(self) -> int:
+        """How many keys a client can read."""
+        return self.live_key_count - self.has_empty_key
 
 
 # The newest record of each user key is stored as one integer, because there are millions of them:
@@ -248,6 +255,7 @@ class KeyspaceSurvey:
         totals = self.totals
         totals.last_revision = self._previous_main
         totals.live_key_count = sum(life & 1 for life in self._newest.values())
+        totals.has_empty_key = bool(self._newest.get(b"", 0) & 1)
         for code, count in self._counts.items():
             if count > MAX_FINDINGS:
                 last = max(i for i, finding in enumerate(self.findings) if finding.code == code)

@@ -21,6 +21,8 @@ from typing import Protocol
 
 from backstay import errors
 from backstay.crypto.object_encryption import ObjectClass
+from backstay.durable import DurableFile
+from backstay.durable.writeback import Flushing
 from backstay.formats import mvcc, schema
 from backstay.formats.hashkv import CURRENT_RULE, HashFeed
 from backstay.repository.external_sort import RecordSorter, by_revision
@@ -31,7 +33,7 @@ from backstay.repository.records import BucketElement, StoredRecord
 from backstay.repository.repository import Entropy
 from backstay.runtime import native
 from backstay.runtime.quick_dataclass import dataclass
-from backstay.snapshot.canonical import CanonicalFile, Element, build_canonical
+from backstay.snapshot.canonical import CanonicalFile, Element, SnapshotFile, build_canonical
 from backstay.snapshot.restore.plan import MISSING_LEASE_SECONDS
 from backstay.telemetry import Progress, SilentProgress
 from backstay.text.values import LeaseId, Revision
@@ -92,6 +94,31 @@ def rebuild(
             _compare(point, built, records.hash_kv)
         floor = max(facts.compact_revision, 1)
         return Rebuilt(built, records.hash_kv, records.count, records.keys, max(0, at - floor) - records.recent)
+
+
+def rebuild_into(
+    file: DurableFile,
+    point: PointReader,
+    *,
+    spill: Path,
+    entropy: Entropy,
+    progress: Progress,
+    revision: int | None,
+    is_scratch: bool = False,
+) -> tuple[Rebuilt, SnapshotFile]:
+    """Like `rebuild`, and write the pages to `file`. Nothing is proven until the caller has read the `SnapshotFile` back."""
+    snapshot = SnapshotFile(file, point.facts.file.page_size)
+    with Flushing(file, is_scratch=is_scratch) as flushing:
+        rebuilt = rebuild(
+            point,
+            spill=spill,
+            entropy=entropy,
+            progress=progress,
+            sink=flushing.write,
+            revision=revision,
+            is_read_back=True,
+        )
+    return rebuilt, snapshot
 
 
 class _Records(Protocol):

@@ -18,13 +18,12 @@ from backstay.repository.lineage.manifest import Manifest, PointFacts
 from backstay.repository.points.native_records import spilled_bytes
 from backstay.repository.points.reader import PointReader
 from backstay.repository.repository import Entropy
-from backstay.restore.rebuild import Rebuilt, rebuild
-from backstay.restore.temporary_snapshot import open_private
+from backstay.restore.rebuild import Rebuilt, rebuild_into
+from backstay.restore.temporary_snapshot import opened_unproven
 from backstay.runtime import native
 from backstay.runtime.clock import Clock
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot import restore as snapshot_restore
-from backstay.snapshot.canonical import SnapshotFile
 from backstay.snapshot.restore import Changes, NewCluster, RestorePlan, RestoreResult, Target
 from backstay.snapshot.restore.directories import is_volume, refuse_occupied_targets
 from backstay.telemetry import Progress
@@ -126,15 +125,17 @@ def restore(
         path = options.parent or plan.target
         # Use a directory inside a volume, and not beside it: the disk with the mount point may be small or read-only.
         beside = stack.enter_context(scratch_directory(path)) if is_volume(path) else path.absolute().parent
-        private = open_private(point, beside, entropy=entropy, progress=progress, revision=plan.revision)
-        store = stack.enter_context(private.store)
-        facts = snapshot_restore.examine(store, skip_hash_check=False, progress=progress)
+        store, rebuilt, read_back = stack.enter_context(
+            opened_unproven(point, beside, entropy=entropy, progress=progress, revision=plan.revision)
+        )
+        facts = snapshot_restore.examine(store, skip_hash_check=False, progress=progress, digest=read_back)
         directory_plan = snapshot_restore.make_plan(facts, options.changes, options.cluster, options.targets)
         result = snapshot_restore.restore(
-            store, directory_plan, options.cluster, options.targets, disk=disk, progress=progress, parent=options.parent
-        )
-    seconds = clock.monotonic() - began
-    return RestoredPoint(plan, private.rebuilt, private.sha256.hex(), seconds, compact, directory_plan, result)
+            store, directory_plan, options.cluster, options.targets,
+            disk=disk, progress=progress, parent=options.parent, digest=read_back,
+        )  # fmt: skip
+        sha256 = read_back.sha256()
+    return RestoredPoint(plan, rebuilt, sha256.hex(), clock.monotonic() - began, compact, directory_plan, result)
 
 
 def _require_room(plan: PointPlan, spilled: int) -> None:
@@ -162,14 +163,7 @@ def _write(
     """Write the file, read every byte back, and then give it its name."""
     target = plan.target
     with durable_file(disk, target, mode=FILE_MODE) as durable:
-        file = SnapshotFile(durable, point.facts.file.page_size)
-        rebuilt = rebuild(
-            point,
-            spill=target.parent,
-            entropy=entropy,
-            progress=progress,
-            sink=file.add,
-            revision=plan.revision,
-            is_read_back=True,
+        rebuilt, file = rebuild_into(
+            durable, point, spill=target.parent, entropy=entropy, progress=progress, revision=plan.revision
         )
         return rebuilt, file.finish(rebuilt.file, target)

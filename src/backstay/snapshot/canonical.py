@@ -24,6 +24,7 @@ from backstay.errors import FormatError
 from backstay.formats import schema
 from backstay.formats.bbolt import build
 from backstay.runtime import native
+from backstay.runtime.closeable import Closing
 from backstay.runtime.quick_dataclass import dataclass
 
 Element = tuple[bytes, bytes]
@@ -34,7 +35,7 @@ BucketElement = tuple[bytes, bytes, bytes]
 _DIGEST_BYTES = 8 << 20
 _FEW_PIECES = 16
 """Up to this many pieces are hashed one by one. If there are more pieces, each is only a page, so they are joined first."""
-_READ_BYTES = 8 << 20
+_READ_BYTES = 32 << 20
 
 
 @dataclass(frozen=True, slots=True)
@@ -112,36 +113,63 @@ class SnapshotFile:
 
         A scratch file need not survive a power cut. Raises `POINT_UNPROVEN` if the file differs from what was built.
         """
-        self._file.write_at(built.meta_pages, 0)
-        if not is_scratch:
-            self._file.sync()
-        sha256 = _read_back(self._file.descriptor, built, str(where))
+        with self.complete(built, where, is_scratch=is_scratch) as read_back:
+            sha256 = read_back.sha256()
         self._file.write([sha256])
         return sha256
 
+    def complete(self, built: CanonicalFile, where: Path, *, is_scratch: bool) -> ReadBack:
+        """Write the meta pages, and begin to read the file back. It is now a database without a SHA-256 at its end."""
+        self._file.write_at(built.meta_pages, 0)
+        if not is_scratch:
+            self._file.sync()
+        return ReadBack(self._file.descriptor, built, str(where))
 
-def _read_back(descriptor: int, built: CanonicalFile, where: str) -> bytes:
-    """Read a file back, compare its pages with `built`, and return its SHA-256."""
-    metas = 2 * built.page_size
-    with (
-        mmap.mmap(descriptor, built.size, access=mmap.ACCESS_READ) as mapping,
-        memoryview(mapping) as view,
-        view[metas:] as pages,
-        view[:metas] as head,
-    ):
-        first = bytes(head)
-        digests = _PagesDigests(first) if native.absent else native.extension.PagesDigests(first)
-        for start in range(0, len(pages), _READ_BYTES):
-            with pages[start : start + _READ_BYTES] as part:
-                digests.update(part)
-    whole, promised = digests.finish()
-    if promised.hex() != built.pages_sha256:
-        raise errors.POINT_UNPROVEN.error(
-            f"the data in `{where}` differs from what backstay wrote there",
-            where=where,
-            next_step="check the disk and the memory of this machine, and restore on another machine",
-        )
-    return whole
+
+class ReadBack(Closing):
+    """Reads a file back in a thread, and compares its pages with `built`. The file must stay open until `close`."""
+
+    def __init__(self, descriptor: int, built: CanonicalFile, where: str) -> None:
+        self._built, self._where, self._is_closed = built, where, False
+        self._thread = ThreadPoolExecutor(1, thread_name_prefix="backstay-read-back")
+        self._digests = self._thread.submit(self._read, descriptor)
+
+    def sha256(self) -> bytes:
+        """Wait for the SHA-256 of the file. Raises `POINT_UNPROVEN` if the file differs from what was built."""
+        whole, promised = self._digests.result()
+        if promised.hex() != self._built.pages_sha256:
+            raise errors.POINT_UNPROVEN.error(
+                f"the data in `{self._where}` differs from what backstay wrote there",
+                where=self._where,
+                next_step="check the disk and the memory of this machine, and restore on another machine",
+            )
+        return whole
+
+    def require(self) -> None:
+        """Like `sha256`, for a caller that needs only the proof."""
+        self.sha256()
+
+    def close(self) -> None:
+        """End the thread. Idempotent."""
+        self._is_closed = True
+        self._thread.shutdown()
+
+    def _read(self, descriptor: int) -> tuple[bytes, bytes]:
+        metas = 2 * self._built.page_size
+        with (
+            mmap.mmap(descriptor, self._built.size, access=mmap.ACCESS_READ) as mapping,
+            memoryview(mapping) as view,
+            view[metas:] as pages,
+            view[:metas] as head,
+        ):
+            first = bytes(head)
+            digests = _PagesDigests(first) if native.absent else native.extension.PagesDigests(first)
+            for start in range(0, len(pages), _READ_BYTES):
+                if self._is_closed:
+                    break
+                with pages[start : start + _READ_BYTES] as part:
+                    digests.update(part)
+        return digests.finish()
 
 
 class _PagesDigests:

@@ -46,11 +46,11 @@ def read(
         return None
     check.adopt(*kernel.pages)
     check.check_free_pages()
-    records, tombstones, live, last = kernel.totals
+    totals = KeyspaceTotals(*kernel.totals)
     hash_kv = None
     if rule is not None and not any(finding.severity is Severity.ERROR for finding in check.findings):
         progress.begin("hashing", database.data_size)
-        at = Revision(max(last, compact, 1))
+        at = Revision(max(totals.last_revision, compact, 1))
         hash_kv = _hashed(kernel, database, at, compact, rule, progress, classifies=classifies)
         if hash_kv is None:
             return None
@@ -73,7 +73,7 @@ def read(
         buckets=buckets,
         root_strays=(),
         nested_buckets=(),
-        records=KeyspaceTotals(records, tombstones, live, last),
+        records=totals,
         contents=contents if store.tail is None else contents_with_log(store, contents),
         attached_leases=frozenset(kernel.leases),
         trailer=Trailer.NOT_COMPARED,

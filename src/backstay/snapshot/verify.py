@@ -185,7 +185,7 @@ def _coherent(inspection: Inspection, etcd_version: str) -> Iterator[Check]:
 
     yield check("schema", f"buckets: {len(inspection.buckets)}", consistency.check_schema)
     yield Check(
-        Level.COHERENT, "records", f"records: {records.record_count}, existing keys: {records.live_key_count}", others
+        Level.COHERENT, "records", f"records: {records.record_count}, existing keys: {records.key_count}", others
     )
     yield Check(Level.COHERENT, "density", dense, gaps)
     yield Check(Level.COHERENT, "entries", f"entries in other buckets: {entries}", tuple(contents.findings))

@@ -20,7 +20,7 @@ from backstay.snapshot.opened import OpenedStore
 from backstay.snapshot.restore.members import NewCluster
 from backstay.snapshot.restore.plan import RestorePlan
 from backstay.snapshot.restore.records import restored_buckets
-from backstay.snapshot.restore.source_check import SourceDigest
+from backstay.snapshot.restore.source_check import PendingDigest
 from backstay.telemetry import Progress
 
 FILE_MODE = 0o600
@@ -51,7 +51,7 @@ def write_database(
     cluster: NewCluster,
     *,
     progress: Progress,
-    digest: SourceDigest | None,
+    digest: PendingDigest | None,
 ) -> RestoreResult:
     """Write the new database, and read it back. Raises an error if the source has changed, or if the source's `digest` is wrong."""
     progress.begin("writing", store.database.data_size)
@@ -116,7 +116,7 @@ def _prove(
         compact_revision=answer.compact_revision,
         database_size=size,
         record_count=inspection.records.record_count,
-        live_key_count=inspection.records.live_key_count - bool(plan.bump),  # the record of a bump is not a key
+        live_key_count=inspection.records.key_count,
     )
 
 

@@ -11,6 +11,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 from pathlib import Path
 from types import TracebackType
+from typing import Protocol
 
 from backstay import errors
 from backstay.errors.findings import Finding, Severity
@@ -114,6 +115,14 @@ def data_directory_of(path: Path) -> Path | None:
     return whole.parents[2] if (whole.parents[1] / "wal").is_dir() else None
 
 
+class PendingDigest(Protocol):
+    """A check of all bytes of a source that runs while the source is examined and restored."""
+
+    def require(self) -> None:
+        """Wait for the check, and raise an error if it fails."""
+        ...
+
+
 class SourceDigest:
     """The SHA-256 of a source, computed while the source is examined and restored. Use as a context manager.
 
@@ -141,7 +150,7 @@ class SourceDigest:
 
 
 def examine(
-    store: OpenedStore, *, skip_hash_check: bool, progress: Progress, digest: SourceDigest | None = None
+    store: OpenedStore, *, skip_hash_check: bool, progress: Progress, digest: PendingDigest | None = None
 ) -> SourceFacts:
     """Read the whole source once. Raises `TRAILER_MISMATCH` if its SHA-256 is wrong, and `SNAPSHOT_INVALID` if it is damaged.
 
@@ -153,7 +162,7 @@ def examine(
     if inspection.trailer is Trailer.WRONG:
         with SourceDigest(store) as second:
             second.require()  # computes the SHA-256 again, to raise the error with both values
-    if digest is not None and inspection.trailer is Trailer.NOT_COMPARED:
+    if digest is not None:
         inspection = replace(inspection, trailer=Trailer.RIGHT)
     checks = judge(inspection, Level.COHERENT, opening=store.findings)
     found = tuple(finding for check in checks if check.level != Level.AUTHENTIC for finding in check.findings)

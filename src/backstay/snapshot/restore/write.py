@@ -22,7 +22,7 @@ from backstay.snapshot.restore.directories import DIRECTORY_MODE, appearing, fil
 from backstay.snapshot.restore.members import NewCluster
 from backstay.snapshot.restore.plan import RestorePlan, Target
 from backstay.snapshot.restore.records import LOG_TERM
-from backstay.snapshot.restore.source_check import SourceDigest
+from backstay.snapshot.restore.source_check import PendingDigest
 from backstay.snapshot.restore.wal import write_log
 from backstay.telemetry import Progress
 
@@ -36,7 +36,7 @@ def restore(
     disk: Disk,
     progress: Progress,
     parent: Path | None = None,
-    digest: SourceDigest | None = None,
+    digest: PendingDigest | None = None,
 ) -> RestoreResult:
     """Carry out `plan`: write the directories of `targets`. They are published only if `digest` is correct.
 
@@ -97,7 +97,7 @@ class _Filling:
         plan: RestorePlan,
         cluster: NewCluster,
         progress: Progress,
-        digest: SourceDigest | None,
+        digest: PendingDigest | None,
     ) -> None:
         self._disk = disk
         self._store = store

@@ -205,7 +205,7 @@ def _report(path: Path, source: SnapshotSource, received: Received, proof: SaveP
         sha256=received.sha256,
         revision=inspection.current_revision,
         compact_revision=inspection.compact_revision,
-        keys=inspection.records.live_key_count,
+        keys=inspection.records.key_count,
         records=inspection.records.record_count,
         hash=inspection.hash,
         hash_kv=inspection.hash_kv,

@@ -34,6 +34,7 @@ from backstay.resolve.decryption_keys import decryption_of
 from backstay.restore.pin import kept_from_deletion
 from backstay.restore.restore import DataDirOptions, PointPlan, RestoredPoint, plan_restore, restore
 from backstay.restore.verify_archive import ARCHIVE_DAMAGED
+from backstay.runtime.malloc import keep_small_blocks
 from backstay.snapshot.restore.plan import encryption_notice
 from backstay.telemetry import Progress
 from backstay.text.values import size_text
@@ -223,6 +224,7 @@ def _restore(
     progress: Progress,
     beside: CompanionsRestore | None,
 ) -> RestoredPoint:
+    keep_small_blocks()
     call.reporting.note(_announcement(plan))
     with kept_from_deletion(
         repository, choice.state.point, clock=call.clock, entropy=os.urandom, progress=progress, since=choice.since

@@ -28,6 +28,7 @@ from backstay.cli.output.tables import bullets, columns, pairs, printable
 from backstay.durable import LocalDisk
 from backstay.errors.suggest import OWN, ROUTINE, suggest
 from backstay.host.ownership import give_restored
+from backstay.runtime.malloc import keep_small_blocks
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot import restore as snapshot_restore
 from backstay.snapshot.opened import Unpacking
@@ -180,6 +181,7 @@ def command(
         clear_alarms=clear_alarms,
         leases=LeaseTreatment(lease),
     )
+    keep_small_blocks()
     progress = reporting.watch()
     try:
         unpacking = replace(unpacking, progress=progress)

@@ -35,6 +35,7 @@ from backstay.errors.findings import Finding, Severity
 from backstay.resolve.clusters import host_root, reach
 from backstay.resolve.connection_options import ConnectionSettings, duration_seconds
 from backstay.runtime.clock import SystemClock
+from backstay.runtime.malloc import keep_small_blocks
 from backstay.snapshot.opened import Unpacking
 from backstay.snapshot.opened.downloads import shown
 from backstay.snapshot.save import Comparison, SaveReport, Target, Verdict, check_target, resolve_target, save
@@ -115,6 +116,7 @@ def command(
     options = reached.options
     if stream_timeout is not None:
         options = replace(options, idle_timeout_seconds=duration_seconds(stream_timeout))
+    keep_small_blocks()
     with running_source(options, clock=clock, with_others=not skip_other_members) as chosen:
         reporting.note(chosen.why, endpoint=str(chosen.endpoint))
         if chosen.members_unknown is not None:

@@ -80,7 +80,7 @@ def as_data(file: Path, verification: Verification) -> dict[str, Plain]:
         "revision": inspection.current_revision,
         "compact_revision": inspection.compact_revision,
         "records": inspection.records.record_count,
-        "keys": inspection.records.live_key_count,
+        "keys": inspection.records.key_count,
         "file_size": inspection.file_size,
         "data_size": inspection.data_size,
         "hash": inspection.hash,
@@ -107,7 +107,7 @@ def as_text(file: Path, verification: Verification) -> str:
             ("File", f"{shown(file)} ({size_text(inspection.file_size)})"),
             ("Level", f"{verification.reached}" + _short_of(verification)),
             ("Revision", f"{inspection.current_revision} ({compaction_text(inspection.compact_revision)})"),
-            ("Keys", f"{inspection.records.live_key_count} in {inspection.records.record_count} records"),
+            ("Keys", f"{inspection.records.key_count} in {inspection.records.record_count} records"),
         ]
     )
     rows = [(str(check.level), check.name, result_of(check), check.looked_at) for check in verification.checks]
