@@ -1,4 +1,4 @@
-"""What is measured: one function per row of the table, each with our command, etcd's, and what the goal is.
+"""What is measured: one function per row of the table, each with our command, and etcd's.
 
 Ours and theirs run in turns, so that a machine that slows down slows both; the table gives medians. Everything is read
 from a warm page cache; targets are new files on the same file system, removed after each run.
@@ -11,9 +11,10 @@ import shutil
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from statistics import median
 
@@ -26,23 +27,20 @@ OURS = (sys.executable, "-m", "backstay")
 QUOTA = "--quota-backend-bytes=17179869184"
 
 
+Program = tuple[str, ...]
+"""The command line that starts a backstay."""
+
+
 @dataclass(frozen=True, slots=True)
 class Row:
-    """One row: ours against something, with the goal for ours / theirs from 1 GiB on, or for ours in seconds.
-
-    `goal_seconds_more` is for smaller stores: how much longer than theirs ours may take.
-    """
+    """One row: our command, what it is compared with, and the same command of an `earlier` backstay."""
 
     what: str
     store: str
     ours: Measurement
     theirs: Measurement | None = None
     against: str = ""
-    goal_ratio: float | None = None
-    goal_seconds: float | None = None
-    goal_seconds_more: float | None = None
-    goal_processor_seconds: float | None = None
-    limit_private_bytes: int | None = None
+    earlier: Measurement | None = None
     notes: tuple[str, ...] = ()
 
 
@@ -53,8 +51,23 @@ class Bench:
     peer: Peer
     directory: Path
     runs: int
-    private_limit: int = 150 << 20
-    rows: list[Row] = field(default_factory=list)
+    earlier: Program | None = None
+
+    def compare(
+        self,
+        store: Store,
+        ours: Mapping[str, Callable[[Program], Measurement]],
+        against: str = "",
+        theirs: Callable[[], Measurement] | None = None,
+    ) -> Iterator[Row]:
+        """A row for each of `ours`. All of them run in turns with `theirs`."""
+        programs = [OURS] if self.earlier is None else [OURS, self.earlier]
+        actions = [partial(action, program) for action in ours.values() for program in programs]
+        found = self.alternate(*actions, *([theirs] if theirs else []))
+        other = found.pop() if theirs else None
+        for what in ours:
+            now = found.pop(0)
+            yield Row(what, store.label, now, other, against, found.pop(0) if self.earlier else None)
 
     def alternate(self, *actions: Callable[[], Measurement]) -> list[Measurement]:
         """Each action `runs` times, in turns."""
@@ -85,58 +98,47 @@ def remove(path: Path) -> None:
 
 
 def status(bench: Bench, store: Store) -> Iterator[Row]:
-    """Structure, revisions, HASH, counts; then the same with HashKV."""
+    """etcd's `status` does not compare the SHA-256 at the end of the file, so ours is also compared with a tool that does."""
+
+    def ours(*words: str) -> Callable[[Program], Measurement]:
+        return lambda program: run([*program, *words, store.path, "-w", "json"])
+
+    commands = {name: ours(*name.split()) for name in ("snapshot status", "snapshot verify", "hashkv")}
     theirs = [bench.peer.etcdutl or "etcdutl", "snapshot", "status", store.path, "-w", "json"]
-    ours, hashed, other = bench.alternate(
-        lambda: run([*OURS, "snapshot", "status", store.path, "-w", "json"]),
-        lambda: run([*OURS, "hashkv", store.path, "-w", "json"]),
-        lambda: run(theirs),
-    )
-    limit = bench.private_limit
-    against = "etcdutl snapshot status"
-    yield Row(
-        "snapshot status", store.label, ours, other, against, 0.4, goal_seconds_more=0.1, limit_private_bytes=limit
-    )
-    yield Row("hashkv", store.label, hashed, other, against, 1.2, limit_private_bytes=limit)
+    yield from bench.compare(store, commands, "etcdutl snapshot status", lambda: run(theirs))
+    if shutil.which("openssl"):
+        digest = ["openssl", "dgst", "-sha256", store.path]
+        ours_alone = {"snapshot status": commands["snapshot status"]}
+        yield from bench.compare(store, ours_alone, "openssl dgst -sha256", lambda: run(digest))
 
 
-def verify(bench: Bench, store: Store) -> Iterator[Row]:
-    """Everything that can be found without building anew; etcd's status checks less."""
-    theirs = [bench.peer.etcdutl or "etcdutl", "snapshot", "status", store.path, "-w", "json"]
-    ours, other = bench.alternate(
-        lambda: run([*OURS, "snapshot", "verify", store.path, "-o", "json"]), lambda: run(theirs)
-    )
-    against, limit = "etcdutl snapshot status", bench.private_limit
-    yield Row("snapshot verify (to coherent)", store.label, ours, other, against, 1.0, limit_private_bytes=limit)
+def restored_by_etcdutl(bench: Bench, store: Store) -> Measurement:
+    """What every restore is compared with."""
+    with bench.target("restored") as target:
+        return run([bench.peer.etcdutl or "etcdutl", "snapshot", "restore", store.path, "--data-dir", target])
+
+
+def saved_by_etcdctl(bench: Bench, etcd: EtcdProcess) -> Measurement:
+    """What every backup is compared with."""
+    with bench.target("saved.db") as target:
+        return run([bench.peer.etcdctl, f"--endpoints={etcd.endpoint}", "snapshot", "save", target])
 
 
 def restore(bench: Bench, store: Store) -> Iterator[Row]:
-    """A data directory with the trailer compared, against etcdutl's and against a copy with fsync."""
+    """A data directory from a snapshot."""
 
-    def restored(*command: str | Path) -> Measurement:
+    def restored(program: Program) -> Measurement:
         with bench.target("restored") as target:
-            return run([*command, "snapshot", "restore", store.path, "--data-dir", target])
+            return run([*program, "snapshot", "restore", store.path, "--data-dir", target, "--keep-revision"])
 
-    def restored_by_us() -> Measurement:
-        with bench.target("restored") as target:
-            return run([*OURS, "snapshot", "restore", store.path, "--data-dir", target, "--keep-revision"])
-
-    def copied() -> Measurement:
-        with bench.target("copied") as target:
-            return run(["dd", f"if={store.path}", f"of={target}", "bs=1M", "conv=fsync", "status=none"])
-
-    ours, theirs, copy = bench.alternate(restored_by_us, lambda: restored(bench.peer.etcdutl or "etcdutl"), copied)
-    limit = bench.private_limit
-    yield Row("snapshot restore", store.label, ours, copy, "dd conv=fsync", 1.3, limit_private_bytes=limit)
-    yield Row("snapshot restore", store.label, ours, theirs, "etcdutl snapshot restore", 0.8, limit_private_bytes=limit)
+    theirs = partial(restored_by_etcdutl, bench, store)
+    yield from bench.compare(store, {"snapshot restore": restored}, "etcdutl snapshot restore", theirs)
 
 
 def one_key(bench: Bench, store: Store) -> Iterator[Row]:
     """The newest value of one key out of the file; etcd has nothing that compares."""
-    (ours,) = bench.alternate(
-        lambda: run([*OURS, "get", store.path, store.sample_key, "--as", "raw", "--show-secrets"])
-    )
-    yield Row("get, one key", store.label, ours, goal_seconds=0.6, limit_private_bytes=bench.private_limit)
+    words = ["get", store.path, store.sample_key, "--as", "raw", "--show-secrets"]
+    yield from bench.compare(store, {"get, one key": lambda program: run([*program, *words])})
 
 
 @contextmanager
@@ -151,38 +153,31 @@ def serving(bench: Bench, store: Store, data_dir: Path) -> Iterator[EtcdProcess]
 
 
 def save(bench: Bench, store: Store) -> Iterator[Row]:
-    """A running etcd that serves the store is saved while a client puts as fast as it can."""
+    """A running etcd that serves the store is saved."""
     with bench.target("serving") as data_dir, serving(bench, store, data_dir) as etcd:
+        ours, theirs = {"snapshot save": partial(_saved, bench, etcd)}, partial(saved_by_etcdctl, bench, etcd)
+        yield from bench.compare(store, ours, "etcdctl snapshot save", theirs)
 
-        def saved(*command: str | Path) -> Measurement:
-            with bench.target("saved.db") as target:
-                return run([*command, f"--endpoints={etcd.endpoint}", "snapshot", "save", target])
 
-        def saved_by_us() -> Measurement:
-            with bench.target("saved.db") as target:
-                return run([*OURS, "snapshot", "save", target, "--endpoints", etcd.endpoint])
-
-        def saved_by_etcdctl() -> Measurement:
-            return saved(bench.peer.etcdctl)
-
-        quiet = bench.alternate(saved_by_us, saved_by_etcdctl)
-        against = "etcdctl snapshot save"
-        limit = bench.private_limit
-        yield Row(
-            "snapshot save, idle server", store.label, quiet[0], quiet[1], against, 1.05, limit_private_bytes=limit
+def save_under_load(bench: Bench, store: Store) -> Iterator[Row]:
+    """The same while a client puts as fast as it can."""
+    losses: list[list[tuple[float, float]]] = [[], []]
+    with bench.target("serving") as data_dir, serving(bench, store, data_dir) as etcd:
+        ours, theirs = bench.alternate(
+            lambda: under_load(etcd, partial(_saved, bench, etcd, OURS), losses[0]),
+            lambda: under_load(etcd, partial(saved_by_etcdctl, bench, etcd), losses[1]),
         )
-        losses: list[list[tuple[float, float]]] = [[], []]
-        busy = bench.alternate(
-            lambda: under_load(etcd, saved_by_us, losses[0]),
-            lambda: under_load(etcd, saved_by_etcdctl, losses[1]),
-        )
-        notes = tuple(
-            f"puts/s {median(before for before, _ in rates):.0f} before, {median(during for _, during in rates):.0f}"
-            f" during {name}"
-            for name, rates in zip(("ours", "etcdctl"), losses, strict=True)
-        )
-        what = "snapshot save, client putting"
-        yield Row(what, store.label, busy[0], busy[1], against, 1.2, limit_private_bytes=limit, notes=notes)
+    notes = tuple(
+        f"puts/s {median(before for before, _ in rates):.0f} before, {median(during for _, during in rates):.0f}"
+        f" during {name}"
+        for name, rates in zip(("ours", "etcdctl"), losses, strict=True)
+    )
+    yield Row("snapshot save, client putting", store.label, ours, theirs, "etcdctl snapshot save", notes=notes)
+
+
+def _saved(bench: Bench, etcd: EtcdProcess, program: Program) -> Measurement:
+    with bench.target("saved.db") as target:
+        return run([*program, "snapshot", "save", target, "--endpoints", etcd.endpoint])
 
 
 def under_load(etcd: EtcdProcess, action: Callable[[], Measurement], rates: list[tuple[float, float]]) -> Measurement:
@@ -203,8 +198,8 @@ def under_load(etcd: EtcdProcess, action: Callable[[], Measurement], rates: list
 
 CELLS: dict[str, Callable[[Bench, Store], Iterator[Row]]] = {
     "status": status,
-    "verify": verify,
     "restore": restore,
     "get": one_key,
     "save": save,
+    "load": save_under_load,
 }

@@ -189,9 +189,8 @@ def _into_cache(place: Path) -> None:
 
 
 def _row(line: Line) -> str:
-    goal = "" if line.goal is None else f"{line.goal:g} s{', MISSED' if line.is_missed else ''}"
     size = f"{line.page_bytes / 1000:.0f}" if line.page_bytes else ""
-    return f"| {line.what} | {line.seconds:.2f} | {line.processor:.2f} | {line.private_bytes >> 20} | {size} | {goal} |"
+    return f"| {line.what} | {line.seconds:.2f} | {line.processor:.2f} | {line.private_bytes >> 20} | {size} |"
 
 
 def main(arguments: Sequence[str]) -> int:
@@ -200,7 +199,7 @@ def main(arguments: Sequence[str]) -> int:
     parser.add_argument("--parts", default=",".join(PARTS), help="which parts to measure")
     parser.add_argument("--write", action="store_true", help=f"put the table into {DOCUMENT.name}")
     chosen, load = parser.parse_args(arguments), os.getloadavg()[0]
-    rows = ["| page | seconds | processor seconds | private MiB so far | kB | goal |", "|---|---:|---:|---:|---:|---|"]
+    rows = ["| page | seconds | processor seconds | private MiB so far | kB |", "|---|---:|---:|---:|---:|"]
     print(*rows, sep="\n")
     missed = 0
     for name in chosen.parts.split(","):
@@ -208,12 +207,11 @@ def main(arguments: Sequence[str]) -> int:
             for line in PARTS[name](Path(state)):
                 missed += line.is_missed
                 rows.append(_row(line))
-                print(rows[-1], flush=True)
+                print(rows[-1], "misses its goal" if line.is_missed else "", flush=True)
     if chosen.write:
         about = (
             f"The snapshot and the two backups of the repository have 190,000 objects (1.2 GiB). Each of the 100 clusters has "
-            f"{console_inputs.BACKUPS_OF_EACH} backups. Rows with a goal may use {MOST_MIB} MiB, and the page of 1,000 backups may "
-            f"have {MOST_PAGE_BYTES // 1000} kB. The machine had a load of {load:.0f} on {os.cpu_count()} processors."
+            f"{console_inputs.BACKUPS_OF_EACH} backups. The machine had a load of {load:.0f} on {os.cpu_count()} processors."
         )
         put_section("console", "\n\n".join(("## The console", about, "\n".join(rows))))
     return int(missed > 0)

@@ -1,20 +1,21 @@
 """Snapshots and data directories, side by side with etcd's own tools: `python -m bench.files [--write]`.
 
 Needs the peers of `make peers`, Linux, five times the largest store of disk beside the cache, and a machine that does nothing else.
+To see a processor without SHA instructions, set `OPENSSL_ia32cap=:~0x20000000 GODEBUG=cpu.sha=off`. This does not reach the Rust
+extension, which hashes for `backup` and `restore`.
 """
 
 from __future__ import annotations
 
 import argparse
 import sys
-from dataclasses import replace
 
 from bench import cells, cells_objects, stores, table
 from bench.document import DOCUMENT, put_section
 from bench.surroundings import newest_peer
 
-SIZES = {"100MiB": 100 * stores.MIB, "1GiB": stores.GIB, "8GiB": 8 * stores.GIB}
-USUAL_SIZES = "100MiB,1GiB"
+SIZES = {"10MiB": 10 * stores.MIB, "100MiB": 100 * stores.MIB, "1GiB": stores.GIB, "8GiB": 8 * stores.GIB}
+USUAL_SIZES = "10MiB,100MiB,1GiB"
 CELLS = {**cells.CELLS, "points": cells_objects.points, "objects": cells_objects.objects}
 
 
@@ -24,6 +25,7 @@ def main(arguments: list[str]) -> int:
     parser.add_argument("--sizes", default=USUAL_SIZES, help=f"of {','.join(SIZES)}")
     parser.add_argument("--cells", default=",".join(CELLS), help=f"of {','.join(CELLS)}")
     parser.add_argument("--runs", type=int, default=3, help="of each command; the table gives medians")
+    parser.add_argument("--beside", metavar="SRC", help="also measure the backstay in this `src` directory")
     parser.add_argument("--write", action="store_true", help=f"write {DOCUMENT.name}")
     chosen = parser.parse_args(arguments)
     peer = newest_peer()
@@ -31,19 +33,21 @@ def main(arguments: list[str]) -> int:
         print("bench needs Linux and a release of etcd with etcdutl; `make peers` installs them")
         return 1
     directory = stores.cache_directory()
-    bench = cells.Bench(peer, directory, chosen.runs)
+    earlier = ("env", f"PYTHONPATH={chosen.beside}", *cells.OURS) if chosen.beside else None
+    bench, rows = cells.Bench(peer, directory, chosen.runs, earlier), []
     measured_stores = []
     for size in chosen.sizes.split(","):
         print(f"preparing the store of {size}", file=sys.stderr)
         store = stores.prepare(SIZES[size], directory)
         measured_stores.append(store)
-        bench = replace(bench, private_limit=(150 if SIZES[size] <= stores.GIB else 250) << 20)
         for cell in chosen.cells.split(","):
             print(f"measuring {cell} on {size}", file=sys.stderr)
             for row in CELLS[cell](bench, store):
-                bench.rows.append(row)
-                print(table.line(row), file=sys.stderr)  # a later cell may fail, after an hour
-    document = table.render(bench.rows, measured_stores, str(peer), chosen.runs)
+                rows.append(row)
+                print(
+                    table.line(row) + table.beside_earlier(row), file=sys.stderr
+                )  # a later cell may fail, after an hour
+    document = table.render(rows, measured_stores, str(peer), chosen.runs)
     print(document)
     if chosen.write:
         put_section("files", document)

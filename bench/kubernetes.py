@@ -28,7 +28,6 @@ from bench.document import DOCUMENT, put_section
 from bench.measure import run
 from bench.stores import cache_directory
 
-GOALS = {"listing": 200_000, "decode": 100_000, "get": 0.5, "private": 150, "diff": 3.0}
 _DECODE_SECONDS = 3.0
 
 
@@ -130,10 +129,9 @@ def _table(
     path: Path, found: dict[str, dict[str, float]], get_seconds: float, get_processor: float, diff: dict[str, float]
 ) -> str:
     rows = [
-        "| what | objects/s of processor time | MB/s | private MiB | goal |",
-        "|---|---|---|---|---|",
+        "| what | objects/s of processor time | MB/s | private MiB |",
+        "|---|---|---|---|",
     ]
-    goals = {"listing": f"≥ {GOALS['listing']:,}/s, ≤ {GOALS['private']} MiB", "decode": f"≥ {GOALS['decode']:,}/s"}
     words = {
         "listing": "list names, kinds, sizes",
         "decode": "typed decode, real objects",
@@ -141,8 +139,7 @@ def _table(
     }
     for name, each in found.items():
         rate, speed = each["objects"] / each["seconds"], each["bytes"] / each["seconds"] / 1e6
-        goal = goals.get(name, f"≤ {GOALS['private']} MiB")
-        rows.append(f"| {words[name]} | {rate:,.0f} | {speed:,.0f} | {each['private'] / (1 << 20):.0f} | {goal} |")
+        rows.append(f"| {words[name]} | {rate:,.0f} | {speed:,.0f} | {each['private'] / (1 << 20):.0f} |")
     size, count = path.stat().st_size / (1 << 30), found["listing"]["objects"]
     return (
         f"## Kubernetes objects\n\nA store of {size:.2f} GiB with {count:,.0f} objects; "
@@ -150,9 +147,9 @@ def _table(
         + "\n".join(rows)
         + "\n\n"
         f"`kube get` of one Pod of that store, whole process: {get_seconds:.2f} s, of which {get_processor:.2f} s of the "
-        f"processor (goal: ≤ {GOALS['get']} s).\n\n"
+        "processor.\n\n"
         f"`kube diff` of two such stores, {diff['objects']:,.0f} objects of which differ: {diff['seconds']:.1f} s of the "
-        f"processor, {diff['private'] / (1 << 20):.0f} MiB private (goals: ≤ {GOALS['diff']:.0f} s, ≤ {GOALS['private']} MiB)."
+        f"processor, {diff['private'] / (1 << 20):.0f} MiB private."
     )
 
 

@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from statistics import median
 
-SAMPLE_MILLISECONDS = 4
+SAMPLE_MILLISECONDS = 10
 _TICKS = os.sysconf("SC_CLK_TCK")
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from bench.cells import OURS
+from bench.cells import OURS, Program
 from bench.measure import Measurement, run
 from tests.support import peers
 from tests.support.peers import Tool
@@ -13,21 +13,21 @@ from tests.support.peers import Tool
 class Place:
     """A repository in a directory, with the state and the identity of who uses it."""
 
-    def __init__(self, directory: Path) -> None:
-        self.directory = directory
+    def __init__(self, directory: Path, program: Program = OURS) -> None:
+        self.directory, self._program = directory, program
         self.repository = directory / "repository"
         self.repository.mkdir(parents=True)
         self._keys = ["--state-dir", str(directory / "state")]
         kit = directory / "kit"
         new = ["--new-identity", str(directory / "identity"), "--recovery-kit", str(kit)]
-        run([*OURS, "init", self.repository, *new, *self._keys])
+        run([*self._program, "init", self.repository, *new, *self._keys])
 
     def backup(self, *source: str | Path) -> Measurement:
         """One point."""
-        return run([*OURS, "backup", self.repository, *source, "--cluster", "busy", *self._keys, "--quiet"])
+        return run([*self._program, "backup", self.repository, *source, "--cluster", "busy", *self._keys, "--quiet"])
 
-    def restore(self, target: Path) -> Measurement:
-        """The newest point as a file."""
+    def restore(self, target: Path | str) -> Measurement:
+        """The newest point as a file, or as a data directory if `target` ends with a slash."""
         return self._open("restore", "--to", target)
 
     def verify(self) -> Measurement:
@@ -44,7 +44,7 @@ class Place:
 
     def _open(self, command: str, *arguments: str | Path) -> Measurement:
         identity = ["--identity", str(self.directory / "identity")]
-        return run([*OURS, command, self.repository, *arguments, *identity, *self._keys, "--quiet"])
+        return run([*self._program, command, self.repository, *arguments, *identity, *self._keys, "--quiet"])
 
 
 class Restic:

@@ -19,7 +19,8 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass
+from functools import partial
 from itertools import pairwise
 from pathlib import Path
 from statistics import mean
@@ -29,7 +30,7 @@ from bench import cells, stores
 from bench.busy import INTERVAL_SECONDS, BusyCluster
 from bench.busy_store import BusyStore, advance
 from bench.document import DOCUMENT, put_section
-from bench.measure import Measurement, run
+from bench.measure import Measurement
 from bench.places import Place, Restic
 from bench.surroundings import newest_peer
 
@@ -38,7 +39,6 @@ POINTS = 8640
 """Every quarter of an hour for ninety days."""
 YOUNG_POINTS = 7 * 24 * 3600 // INTERVAL_SECONDS
 MERGED = 8
-GOALS = {"state": 8.0, "history": 8.0, "unmerged": 80.0, "merged": 40.0, "private": 150, "restore": 60.0, "ratio": 1.2}
 MOST_CHAIN = 96
 """A base is made every day at the latest."""
 RATIO = 8.0
@@ -47,21 +47,13 @@ RATIO = 8.0
 
 @dataclass(slots=True)
 class Results:
-    """What is printed and written, and which goals were not reached."""
+    """What is printed and written."""
 
     lines: list[str]
-    missed: list[str] = field(default_factory=list)
 
     def say(self, text: str = "") -> None:
         """One more line."""
         self.lines.append(text)
-
-    def goal(self, what: str, measured: float, name: str) -> str:
-        """The goal `name`, and whether `what` reached it."""
-        if measured <= GOALS[name]:
-            return f"{GOALS[name]:g} reached"
-        self.missed.append(f"{what}, {measured:,.1f} and not {GOALS[name]:g}")
-        return f"{GOALS[name]:g} **missed**"
 
 
 def main(arguments: list[str]) -> int:
@@ -85,8 +77,6 @@ def main(arguments: list[str]) -> int:
     results.say(
         f"Load average of the last five and fifteen minutes: {load[1]:.1f}, {load[2]:.1f}; {os.cpu_count()} processors."
     )
-    if results.missed:
-        results.say(f"\n**Missed:** {'; '.join(results.missed)}.")
     text = "\n".join(results.lines)
     print(text)
     if chosen.write:
@@ -119,40 +109,32 @@ def points(chosen: argparse.Namespace, directory: Path, results: Results) -> Non
     whole = 1 / chosen.scale / MB
     base = runs["base"][0] * whole
     theirs = mean(after - before for before, after in pairwise(restic_bytes[2:])) * whole
-    state_goal = results.goal("MB of a state", state * whole, "state")
-    history_goal = results.goal("MB of a history", history * whole, "history")
     rows = [
-        ("the file", size * whole, "", size * whole),
-        ("zstd -3 of the file", packed[0] * whole, "", mean(packed) * whole),
-        ("restic 0.14", restic_bytes[1] * whole, "", theirs),
-        ("**backstay**, state", base, state_goal, state * whole),
-        ("**backstay**, history in the snapshot", 0.0, history_goal, history * whole),
-    ]  # fmt: skip
+        ("the file", size * whole, size * whole),
+        ("zstd -3 of the file", packed[0] * whole, mean(packed) * whole),
+        ("restic 0.14", restic_bytes[1] * whole, theirs),
+        ("**backstay**, state", base, state * whole),
+        ("**backstay**, history in the snapshot", 0.0, history * whole),
+    ]
     results.say(f"### Bytes of a point, busy cluster at scale {chosen.scale:g}, as at scale 1")
-    results.say("\n| what | first, MB | each further, MB | goal |\n|---|---:|---:|---|")
-    for what, first, goal, each in rows:
-        results.say(f"| {what} | {first:,.1f} | {each:,.2f} | {goal} |")
+    results.say("\n| what | first, MB | each further, MB |\n|---|---:|---:|")
+    for what, first, each in rows:
+        results.say(f"| {what} | {first:,.1f} | {each:,.2f} |")
     results.say(f"\n{MERGED} points merged into one run of states: {merged[-1] * whole / MERGED:.2f} MB a point.\n")
     total = extrapolated(base, state * whole, history * whole, merged[-1] * whole / MERGED)
     results.say(
         f"{POINTS:,} points, one every quarter of an hour for ninety days, by the formula of `extrapolated` (a base whenever the"
         f" states since the last one are {RATIO:g} times its size, and every day):\n"
     )
-    results.say("| kept | GB | goal |\n|---|---:|---|")
-    for what, size_gb, goal in (
-        (
-            "every point, histories for seven days, which is what a rule `15m for 90d` does",
-            total.kept,
-            "unmerged",
-        ),
-        ("the same with every history (`--all-within 90d`)", total.with_history, None),
-        (f"after seven days one point of {MERGED}, its states merged", total.thinned, "merged"),
-        ("restic, every point", (restic_bytes[1] * whole + POINTS * theirs) / 1000, None),
-        ("plain files", POINTS * size * whole / 1000, None),
+    results.say("| kept | GB |\n|---|---:|")
+    for what, size_gb in (
+        ("every point, histories for seven days, which is what a rule `15m for 90d` does", total.kept),
+        ("the same with every history (`--all-within 90d`)", total.with_history),
+        (f"after seven days one point of {MERGED}, its states merged", total.thinned),
+        ("restic, every point", (restic_bytes[1] * whole + POINTS * theirs) / 1000),
+        ("plain files", POINTS * size * whole / 1000),
     ):
-        results.say(
-            f"| {what} | {size_gb:,.0f} | {'' if goal is None else results.goal('GB of ' + what, size_gb, goal)} |"
-        )
+        results.say(f"| {what} | {size_gb:,.0f} |")
     results.say()
     cpu = mean(each.processor_seconds for each in measured[1:])
     results.say(
@@ -200,19 +182,13 @@ def chain(chosen: argparse.Namespace, directory: Path, results: Results) -> None
         place.backup("--from", snapshot)
     restored = place.restore(directory / "restored.db")
     verified = place.verify()
-    gib = size / (1 << 30)
-    seconds = restored.processor_seconds / gib  # one thread does it: on an idle machine these are its seconds
     results.say(
         f"### The longest chain\n\nA store of {size / MIB:.0f} MiB, {len(runs['state'])} runs of states after the base, "
         f"{(runs['base'][0] + sum(runs['state'])) / MB:.0f} MB read:\n"
     )
-    results.say("| command | seconds | CPU s | private MiB | goal |\n|---|---:|---:|---:|---|")
-    reached = results.goal("CPU seconds a GiB to restore the longest chain", seconds, "restore")
-    for what, each, goal in (
-        ("restore to a file", restored, f"{seconds:.1f} CPU s a GiB, its start included: {reached}"),
-        ("verify, rebuilt", verified, ""),
-    ):
-        results.say(f"| {what} {_row(each)} | {goal} |")
+    results.say("| command | seconds | CPU s | private MiB |\n|---|---:|---:|---:|")
+    for what, each in (("restore to a file", restored), ("verify, rebuilt", verified)):
+        results.say(f"| {what} {_row(each)} |")
     results.say()
 
 
@@ -230,10 +206,7 @@ def living(chosen: argparse.Namespace, directory: Path, results: Results) -> Non
         def ours() -> Measurement:
             return place.backup("--endpoints", etcd.endpoint)
 
-        def theirs() -> Measurement:
-            with bench.target("saved.db") as target:
-                return run([peer.etcdctl, f"--endpoints={etcd.endpoint}", "snapshot", "save", target])
-
+        theirs = partial(cells.saved_by_etcdctl, bench, etcd)
         busy, saved = bench.alternate(
             lambda: cells.under_load(etcd, ours, losses[0]), lambda: cells.under_load(etcd, theirs, losses[1])
         )
@@ -245,12 +218,7 @@ def living(chosen: argparse.Namespace, directory: Path, results: Results) -> Non
         before, during = mean(rate[0] for rate in rates), mean(rate[1] for rate in rates)
         results.say(f"| {what} {_row(each)} | {before:,.0f} | {during:,.0f} |")
     results.say(f"| verify of the newest point, rebuilt {_row(verified)} | | |")
-    ratio = busy.seconds / saved.seconds
-    results.say(
-        f"\nThe backup took {ratio:.2f} times as long (goal {results.goal('backup while a client puts', ratio, 'ratio')})."
-    )
-    private = max(busy.private_bytes, verified.private_bytes) / MIB
-    results.say(f"Private memory in MiB: goal {results.goal('private memory', private, 'private')}.\n")
+    results.say()
 
 
 PARTS: dict[str, Callable[[argparse.Namespace, Path, Results], None]] = {

@@ -22,6 +22,14 @@ def machine() -> str:
     return f"{_processor()}, {os.cpu_count()} cores, {memory:.0f} GiB of memory"
 
 
+def sha_instructions() -> str:
+    """Whether the processor computes SHA-256 itself, which is four times as fast."""
+    if {"sha_ni", "sha2"}.isdisjoint(Path("/proc/cpuinfo").read_text(encoding="utf-8").split()):
+        return "without SHA instructions"
+    is_masked = "OPENSSL_ia32cap" in os.environ and "cpu.sha=off" in os.environ.get("GODEBUG", "")
+    return "SHA instructions masked for OpenSSL and Go" if is_masked else "with SHA instructions"
+
+
 def load() -> str:
     """How busy the machine was: rates mean little on a busy one."""
     return f"load average of the last five minutes {os.getloadavg()[1]:.1f}"

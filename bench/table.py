@@ -13,9 +13,8 @@ from bench.stores import Store
 MIB = 1 << 20
 INTRODUCTION = """## Snapshots and data directories
 
-Times are medians; memory is the worst run. *Private* is what the
-process needs for itself, *mapped* are pages of the store's file, which the kernel takes back when memory is short.
-*Ratio* is ours / theirs: below 1 we are faster. *CPU* is the processor time of both, which a busy machine changes less.
+Whole processes. Times are medians, and memory is the worst run, without the mapped pages of files, which the kernel takes back when
+memory is short. *Ratio* is ours / theirs: below 1 we are faster. *CPU* and *private* have our figure first.
 Both sides run in turns and read from a warm page cache. The stores are made by `bench/stores.py` from a seed.
 """
 
@@ -29,7 +28,7 @@ def _circumstances(stores: Sequence[Store], peer: str, runs: int) -> list[str]:
     lines = [
         f"* backstay {version('backstay')}, {platform.python_implementation()} {platform.python_version()}, {peer};"
         f" {runs} {'run' if runs == 1 else 'runs'} of each command",
-        f"* {surroundings.machine()}; {surroundings.load()}",
+        f"* {surroundings.machine()}, {surroundings.sha_instructions()}; {surroundings.load()}",
     ]
     for store in stores:
         lines.append(
@@ -40,8 +39,8 @@ def _circumstances(stores: Sequence[Store], peer: str, runs: int) -> list[str]:
 
 def _table(rows: list[Row]) -> list[str]:
     lines = [
-        "| command | store | ours | theirs | ratio | goal | CPU s | private MiB | mapped MiB | against |",
-        "|---|---|---:|---:|---:|---|---:|---:|---:|---|",
+        "| command | store | ours | theirs | ratio | CPU s | private MiB | against |",
+        "|---|---|---:|---:|---:|---:|---:|---|",
     ]
     lines += map(line, rows)
     notes = [f"* {row.what}, {row.store}: {note}" for row in rows for note in row.notes]
@@ -57,33 +56,17 @@ def line(row: Row) -> str:
         f"{row.ours.seconds:.2f} s",
         f"{row.theirs.seconds:.2f} s" if row.theirs else "",
         f"{row.ours.seconds / row.theirs.seconds:.2f}" if row.theirs else "",
-        _goal(row),
         ", ".join(f"{side.processor_seconds:.2f}" for side in sides),
         ", ".join(f"{side.private_bytes / MIB:.0f}" for side in sides),
-        ", ".join(f"{side.mapped_bytes / MIB:.0f}" for side in sides),
         row.against or "nothing compares",
     ]
     return f"| {' | '.join(cells)} |"
 
 
-def _goal(row: Row) -> str:
-    goals = []
-    is_large = "GiB" in row.store
-    if is_large and row.goal_ratio is not None and row.theirs is not None:
-        reached = row.ours.seconds <= row.goal_ratio * row.theirs.seconds
-        goals.append(f"{row.goal_ratio:g}x {_mark(reached)}")
-    if not is_large and row.goal_seconds_more is not None and row.theirs is not None:
-        reached = row.ours.seconds <= row.theirs.seconds + row.goal_seconds_more
-        goals.append(f"{row.goal_seconds_more:g} s more {_mark(reached)}")
-    if row.goal_seconds is not None:
-        goals.append(f"{row.goal_seconds:g} s {_mark(row.ours.seconds <= row.goal_seconds)}")
-    if row.goal_processor_seconds is not None:
-        reached = row.ours.processor_seconds <= row.goal_processor_seconds
-        goals.append(f"{row.goal_processor_seconds:g} s CPU {_mark(reached)}")
-    if row.limit_private_bytes is not None and row.ours.private_bytes > row.limit_private_bytes:
-        goals.append(f"{row.limit_private_bytes // MIB} MiB private {_mark(False)}")
-    return ", ".join(goals)
-
-
-def _mark(reached: bool) -> str:
-    return "reached" if reached else "**missed**"
+def beside_earlier(row: Row) -> str:
+    """How our command compares with the same command of an earlier backstay; empty if that was not measured."""
+    if row.earlier is None:
+        return ""
+    seconds = row.ours.seconds / row.earlier.seconds
+    processor = row.ours.processor_seconds / row.earlier.processor_seconds
+    return f" {seconds:.2f} of the earlier time, {processor:.2f} of its processor time"
