@@ -25,7 +25,7 @@ demo: ## an evening with a broken etcd, and a night of backups, on this machine'
 test: peers ## lint, then all tests (PYTEST_ARGS='-k name' chooses)
 	@$(RUN) -m tools.run_tests test -- $(PYTEST_ARGS)
 
-pythons: environment ## the fast tests on every other Python that is promised and here; `make test` runs the unit tests on them
+pythons: environment ## the fast tests on every other Python that is promised and here
 	@$(RUN) -m tools.run_tests pythons
 
 peers: environment ## real etcd releases for the tests, into a cache outside the tree

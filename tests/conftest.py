@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import gc
 import os
 import signal
 import socket
 import sys
 import threading
-from collections.abc import Iterator
+from collections.abc import Generator, Iterator
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
@@ -77,6 +78,17 @@ def pytest_configure(config: pytest.Config) -> None:
     ):  # a shell's background job, and then all that the tests interrupt
         signal.signal(signal.SIGINT, signal.default_int_handler)
     keep_compiled_files()
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_collection() -> Generator[None, object, object]:
+    """Modules and tests stay to the end, so no search for reference cycles needs to look at them."""
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.freeze()
+        gc.enable()
 
 
 def keep_compiled_files() -> None:

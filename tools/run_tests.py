@@ -2,8 +2,8 @@
 
 The first stage that fails ends the run, and the last lines say which it was, what ran, and what could not. Arguments
 after `--` go to pytest. Stages: ruff, mypy, import-linter, house rules; rustfmt, clippy and the crate's tests where cargo
-is; pytest; then the unit tests on the other Pythons of this machine, one of them with the oldest dependencies that we promise
-to work with. `make pythons` runs every fast suite on these.
+is; pytest. `make pythons` runs the fast suites on the other Pythons of this machine, one of them with the oldest dependencies that
+we promise to work with.
 """
 
 from __future__ import annotations
@@ -13,7 +13,8 @@ import shutil
 import subprocess
 import sys
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, nullcontext
 from functools import partial
 from pathlib import Path
 
@@ -44,8 +45,26 @@ def main(arguments: list[str]) -> int:
         stages += lint_stages() + rust_stages(notes, with_tests=command == "test")
     if command == "test":
         stages.append(("pytest", partial(pytest, PYTHON, [], extra)))
-    if command == "pythons" or (command == "test" and not extra):
-        stages += other_python_stages(notes, FAST_SUITES if command == "pythons" else FAST_SUITES[:1])
+        notes.append("nothing ran on other Pythons: `make pythons` does that")
+    if command == "pythons":
+        stages += other_python_stages(notes)
+    with compiling_tests() if command == "test" else nullcontext():
+        return run_stages(stages, notes)
+
+
+@contextmanager
+def compiling_tests() -> Iterator[None]:
+    """Let pytest compile the tests while the linters use only one core. Otherwise, each of its workers would compile them all."""
+    command = [PYTHON, "-m", "pytest", "--collect-only", "-p", "no:cacheprovider"]
+    with subprocess.Popen(command, cwd=ROOT, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as process:
+        try:
+            yield
+        finally:
+            process.kill()
+
+
+def run_stages(stages: list[Stage], notes: list[str]) -> int:
+    """Run `stages` until one fails, and say what happened."""
     passed: list[str] = []
     for name, stage in stages:
         begun = time.monotonic()
@@ -99,11 +118,11 @@ def rust_stages(notes: list[str], *, with_tests: bool) -> list[Stage]:
     return stages
 
 
-def other_python_stages(notes: list[str], wanted: tuple[str, ...]) -> list[Stage]:
+def other_python_stages(notes: list[str]) -> list[Stage]:
     """Suites on every other Python that we promise and this machine has; what it has not goes into `notes`."""
     own = f"{sys.version_info.major}.{sys.version_info.minor}"
     stages: list[Stage] = []
-    suites = [suite for suite in wanted if any((ROOT / suite).glob("**/test_*.py"))]
+    suites = [suite for suite in FAST_SUITES if any((ROOT / suite).glob("**/test_*.py"))]
     for version, locks in OTHER_PYTHONS.items():
         if version == own:
             continue
