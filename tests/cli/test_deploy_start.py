@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 
 from backstay.cli.app import run
+from backstay.config import search_path
 from backstay.host import systemd
 from backstay.testing import Etcd
 from tests.support.unit_runner import UnitRunner
@@ -77,6 +78,46 @@ def test_a_first_backup_that_fails_shows_its_cause_and_the_timer_tries_again(hos
     assert failed["code"] == "first-backup-failed"
     assert "saved to 0 of 2 places" in failed["why"]
     assert host.systemd.calls[-1] == "enable backstay-etcd.timer"
+
+
+def test_a_first_backup_that_misses_one_repository_is_a_warning(host: Host) -> None:
+    (host.root / "far").rename(host.root / "far-elsewhere")
+    assert run(["deploy", "systemd", "--start"], host.environment) == 3
+    printed = host.printed()
+    assert "saved to 1 of 2 places" in printed
+    assert "From now on, systemd makes the backups" in printed
+    assert "the first backup was made, but" in printed
+
+
+def test_the_configuration_is_found_from_any_directory_and_another_one_is_not_replaced(
+    host: Host, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    link, file = host.root / "etc/backstay/backstay.toml", host.root / "backstay.toml"
+    monkeypatch.setattr(host.systemd, "start", lambda unit: None)
+    host.run("deploy", "systemd", "--start", "--dry-run")
+    assert not link.is_symlink()
+    host.run("deploy", "systemd", "--start")
+    with monkeypatch.context() as patch:
+        patch.setattr(search_path, "SYSTEM", link)
+        patch.chdir(host.units)
+        assert host.run("list", "near") == []
+
+    link.unlink()
+    link.write_text("# of another cluster")
+    assert run(["deploy", "systemd", "--start"], host.environment) == 0
+    assert f"need `--config {file}`" in host.printed()
+    assert link.read_text() == "# of another cluster"
+
+
+@pytest.mark.parametrize(
+    ("code", "status"), [("1", 3), ("2", None), ("0", None)], ids=["exited", "killed", "never-ran"]
+)
+def test_only_a_process_that_has_exited_has_an_exit_status(code: str, status: int | None, tmp_path: Path) -> None:
+    """SIGQUIT has the number 3 too."""
+    systemctl = tmp_path / "systemctl"
+    systemctl.write_text(f"#!/bin/sh\necho ExecMainCode={code}; echo ExecMainStatus=3\n")
+    systemctl.chmod(0o755)
+    assert systemd.Systemd(systemctl).exit_status("backstay-etcd.service") == status
 
 
 def test_the_units_get_the_keys_of_the_storage_from_the_shell_and_no_other_variable(host: Host) -> None:

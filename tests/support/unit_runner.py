@@ -21,6 +21,7 @@ class UnitRunner(Systemd):
         self._directory = directory
         self._root = directory.parents[2]
         self._printed: tuple[str, ...] = ()
+        self._status: int | None = None
         self.calls: list[str] = []
 
     def reload(self) -> None:
@@ -37,7 +38,7 @@ class UnitRunner(Systemd):
             env={"PATH": os.defpath, "BACKSTAY_HOST_ROOT": str(self._root), **python, **given},
             stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False,
         )  # fmt: skip
-        self._printed = tuple(done.stdout.splitlines())
+        self._printed, self._status = tuple(done.stdout.splitlines()), done.returncode
         if str(done.returncode) not in ("0", settings["SuccessExitStatus"]):
             raise errors.HOST_REFUSED.error(f"`systemctl start {unit}` failed", why="the control process exited")
 
@@ -54,6 +55,9 @@ class UnitRunner(Systemd):
 
     def enable(self, units: Sequence[str]) -> None:
         self.calls.append(f"enable {' '.join(units)}")
+
+    def exit_status(self, unit: str) -> int | None:
+        return self._status
 
     def output(self, unit: str) -> tuple[str, ...]:
         return self._printed

@@ -6,18 +6,30 @@ variables for the storages, the paths that the unit may write to, and the key th
 
 from __future__ import annotations
 
+import os
 from collections.abc import Mapping, Sequence
 from pathlib import Path
+from typing import NamedTuple
 
 from backstay import errors
 from backstay.durable import Disk, write_durable
+from backstay.errors import ExitStatus
+from backstay.errors.suggest import fragment
 from backstay.host.systemd import Systemd
+from backstay.telemetry import Reporter
 
 UNITS = "etc/systemd/system"
 """The directory for the units of an administrator, below the root of the host."""
 _MODE = 0o644
 _SHOWN = 12
 """The error shows so many lines of the failed backup."""
+
+
+class FirstRun(NamedTuple):
+    """What the first run printed. With `has_warnings`, it made a backup, but perhaps not in every repository."""
+
+    printed: tuple[str, ...]
+    has_warnings: bool
 
 
 def install(units: Mapping[str, str], directory: Path, disk: Disk) -> None:
@@ -40,8 +52,27 @@ def _differs(path: Path, text: str) -> bool:
     return path.exists() and path.read_text(encoding="utf-8", errors="replace") != text
 
 
-def start(service: str, enabled: Sequence[str], systemd: Systemd) -> tuple[str, ...]:
-    """Run `service` once, and enable the units in `enabled`. Returns what the first backup printed.
+def link_configuration(file: Path, link: Path, reporter: Reporter) -> None:
+    """Link the host's usual configuration to `file`, so that `doctor` and `recover` find the backups from any directory.
+
+    An existing file or link stays. Every path in a configuration is absolute, so it means the same through the link.
+    """
+    if os.path.realpath(link) == os.path.realpath(file):
+        return
+    try:
+        link.parent.mkdir(parents=True, exist_ok=True)
+        link.symlink_to(file)
+    except OSError as problem:
+        reporter.note(
+            f"{link} cannot be a link to {file} ({problem.strerror}): in other directories, `status`, `doctor` and `recover` "
+            f"need `{fragment('--config {}', file)}`"
+        )
+    else:
+        reporter.note(f"{link} is now a link to {file}, so that every command finds it")
+
+
+def start(service: str, enabled: Sequence[str], systemd: Systemd) -> FirstRun:
+    """Run `service` once, and enable the units in `enabled`.
 
     Raises `HOST_REFUSED`, and `FIRST_BACKUP_FAILED` after the units were enabled: their timer tries again.
     """
@@ -52,11 +83,12 @@ def start(service: str, enabled: Sequence[str], systemd: Systemd) -> tuple[str, 
     except errors.BackstayError as problem:
         failure = problem
     printed = systemd.output(service)
+    has_warnings = failure is not None and systemd.exit_status(service) == ExitStatus.WARNINGS
     systemd.enable(enabled)
-    if failure is not None:
+    if failure is not None and not has_warnings:
         raise errors.FIRST_BACKUP_FAILED.error(
             "the units are installed, but the first backup failed",
             where=service,
             why="\n".join(printed[-_SHOWN:]) or failure.why,
         ) from failure
-    return printed
+    return FirstRun(printed, has_warnings)

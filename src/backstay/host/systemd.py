@@ -5,6 +5,7 @@ A large etcd takes minutes to start and stop, so this module waits until systemd
 
 from __future__ import annotations
 
+import os
 import shutil
 import subprocess
 from collections.abc import Sequence
@@ -77,6 +78,13 @@ class Systemd:
             Path(found), unit
         )
         return read_run(Path(found), run) if run else ()
+
+    def exit_status(self, unit: str) -> int | None:
+        """The exit status of the last run of `unit`; None if that is unknown, or if a signal has ended the run."""
+        done = self._run("show", "--property=ExecMainCode,ExecMainStatus", unit)
+        properties = dict(line.partition("=")[::2] for line in done.stdout.splitlines())
+        status = properties.get("ExecMainStatus", "")
+        return int(status) if properties.get("ExecMainCode") == str(os.CLD_EXITED) and status.isdigit() else None
 
     def _act(self, *words: str) -> None:
         while (done := self._run(*words)).returncode == _UNDER_WAY and self.state(words[-1]) is not UnitState.ABSENT:

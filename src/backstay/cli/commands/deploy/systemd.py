@@ -12,6 +12,7 @@ from backstay.cli.commands.serve.dry_run import program_of
 from backstay.cli.context import Call, own_command
 from backstay.cli.options.shared import Format, chosen_file, config_option
 from backstay.deploy.systemd import systemd_units
+from backstay.errors import ExitStatus
 from backstay.errors.suggest import ROUTINE, arguments, suggest
 from backstay.resolve.deployments import deployment_of, host_path
 
@@ -78,11 +79,14 @@ def systemd(
     identity: str,
     start: bool,
     directory: Path | None,
-) -> None:
+) -> ExitStatus:
     """Print a systemd service and timer that back up CLUSTER of backstay.toml. With --start, install and start them.
 
     Keys of object stores come from /etc/backstay/backstay-CLUSTER.env, which only root can read. If this file does not exist,
     --start writes it from the variables of this shell. If the tier of the cluster has an archive, another service writes it.
+
+    --start also links /etc/backstay/backstay.toml to the configuration, unless that file exists, so that every command finds it.
+    Its exit status is 3 if the first backup has a warning, or did not reach every repository.
     """
     deployment = deployment_of(chosen_file(config), cluster, state=state_dir, metrics=metrics_dir)
     words = (program,) if program else program_of(sys.argv, sys.executable)
@@ -95,18 +99,16 @@ def systemd(
     if start and not call.dry_run:
         from backstay.cli.commands.deploy.systemd_start import start_units
 
-        once = [*words, "run", "--once", "--cluster", deployment.cluster, "--config", str(config_path)]
-        start_units(call, deployment, units, directory, once)
-        return
+        return start_units(call, deployment, units, directory, words, Path(config_path))
     if call.output is not Format.TABLE:
         call.show(units, str)
-        return
-    if directory is None or call.dry_run:
+    elif directory is None or call.dry_run:
         click.echo(deliver({name: f"# --- {name}\n{text}" for name, text in units.items()}, None, "\n\n"))
-        return
-    click.echo(deliver(units, directory, ""))
-    started = arguments(name for name, text in units.items() if "[Install]" in text)
-    click.echo(f"\nNext: {suggest(ROUTINE, 'systemctl daemon-reload && systemctl enable --now {}', started)}")
+    else:
+        click.echo(deliver(units, directory, ""))
+        started = arguments(name for name, text in units.items() if "[Install]" in text)
+        click.echo(f"\nNext: {suggest(ROUTINE, 'systemctl daemon-reload && systemctl enable --now {}', started)}")
+    return ExitStatus.OK
 
 
 def _here(config: str) -> PurePosixPath:

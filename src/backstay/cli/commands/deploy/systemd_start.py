@@ -9,23 +9,31 @@ from pathlib import Path
 from backstay import errors
 from backstay.agent.journal import RunJournal
 from backstay.cli.context import Call
+from backstay.config.search_path import SYSTEM
 from backstay.deploy.deployment import Deployment
 from backstay.deploy.environment import save_variables
-from backstay.deploy.systemd_install import UNITS, install, start
+from backstay.deploy.systemd_install import UNITS, install, link_configuration, start
 from backstay.durable import LocalDisk
+from backstay.errors import ExitStatus
 from backstay.host import systemd
 from backstay.resolve.clusters import host_root
 
 
 def start_units(
-    call: Call, deployment: Deployment, units: Mapping[str, str], directory: Path | None, command: Sequence[str]
-) -> None:
-    """Install and start `units`. `command` makes one backup if it is due; cron can start it on a host without systemd.
+    call: Call,
+    deployment: Deployment,
+    units: Mapping[str, str],
+    directory: Path | None,
+    program: Sequence[str],
+    config: Path,
+) -> ExitStatus:
+    """Install and start `units`, which run `program` with the file `config`.
 
     Raises `HOST_REFUSED` without systemd, and what `install` and `start` raise.
     """
     manager = systemd.running_systemd()
     if manager is None:
+        command = [*program, "run", "--once", "--cluster", deployment.cluster, "--config", str(config)]
         line = f"* * * * * {shlex.join(command)} --quiet".replace("%", "\\%")  # cron ends a command at `%`
         raise errors.HOST_REFUSED.error(
             "systemd does not run on this host", next_step=f"run `crontab -e` as root, and add this line: {line}"
@@ -34,11 +42,17 @@ def start_units(
     unit_dir = directory or root / UNITS
     install(units, unit_dir, LocalDisk())
     save_variables(deployment, call.environment, root / f"etc/backstay/{deployment.name}.env", call.reporting)
+    link_configuration(config, root / SYSTEM.relative_to("/"), call.reporting)
     with call.reporting.waiting("waiting for the end of an active backup"):
         RunJournal(Path(deployment.state), deployment.cluster, LocalDisk()).request()
     enabled = [name for name, text in units.items() if "[Install]" in text]
-    printed = start(f"{deployment.name}.service", enabled, manager)
+    printed, has_warnings = start(f"{deployment.name}.service", enabled, manager)
     call.show(
         {"directory": str(unit_dir), "units": list(units), "enabled": enabled, "output": list(printed)},
         lambda: "\n".join((*printed, "", f"From now on, systemd makes the backups: {', '.join(enabled)}")),
     )
+    if has_warnings:
+        call.reporting.warn(
+            "the first backup was made, but with a warning or not in every repository; `backstay status` has the details"
+        )
+    return ExitStatus.WARNINGS if has_warnings else ExitStatus.OK
