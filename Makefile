@@ -17,10 +17,9 @@ help: ## say what there is
 environment: ## the virtual environment .venv with the locked dependencies
 	@$(PYTHON) tools/setup_environment.py
 
-demo: ## an evening with a broken etcd, and a night of backups, on this machine's loopback; two minutes
+demo: ## a backup, an accident and the recovery, in a temporary directory; about a minute
 	@$(PYTHON) tools/setup_environment.py --directory .venv-demo --lock requirements/base.lock --only-dependencies
 	@PYTHONPATH="$(CURDIR)/src" .venv-demo/bin/python -m tools.demo
-	@PYTHONPATH="$(CURDIR)/src" .venv-demo/bin/python -m tools.demo_backups
 
 test: peers ## lint, then all tests (PYTEST_ARGS='-k name' chooses)
 	@$(RUN) -m tools.run_tests test -- $(PYTEST_ARGS)
