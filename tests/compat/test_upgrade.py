@@ -1,4 +1,4 @@
-"""docs/guide/upgrade.md: hosts go from the released commit b7ff140b to this one, work with both at the same time, and go back."""
+"""docs/guide/upgrade.md: hosts go from a released version to this one, work with both at the same time, and go back."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from backstay.cli.app import run
 from backstay.testing import Etcd
 from tests.support.released_program import ReleasedProgram
 
-RELEASE = "b7ff140b"
+RELEASES = ("79c1ae57", "b7ff140b")
 CONFIGURATION = """
 state_dir = "{root}/{host}"
 
@@ -55,10 +55,10 @@ class Hosts:
         )
 
 
-@pytest.fixture
-def hosts(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> Iterator[Hosts]:
+@pytest.fixture(params=RELEASES)
+def hosts(request: pytest.FixtureRequest, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> Iterator[Hosts]:
     settings = {"HOME": str(tmp_path), "TMPDIR": str(tmp_path)}
-    with ReleasedProgram(RELEASE, tmp_path / "released", settings) as old:
+    with ReleasedProgram(request.param, tmp_path / "released", settings) as old:
         yield Hosts(tmp_path, old, capsys)
 
 
