@@ -91,8 +91,8 @@ def ctl_page() -> str:
     lines = [
         "# etcdctl's commands",
         "",
-        "Made from the help of the commands by `tools/generate_reference.py`. What they share stands at the end;",
-        "[the guide](../guide/ctl.md) says what is not as in etcdctl.",
+        "Made from the help of the commands by `tools/generate_reference.py`. The options that all of them take are at the end.",
+        "[The guide](../guide/ctl.md) lists the differences from etcdctl.",
     ]
     for ctx in below:
         if not isinstance(ctx.command, click.Group):
@@ -200,8 +200,8 @@ def codes_page() -> str:
              if each.severity is not None]  # fmt: skip
     return "\n".join(
         [
-            "# Codes", "", "`backstay explain CODE` says the same. A code keeps its meaning for ever; its words may improve.",
-            "", "## Errors", "", "| code | exit | whose turn | retry | meaning | next step |",
+            "# Codes", "", "`backstay explain CODE` prints the same. A code keeps its meaning; its wording may change.",
+            "", "## Errors", "", "| code | exit | who must act | retry | meaning | next step |",
             "| --- | --- | --- | --- | --- | --- |", *rows,
             "", "## Findings", "", "| code | severity | meaning | remedy |", "| --- | --- | --- | --- |", *found,
         ]

@@ -9,7 +9,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.cluster }}: more would be lost now than was promised"
-          description: "No copy has a point that is young enough. `backstay status --cluster {{ $labels.cluster }}` says why."
+          description: "No copy has a recent backup. `backstay status --cluster {{ $labels.cluster }}` says why."
       - alert: BackstayNotRunning
         expr: time() - max by (cluster) (last_over_time(backstay_next_run_timestamp_seconds[7d])) > 300
         labels: {severity: critical}
@@ -48,7 +48,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.cluster }}: the copy {{ $labels.copy }} takes no points"
+          summary: "{{ $labels.cluster }}: the copy {{ $labels.copy }} accepts no backups"
           description: "The others go on. `backstay run --once --cluster {{ $labels.cluster }}` names the error."
       - alert: BackstayTooFewCopies
         expr: backstay_copies_missing > 0
@@ -61,7 +61,7 @@ groups:
         expr: time() - backstay_oldest_unverified_timestamp_seconds > 30 * 86400
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.cluster }}: a point of {{ $labels.copy }} was not verified for 30 days"
+          summary: "{{ $labels.cluster }}: a backup of {{ $labels.copy }} was not verified for 30 days"
       - alert: BackstayNotMaintained
         expr: time() - max by (cluster) (last_over_time(backstay_maintenance_last_success_timestamp_seconds[30d])) > 7 * 86400
         labels: {severity: warning}
@@ -77,13 +77,13 @@ groups:
         expr: backstay_points_disputed > 0
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.cluster }}: somebody has marked points of {{ $labels.copy }} that the tier keeps"
+          summary: "{{ $labels.cluster }}: somebody has marked backups of {{ $labels.copy }} that the tier keeps"
           description: "They still exist. `backstay list REPO` names the host that did it, `backstay retention undelete` brings them back."
       - alert: BackstayPointsVanished
         expr: backstay_points < 0.5 * backstay_points offset 1d
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.cluster }}: half of the points of {{ $labels.copy }} are gone since yesterday"
+          summary: "{{ $labels.cluster }}: half of the backups of {{ $labels.copy }} are gone since yesterday"
           description: "Retention deletes at most a fifth at a time. Run `backstay check REPO` and `backstay list REPO --expired`."
       - alert: BackstayArchiveBehind
         expr: time() - backstay_archive_timestamp_seconds > 180

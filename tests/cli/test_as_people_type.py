@@ -162,7 +162,7 @@ SLIPS = [
     ("backup|near|--schedule|hourly", 2, "`sudo backstay deploy systemd --start` starts backups on a schedule"),
     ("backup|near|--compress", 2, "Every backup is compressed"),
     ("backup|near|--every|1h", 2, "the tier in backstay.toml says how often"),
-    ("backup|--to|near", 2, "Write the place without an option: `backstay backup REPO`"),
+    ("backup|--to|near", 2, "Write the location without an option: `backstay backup REPO`"),
     ("backup|create|nightly", 2, "Did you mean `backstay backup REPO --tag NAME`?"),
     ("backup|::{hostname}-{now}", 2, "the repository before `::` is missing"),
     ("restore|near|--data-dir|d", 2, "Did you mean `--to`?"),

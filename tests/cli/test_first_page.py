@@ -8,7 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from backstay.cli.app import FIRST_PAGE, build_root, run
+from backstay.cli.app import build_root, run
+from backstay.cli.command_table import TABLE
+from backstay.cli.overview import STEPS
 from backstay.repository.points import selection
 from tests.support.command_parser import parse
 from tests.support.repository_cli import RepositoryCli
@@ -18,12 +20,31 @@ from tests.support.sample_repository import SetClock, small_history
 def test_backstay_alone_fits_a_terminal_and_every_command_on_it_parses(capsys: pytest.CaptureFixture[str]) -> None:
     assert run([], {}) == 0
     page = capsys.readouterr().out
-    assert page.strip() == FIRST_PAGE.strip()
     assert len(page.splitlines()) <= 24
     commands = re.findall(r"^  (?:sudo )?backstay (.*?)  ", page, re.MULTILINE)
     assert len(commands) == 12
     for line in commands:
         parse(build_root(), line.split())
+
+
+def test_the_help_fits_45_lines_begins_with_the_steps_and_names_every_command_or_its_group(
+    capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("COLUMNS", "80")
+    assert run(["--help"], {}) == 0
+    page = capsys.readouterr().out
+    assert len(page.splitlines()) <= 45
+    assert max(map(len, page.splitlines())) <= 80
+    assert re.findall(r"^(\w[\w ]*):$", page, re.MULTILINE) == [*STEPS, "More", "Other commands"]
+    assert all(f"\n  {example.path}  " in page for examples in STEPS.values() for example in examples)
+    named = re.findall(r"^  ([\w-]+)", page, re.MULTILINE) + re.findall(r"[\w-]+", page.split("Other commands:")[1])
+    assert {entry.path.split()[0] for entry in TABLE} <= set(named)
+
+
+def test_the_full_help_has_a_line_for_every_command(capsys: pytest.CaptureFixture[str]) -> None:
+    assert run(["--help-all"], {}) == 0
+    page = capsys.readouterr().out
+    assert [entry.path for entry in TABLE if f"\n  {entry.path}  " not in page] == []
 
 
 def test_init_makes_the_directory_it_is_given_and_none_above_it(

@@ -16,8 +16,8 @@ def line(*arguments: str, **environment: str) -> int:
     return run(arguments, environment, root())
 
 
-def test_help_lists_commands_under_their_headings(capsys: pytest.CaptureFixture[str]) -> None:
-    assert line("--help") == 0
+def test_the_full_help_lists_commands_under_their_headings(capsys: pytest.CaptureFixture[str]) -> None:
+    assert line("--help-all") == 0
     out = capsys.readouterr().out
     assert "Snapshots:\n  snapshot status  Do as etcd does\n" in out
     assert "Look inside:\n  look             Look at what was given\n" in out
@@ -25,7 +25,7 @@ def test_help_lists_commands_under_their_headings(capsys: pytest.CaptureFixture[
 
 
 @pytest.mark.parametrize(
-    ("arguments", "begin"), [((), "backstay keeps etcd standing"), (("snapshot",), "Usage: backstay snapshot")]
+    ("arguments", "begin"), [((), "backstay: backups of any etcd"), (("snapshot",), "Usage: backstay snapshot")]
 )
 def test_a_group_alone_shows_where_to_begin(
     arguments: tuple[str, ...], begin: str, capsys: pytest.CaptureFixture[str]

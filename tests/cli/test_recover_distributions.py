@@ -162,7 +162,7 @@ def test_a_k3s_reset_names_its_obstacles(tmp_path: Path, snapshot: Path, capsys:
         return settings.read_text()
 
     assert yaml.safe_load(typed_twice(away)) == {"etcd-s3": True, "data-dir": "/srv/k3s"}
-    assert typed_twice(back) == before, "without `server:` an empty disk founds an empty cluster"
+    assert typed_twice(back) == before, "without `server:` etcd creates an empty cluster on an empty disk"
     settings.unlink()
     unit = tmp_path / "etc/systemd/system/k3s.service"
     unit.parent.mkdir(parents=True)

@@ -68,7 +68,7 @@ def test_without_an_identity_times_and_sizes_show_and_nothing_else(cli: Reposito
     assert listed["sealed"]
     assert "revision" not in listed
     assert cli.run("list", cli.place) == 0
-    assert "sealed" in cli.out
+    assert "encrypted" in cli.out
     assert str(made["revision"]) not in cli.out.split(made["id"])[1].split()[2:]
     assert cli.run("restore", cli.place, "--to", cli.directory / "out.db") == 7
     assert "--identity" in cli.err

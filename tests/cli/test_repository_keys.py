@@ -70,7 +70,7 @@ def test_an_epoch_that_does_not_open_is_named_and_proves_nothing(cli: Repository
     assert [each["last_proven"] for each in cli.json("recipient", "list", cli.place)] == [None, None]
     (cli.place / slots[0]).unlink()
     assert cli.run("recipient", "test", cli.place, "-i", cli.kit) == 7
-    assert "no slot" in cli.out
+    assert "no key file" in cli.out
     assert cli.run("recipient", "test", cli.place, "-i", cli.directory / "audit.key") == 7
 
 

@@ -73,12 +73,14 @@ def sessions(page: Path) -> Iterator[Session]:
 
 def command_lines(page: Path) -> Iterator[str]:
     """Every line of a fenced block that types a command."""
-    is_inside = False
+    is_inside, language = False, ""
     for line in page.read_text(encoding="utf-8").splitlines():
         if line.startswith("```"):
-            is_inside = not is_inside
+            is_inside, language = not is_inside, line.removeprefix("```")
         elif is_inside and (prompt := PROMPT.match(line)):
             yield line[prompt.end() :]
+        elif language == "sh":
+            yield line
 
 
 def commands_in_sentences(page: Path) -> Iterator[str]:

@@ -266,22 +266,6 @@ repositories = ["near", "far", "files"]
 """
 
 
-def scripted_cluster(root: Path, patch: pytest.MonkeyPatch) -> Iterator[None]:
-    """A cluster with a configuration, and a directory for its copies."""
-    for directory in ("etc/backstay", "srv/backups", "var/lib"):
-        (root / directory).mkdir(parents=True)
-    with Etcd(in_process=True) as etcd:
-        with etcd.client() as client:
-            client.kv.put(b"/registry/configmaps/shop/prices", b"tea 3")
-        (root / "etc/backstay/backstay.toml").write_text(
-            f'state_dir = "{root}/var/lib/backstay"\n\n'
-            f'[repositories.near]\nlocation = "file://{root}/srv/backups"\n\n'
-            f'[clusters.production]\nendpoints = ["http://{etcd.address}"]\n'
-            'tier = "staging"\nrepositories = ["near"]\n'
-        )
-        yield
-
-
 SCENES: Mapping[str, Scene] = {
     "automated": automated,
     "course": course,
@@ -311,7 +295,6 @@ SCENES: Mapping[str, Scene] = {
     "one-store": one_store,
     "served-store": served_store,
     "served-backup": served_backup,
-    "scripted-cluster": scripted_cluster,
     "two-a-day": two_a_day,
     "two-a-day-marked": two_a_day_marked,
     "shop-backups": shop_backups,

@@ -27,7 +27,8 @@ STORIES = tuple(sorted(GUIDE.glob("*.md")))
 CAUSES = sorted(FAILURES.glob("*.md"))
 PAGES = (*STORIES, *CAUSES)
 README = DOCS.parent / "README.md"
-SESSIONS = [session for page in (*PAGES, COURSE, README) for session in sessions(page)]
+REFERENCE = tuple(DOCS / "reference" / f"{name}.md" for name in ("best-practices", "restores", "runs", "storages"))
+SESSIONS = [session for page in (*PAGES, COURSE) for session in sessions(page)]
 PARTS = ("## Symptom", "## Proof", "## Fix", "## Prevention")
 
 
@@ -51,7 +52,7 @@ def test_every_command_of_a_page_parses(page: Path) -> None:
             parse(build_root(), words)
 
 
-@pytest.mark.parametrize("page", [*PAGES, README], ids=lambda page: page.stem)
+@pytest.mark.parametrize("page", [*PAGES, *REFERENCE, README], ids=lambda page: page.stem)
 def test_every_command_in_a_sentence_that_says_more_than_its_name_parses(page: Path) -> None:
     for line in commands_in_sentences(page):
         for words in backstay_lines(line):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import inspect
 import re
 from collections.abc import Iterator
 from pathlib import Path
@@ -54,6 +55,27 @@ def test_every_example_parses(entry: CommandRow) -> None:
     for line in examples_of(load(entry)):
         for words in backstay_lines(line):
             parse(build_root(), words)
+
+
+LOOK_ALIKES = {
+    "set up": ("init", "config init"),
+    "save": ("snapshot save", "snapshot rotate", "backup", "run", "archive"),
+    "restore": ("restore", "snapshot restore", "recover", "kube restore", "restore-keys", "kube export"),
+    "check": ("verify", "check", "snapshot verify", "drill"),
+    "state": ("status", "snapshot status", "doctor"),
+    "compare": ("kube lost", "kube diff"),
+    "show": ("get", "kube get"),
+    "serve": ("serve", "cluster up"),
+}
+
+
+@pytest.mark.parametrize("family", LOOK_ALIKES.values(), ids=LOOK_ALIKES)
+def test_the_help_of_a_look_alike_ends_with_one_line_that_names_another(family: tuple[str, ...]) -> None:
+    for entry in (each for each in TABLE if each.path in family):
+        last = inspect.cleandoc(load(entry).help or "").rpartition("\n\n")[2]
+        assert "\n" not in last, entry.path
+        assert any(f"`backstay {other}`" in last for other in family if other != entry.path), entry.path
+    assert set(family) <= {entry.path for entry in TABLE}
 
 
 def test_every_group_has_a_summary() -> None:

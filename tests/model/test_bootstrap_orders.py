@@ -1,6 +1,6 @@
 """Of several hosts one founds the recovered cluster, whatever the order of events; and the search would find a rule that fails.
 
-The search asks the same functions as `backstay recover`. See `docs/founding.md`.
+The search asks the same functions as `backstay recover`. See decision 0071.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Everything that a version is published with, from one commit: `make release VERSION=0.2.0`, into build/release/0.2.0.
+"""Everything that a version is published with, from one commit: `make release VERSION=0.3.0`, into build/release/0.3.0.
 
     __main__     takes the commit, names the version in a copy of it, and starts `build` there
     names        the version and the addresses, and the files that name them

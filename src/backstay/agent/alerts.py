@@ -185,7 +185,7 @@ def read_alert(file: Path) -> LastAlert:
     try:
         said = json.loads(file.read_bytes())
         codes = tuple(map(str, said["codes"]))
-        present = said.get("present", dict.fromkeys(codes, "The failure of the last message continues."))
+        present = said.get("present", dict.fromkeys(codes, "The failure that the last message reported continues."))
         time, since, checked = (
             datetime.fromisoformat(said[name]) if name in said else None for name in ("time", "since", "checked")
         )

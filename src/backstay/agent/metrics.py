@@ -49,33 +49,33 @@ INTERVAL = Metric("backstay_run_interval_seconds", "The time between two runs wh
 LAST_RUN = Metric(
     "backstay_last_run_timestamp_seconds", "When `run` last started, whether it succeeded or not.", ("cluster", "role")
 )
-NEXT_RUN = Metric("backstay_next_run_timestamp_seconds", "When the next point is due.", _CLUSTER)
+NEXT_RUN = Metric("backstay_next_run_timestamp_seconds", "When the next backup is due.", _CLUSTER)
 SOURCE_UP = Metric("backstay_source_up", "1 if the last attempt to read the cluster succeeded, else 0.", _CLUSTER)
 LAST_SUCCESS = Metric(
     "backstay_last_success_timestamp_seconds",
-    "The time of the newest point of a copy.",
+    "The time of the newest backup of a copy.",
     _COPY,
 )
-COPY_UP = Metric("backstay_copy_up", "1 if the last attempt to store a point at a copy succeeded, else 0.", _COPY)
-COPY_FAILURES = Metric("backstay_copy_failures", "Failed runs of a copy since its last point.", _COPY)
+COPY_UP = Metric("backstay_copy_up", "1 if the last attempt to store a backup in a copy succeeded, else 0.", _COPY)
+COPY_FAILURES = Metric("backstay_copy_failures", "Failed runs of a copy since its last backup.", _COPY)
 COPIES_MISSING = Metric(
     "backstay_copies_missing", "How many requirements of the 3-2-1 rule the up-to-date copies do not meet.", _CLUSTER
 )
 LAST_VERIFIED = Metric(
     "backstay_last_verified_timestamp_seconds",
-    "When points of a copy last reached a level.",
+    "When a backup of a copy was last verified to this level.",
     ("cluster", "copy", "level"),
 )
 WAITING = Metric(
     "backstay_oldest_unverified_timestamp_seconds",
-    "When the longest wait of a point for its verification began.",
+    "Since when the backup that has waited longest has not been verified.",
     _COPY,
 )
 RTO_MEASURED = Metric("backstay_measured_rto_seconds", "How long the last proven restore of a copy took.", _COPY)
-POINTS = Metric("backstay_points", "How many points of a copy can be listed.", _COPY)
+POINTS = Metric("backstay_points", "How many backups a copy has.", _COPY)
 DISPUTED = Metric(
     "backstay_points_disputed",
-    "Points of a copy that somebody has marked for deletion or listed as deleted, although the tier keeps them.",
+    "Backups of a copy that somebody has marked for deletion or listed as deleted, although the tier keeps them.",
     _COPY,
 )
 MAINTAINED = Metric(

@@ -108,7 +108,7 @@ COPIES_MISSING = declare(
 VERIFICATION_OLD = declare(
     "verification-old",
     Severity.WARNING,
-    "The last verification of the backups in one storage is longer ago than the tier in backstay.toml allows.",
+    "The backups in one storage have not been verified for longer than the tier in backstay.toml allows.",
     "run `backstay verify REPO --all`; then search the log of `backstay run` for the reason why the backups were "
     "not verified",
 )

@@ -14,7 +14,7 @@ from collections.abc import Mapping, Sequence
 import click
 
 import backstay
-from backstay.cli import command_groups, command_table, error_handler, exit_codes
+from backstay.cli import command_groups, command_table, error_handler, exit_codes, overview
 from backstay.cli.environment import tidy
 from backstay.cli.invocation import Invocation
 from backstay.cli.options import shared as options
@@ -24,33 +24,10 @@ NAME = "backstay"
 _DEBUG_VARIABLES = ("BACKSTAY_DEBUG", "ETCDCTL_DEBUG")
 COMPLETION_VARIABLE = "_BACKSTAY_COMPLETE"
 
-HELP = """\
-Keeps etcd standing: verified snapshots of any etcd, and restores that are proven before you need them.
+HELP = f"""\
+{overview.PURPOSE}
 
-The options of etcdctl (--endpoints, --cacert, --cert, --key, --user, -w ...) may stand before or after a command.
-"""
-FIRST_PAGE = """\
-backstay keeps etcd standing: verified backups of any etcd, and restores that are proven before you need them.
-
-When something is wrong
-  sudo backstay doctor                             what is wrong with the etcd of this host, and the next command
-  sudo backstay recover --from backup.db --plan    how this control plane would come back
-  backstay kube lost --from backup.db              what was deleted or changed since a backup
-  backstay kube restore backup.db -n NAMESPACE     put deleted objects back into the living cluster
-
-Backups
-  backstay snapshot save backup.db                 save this host's etcd, and prove the file
-  backstay drill backup.db                         restore it into a real etcd, and compare
-  backstay restore REPO --to DIR/                  bring a backup back from a repository
-  sudo backstay config init --to DIR               set up encrypted backups, one every hour
-  backstay run --cluster NAME                      back up whenever backstay.toml requires it
-  backstay status                                  whether the backups meet that promise
-
-An etcd of your own
-  backstay serve                                   for development and tests; works with etcdctl and every client
-  backstay cluster up                              a real one, also of several members
-
-All commands: backstay --help. One of them with examples: backstay COMMAND --help.
+You can write the options of etcdctl (--endpoints, --cacert, --cert, --key, --user, -w ...) before or after a command.
 """
 EPILOG = """\
 `backstay COMMAND --help` shows the options and examples of a command.
@@ -71,10 +48,17 @@ def build_root(
         callback=_print_version,
         help="Show the version and exit.",
     )
-    root = command_groups.LazyGroup(
-        entries, summaries, name=NAME, help=HELP, epilog=EPILOG, params=[version, *options.shared_parameters()]
+    help_all = click.Option(
+        ["--help-all"],
+        is_flag=True,
+        expose_value=False,
+        is_eager=True,
+        callback=_print_full_help,
+        help="List every command and exit.",
     )
-    root.first_page = FIRST_PAGE.rstrip()
+    parameters = [version, help_all, *options.shared_parameters()]
+    root = overview.RootGroup(entries, summaries, name=NAME, help=HELP, epilog=EPILOG, params=parameters)
+    root.first_page = overview.first_page()
     return root
 
 
@@ -161,6 +145,13 @@ def _forget_standard_output() -> None:
     nowhere = os.open(os.devnull, os.O_WRONLY)
     os.dup2(nowhere, descriptor)
     os.close(nowhere)
+
+
+def _print_full_help(ctx: click.Context, param: click.Parameter, value: bool) -> None:
+    if value and not ctx.resilient_parsing:
+        assert isinstance(ctx.command, overview.RootGroup)
+        click.echo(ctx.command.full_help(ctx))
+        ctx.exit()
 
 
 def _print_version(ctx: click.Context, param: click.Parameter, value: bool) -> None:

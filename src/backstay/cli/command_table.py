@@ -14,14 +14,14 @@ from backstay.runtime.quick_dataclass import dataclass
 
 
 class Section(Enum):
-    """The headings in `backstay --help`, in their order. `KEY_VALUE` and all headings after it are for `backstay ctl --help`."""
+    """The headings in `backstay --help-all`, in their order. `KEY_VALUE` and all after it are for `backstay ctl --help`."""
 
     BACKUPS = "Backups"
     SNAPSHOTS = "Snapshots"
     RUN = "Run an etcd"
     LOOK_INSIDE = "Look inside"
     KUBERNETES = "Look at Kubernetes objects"
-    LIVING = "Talk to a running etcd"
+    RUNNING = "Talk to a running etcd"
     LEARN = "Learn and diagnose"
     KEY_VALUE = "Key-value commands"
     CLUSTER = "Cluster maintenance commands"
@@ -45,16 +45,16 @@ class CommandRow:
 
 GROUPS: dict[str, str] = {
     "config": "Create, check and explain backstay.toml",
-    "lab": "Disasters to practise on, with a judge",
-    "deploy": "Manifests and units that start `backstay run`",
+    "lab": "Broken clusters to practise on",
+    "deploy": "Schedule backups with systemd or with a CronJob",
     "hold": "Protect backups from deletion",
     "recipient": "Manage who can read backups",
     "retention": "Manage which backups are kept",
-    "kube": "Kubernetes objects in any source, shown as kubectl would",
-    "cluster": "A real etcd cluster on this machine",
+    "kube": "Show, compare, export and restore Kubernetes objects",
+    "cluster": "Run a real etcd cluster on this machine",
     "pki": "Make and show the certificates of an etcd",
-    "encryption": "Keys for the encryption at rest of the embedded store",
-    "snapshot": "Save, check and restore snapshots",
+    "encryption": "Make keys that encrypt the data of `backstay serve`",
+    "snapshot": "Save, verify, restore and salvage snapshot files",
 }
 """The summary of every group."""
 
@@ -70,12 +70,12 @@ def _section(section: Section, *rows: tuple[str, str, str]) -> Iterator[CommandR
 TABLE: tuple[CommandRow, ...] = (
     *_section(
         Section.BACKUPS,
-        ("init", "Create a repository for backups", "init"),
-        ("backup", "Add a backup to a repository", "backup"),
+        ("init", "Create one repository by hand, without backstay.toml", "init"),
+        ("backup", "Add one backup to a repository now", "backup"),
         ("archive", "Store every change of an etcd, to restore any moment", "archive"),
         ("list", "List the backups in a repository", "list:list_backups"),
         ("show", "Show one backup of a repository", "show:show"),
-        ("restore", "Restore a backup as a file or as a data directory", "restore.command"),
+        ("restore", "Write a backup, also yesterday's, to a file or a directory", "restore.command"),
         ("tag", "Add a tag to a backup, so that you find it again", "tag:add_tag"),
         ("estimate", "Estimate how much storage backups need, and the cost", "estimate"),
         ("import", "Import dated backup files into a repository", "import_files"),
@@ -87,7 +87,7 @@ TABLE: tuple[CommandRow, ...] = (
         ("revoke", "Stop trusting a host, from a given backup on", "revoke:revoke"),
         ("maintainers", "Choose which hosts may delete old backups", "maintainers:maintainers"),
         ("deploy cronjob", "Print a CronJob that backs a cluster up", "deploy.cronjob:cronjob"),
-        ("deploy systemd", "Print a systemd service and timer that back a cluster up", "deploy.systemd:systemd"),
+        ("deploy systemd", "Schedule the backups with a systemd timer", "deploy.systemd:systemd"),
         ("hold add", "Protect a backup from deletion", "hold:add"),
         ("hold list", "List the protected backups, and the reasons", "hold:list_holds"),
         ("hold remove", "End the protection of a backup", "hold:remove"),
@@ -103,7 +103,7 @@ TABLE: tuple[CommandRow, ...] = (
         ),
         (
             "retention merge",
-            "Merge stored files that only later backups need",
+            "Merge old data files, to save space",
             "retention.merge:merge_runs",
         ),
         ("retention plan", "Show which backups a policy keeps and deletes", "retention.plan:plan"),
@@ -118,32 +118,32 @@ TABLE: tuple[CommandRow, ...] = (
             "retention.undelete:undelete_backups",
         ),
         ("run", "Back up a cluster whenever a backup is due", "run.command"),
-        ("status", "Show whether the backups meet the promised RPO and RTO", "status"),
-        ("config init", "Write a first backstay.toml, and make its repositories", "config.init"),
+        ("status", "Show whether the backups are recent, and tested", "status"),
+        ("config init", "Choose where backups go, when, and how long they are kept", "config.init"),
         ("config check", "Find every mistake in backstay.toml", "config.check:check"),
-        ("config explain", "Show what each cluster is promised, and where copies go", "config.explain:explain"),
+        ("config explain", "Show the schedule and the repositories of each cluster", "config.explain:explain"),
         ("recipient list", "List who can read a repository's backups", "recipient:list_recipients"),
         ("recipient test", "Prove that an identity opens the backups", "recipient_test"),
         ("recipient add", "Let another person or service read the backups", "recipient:add"),
         ("recipient remove", "Stop a person or service from reading new backups", "recipient:remove"),
         ("recipient rewrap", "Apply changed recipients to older backups too", "recipient:rewrap_older"),
-        ("recipient rotate", "Change the keys of a repository at once", "recipient:rotate"),
+        ("recipient rotate", "Change the keys of a repository now", "recipient:rotate"),
     ),
     *_section(
         Section.SNAPSHOTS,
-        ("snapshot save", "Save a verified snapshot of a running etcd", "snapshot.save"),
+        ("snapshot save", "Save a running etcd to a file, and verify the file", "snapshot.save"),
         ("snapshot rotate", "Keep dated, verified backups as ordinary files", "snapshot.rotate"),
         ("snapshot status", "Print hash, revision, keys and size, as etcd does", "snapshot.status:status"),
         ("snapshot verify", "Verify a snapshot: can it be restored?", "snapshot.verify"),
         ("snapshot salvage", "Rescue the readable part of a damaged database", "snapshot.salvage"),
         ("hashkv", "Print the hash of all keys at a revision, as etcd does", "hashkv:hashkv"),
         ("snapshot restore", "Restore a snapshot into data directories of a new cluster", "snapshot.restore"),
-        ("drill", "Restore a backup into a real etcd, and compare", "drill"),
-        ("recover", "Restore the control plane of this host from a snapshot", "recover.command"),
+        ("drill", "Prove a backup: start a temporary etcd on it, and compare", "drill"),
+        ("recover", "Restore this control plane: its newest state, or --at TIME", "recover.command"),
     ),
     *_section(
         Section.RUN,
-        ("serve", "Run an etcd: the embedded store, or a backup read-only", "serve.command"),
+        ("serve", "Run an etcd in one process, or serve a backup read-only", "serve.command"),
         ("cluster up", "Start a real etcd cluster here: new, or from existing data", "cluster.up"),
         ("cluster status", "Show the members, the leader, and the revision of each", "cluster.members:status"),
         ("cluster kill", "Kill a member like a power cut does, for a test", "cluster.members:kill"),
@@ -161,25 +161,25 @@ TABLE: tuple[CommandRow, ...] = (
     ),
     *_section(
         Section.KUBERNETES,
-        ("kube get", "Show objects of any source as kubectl get does", "kube.get"),
+        ("kube get", "Show the objects in a backup, as kubectl get does", "kube.get"),
         ("kube tree", "Draw the hierarchy of keys with counts and bytes", "kube.tree:tree"),
         ("kube counts", "Count objects by kind and by what they are for", "kube.counts:counts"),
-        ("kube top", "Show what fills etcd: kinds, namespaces, objects, history", "kube.top:top"),
+        ("kube top", "Show why the database is large", "kube.top:top"),
         ("kube search", "Find objects by text, label, field or JSONPath", "kube.search"),
         ("kube history", "Show every stored revision of one object, and who made it", "kube.history:history"),
         ("kube dump", "Print every object as one line of JSON", "kube.dump"),
         ("kube diff", "Compare two states of a cluster", "kube.diff:diff"),
         ("kube export", "Write objects as YAML that `kubectl apply` takes", "kube.export"),
-        ("kube restore", "Put deleted objects back into a running cluster", "kube.restore"),
+        ("kube restore", "Put a deleted namespace or object back into the cluster", "kube.restore"),
         ("kube lost", "List what was deleted or changed, with its volumes", "kube.lost:lost"),
         ("kube audit", "Find what is unencrypted, orphaned, forged or outdated", "kube.audit"),
-        ("kube trace", "Follow an object, and the objects that it causes", "kube.trace:trace"),
+        ("kube trace", "Follow an object, and the objects that it owns", "kube.trace:trace"),
     ),
     *_section(
-        Section.LIVING,
+        Section.RUNNING,
         ("restore-keys", "Put deleted keys of a backup back into a running etcd", "restore_keys"),
         ("defragment", "Return unused space to the disk, member by member", "defragment"),
-        ("ctl", "All of etcdctl's daily commands, without etcdctl", "ctl.command_table"),
+        ("ctl", "Use etcdctl's commands without etcdctl", "ctl.command_table"),
     ),
     *_section(
         Section.LEARN,
@@ -187,7 +187,7 @@ TABLE: tuple[CommandRow, ...] = (
         ("explain", "Explain an error or a finding, and what to do", "explain.command"),
         ("lab list", "List the labs with progress, and what to type next", "lab.commands:list_labs"),
         ("lab start", "Make a broken cluster, and open a shell in it", "lab.start:start"),
-        ("lab check", "Check which facts are true, and what is missing", "lab.commands:check"),
+        ("lab check", "Check whether the lab is solved, and what is missing", "lab.commands:check"),
         ("lab answer", "Answer the opening question of the lab", "lab.commands:answer"),
         ("lab hint", "Show the next of three hints", "lab.commands:hint"),
         ("lab story", "Show the task of the lab again", "lab.commands:story"),

@@ -111,7 +111,7 @@ _MISSING_OPTIONS = {
     "--verbose -v -vv --verbosity --log-level --debug-level":
         "Without --quiet, a command already prints everything; --version shows the release",
     _BUCKET:
-        "A bucket is a place such as s3://bucket/etcd?endpoint=https://minio:9000, with its keys in AWS_ACCESS_KEY_ID and "
+        "A bucket is a location such as s3://bucket/etcd?endpoint=https://minio:9000, with its keys in AWS_ACCESS_KEY_ID and "
         "AWS_SECRET_ACCESS_KEY",
     "--notify --mail --email --alert --webhook --on-failure":
         '`alert = "ops@example.org"` in backstay.toml names who is told',
@@ -123,15 +123,15 @@ _MISSING_OPTIONS = {
     "--json":
         "Write `-o json`",
     "--stats":
-        "The output always has the size, and `backstay estimate REPO` computes what the backups need",
+        "The output always has the size, and `backstay estimate A.db B.db` computes what the backups need",
     "--force --overwrite --delta -f":
-        "backstay never replaces existing data: name a new place",
+        "backstay never replaces existing data: specify a new path",
     "--apply --start":
         "The command prints manifests: send them to `kubectl apply -f -`",
     "--stop --remove --uninstall --disable":
         "`sudo systemctl disable --now backstay-CLUSTER.timer` ends the backups",
     "--all -a":
-        "A run saves one cluster to all its places: start one for each cluster. Commands that list something show all of it",
+        "A run saves one cluster to all its repositories: start one for each cluster. Commands that list something show all of it",
     "--log-file --logfile --syslog":
         "Messages go to the standard error, and systemd keeps them: `journalctl -u backstay-CLUSTER`",
     "--background --foreground --detach":
@@ -205,7 +205,7 @@ def unknown_option(problem: click.NoSuchOption, command: click.Command, path: st
         return _with_hint(problem, "Write the value without the option")
     if name in _PLACES and arguments:
         example = fragment("{} {}", Command(path), Command(arguments[0].make_metavar(_context(command))))
-        return _with_hint(problem, f"Write the place without an option: `{example}`")
+        return _with_hint(problem, f"Write the location without an option: `{example}`")
     if instead := _row_for(_MISSING_OPTIONS, name):
         return _with_hint(problem, instead)
     return click.NoSuchOption(name, None, _similar_options(name, own), problem.ctx)

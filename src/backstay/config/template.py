@@ -48,15 +48,15 @@ def _lines(options: ClusterSettings) -> Iterator[str]:
         yield f"state_dir = {_text(options.state_directory)}  # has the key that signs the backups of this host"
     if options.changes:
         yield f"\n[tiers.{OWN_TIER}]"
-        yield f"like = {_text(options.tier)}  # for all that the following lines leave open"
+        yield f"like = {_text(options.tier)}  # supplies the values that are not set below"
         yield from (f"{key} = {_text(value)}" for key, value in options.changes.items())
     for name, location in options.repositories.items():
         yield f"\n[repositories.{_key(name)}]"
         yield f"location = {_text(location)}"
         yield f"identity = {_text(options.identity)}  # opens the backups; needed only where you restore"
-        yield '# site = "..."  # the site of this place: one fire does not destroy two sites'
+        yield '# site = "..."  # where this storage is; keep backups at two sites'
     if len(options.repositories) == 1:
-        yield "\n# With one place, a lost disk loses all backups. A second place:"
+        yield "\n# With one repository, a lost disk loses all backups. A second one:"
         yield "# [repositories.far]"
         yield '# location = "s3://bucket/etcd"  # and add "far" to `repositories` below'
     yield f"\n[clusters.{_key(options.cluster)}]"

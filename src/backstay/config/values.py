@@ -217,7 +217,7 @@ def _without_variable(written: str, checked: str) -> str:
     """
     if (found := _VARIABLE.search(written)) and not os.path.exists(checked):
         problem = f"{shown(written)} has a variable at `{found[0]}`, and backstay replaces none"
-        raise Wrong(problem, "a place without variables", "write the place itself")
+        raise Wrong(problem, "a location without variables", "write the value instead of the variable")
     return written
 
 
@@ -315,7 +315,9 @@ def companion_recipients(value: object) -> tuple[str, ...]:
 def _companion_recipient(written: str) -> str:
     if not _recipient(written).startswith("age1"):
         raise Wrong(
-            "companions can be encrypted only to age keys", "age1...", "write a public key that `age-keygen` printed"
+            "the files of `companions` can be encrypted only to age keys",
+            "age1...",
+            "write a public key that `age-keygen` printed",
         )
     return written
 

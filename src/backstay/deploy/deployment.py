@@ -74,7 +74,7 @@ _VARIABLES = {
     "gs": ("CLOUDSDK_AUTH_ACCESS_TOKEN",),
     "sftp": ("BACKSTAY_SFTP_PASSWORD",),
 }
-"""The usual variables by scheme. docs/guide/storages.md lists all variables."""
+"""The usual variables by scheme. docs/reference/storages.md lists all variables."""
 
 
 def outermost(paths: Iterable[PurePosixPath]) -> tuple[PurePosixPath, ...]:

@@ -46,7 +46,7 @@ def mistakes(etcd: Installation, addresses: frozenset[str]) -> Iterator[Mistake]
     """The values that etcd refuses at each start. `addresses` are the IP addresses of this host."""
     flags = etcd.flags
     for word in etcd.strays[:1]:
-        yield Mistake(f"`{word}` is among etcd's flags, but is not a flag{_why_among_flags(word)}")
+        yield Mistake(f"`{word}` is on etcd's command line, but is not a flag{_why_among_flags(word)}")
     for name in sorted(NUMBERS & flags.keys()):
         if not flags[name].strip().removeprefix("-").isdigit():
             yield Mistake(f"--{name}={flags[name]} is not a whole number", name, _as_number(flags[name]))

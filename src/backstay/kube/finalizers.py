@@ -16,11 +16,11 @@ _CONSEQUENCES = {
     "foregroundDeletion": "Kubernetes deletes the objects that it owns",
     "orphan": "the objects that it owns stay, without an owner",
     "customresourcecleanup.apiextensions.k8s.io": "Kubernetes deletes every object of this type",
-    "kubernetes.io/pvc-protection": "it goes when no Pod uses it, and a volume with the policy Delete then loses its data",
-    "kubernetes.io/pv-protection": "it goes when its claim is deleted, and with the policy Delete its data goes too",
+    "kubernetes.io/pvc-protection": "it is deleted when no Pod uses it, and a volume with the policy Delete then loses its data",
+    "kubernetes.io/pv-protection": "it is deleted with its claim, and with the policy Delete so is its data",
     "external-provisioner.volume.kubernetes.io/finalizer": "with the policy Delete, the storage driver deletes the data",
     "service.kubernetes.io/load-balancer-cleanup": "the cloud deletes the load balancer and releases its address",
-    "batch.kubernetes.io/job-tracking": "it goes when its Job has counted it",
+    "batch.kubernetes.io/job-tracking": "it is deleted when its Job has counted it",
     "resources-finalizer.argocd.argoproj.io": "if Argo CD runs, it deletes everything that the application deployed",
 }
 _UNKNOWN = "if the finalizer's controller runs, it deletes what the object stands for, possibly outside the cluster"
@@ -36,7 +36,9 @@ class PendingDeletion(NamedTuple):
     def consequence(self) -> str:
         """What happens when the deletion goes on."""
         known = (_CONSEQUENCES.get(name) or _CONSEQUENCES.get(name.partition("/")[0]) for name in self.finalizers)
-        return "; ".join(dict.fromkeys(words or _UNKNOWN for words in known)) or "it goes when its grace period ends"
+        return (
+            "; ".join(dict.fromkeys(words or _UNKNOWN for words in known)) or "it is deleted when its grace period ends"
+        )
 
     def __str__(self) -> str:
         return f"held by {', '.join(self.finalizers)}: {self.consequence}" if self.finalizers else self.consequence

@@ -48,8 +48,8 @@ class Reason(Enum):
     HIGHEST_REVISION = "the highest revision"
     NOTHING_NEWER = "no newer good one"
     NOT_OURS = "it has no .json of backstay; --remove-unrecorded removes such files"
-    EXPIRED = "older than --keep, a newer good one stays"
-    EXPIRED_BAD = "not a good backup and older than --keep, a newer good one stays"
+    EXPIRED = "older than --keep, and a newer good one stays"
+    EXPIRED_BAD = "not a good backup and older than --keep, and a newer good one stays"
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,4 +1,4 @@
-"""The rule that lets only one host found the recovered cluster. `docs/founding.md` explains it.
+"""The rule that lets only one host found the recovered cluster. Decision 0071 explains it.
 
 It is an election in which people carry the votes: a host that stands by for another host votes for that host, and prints its vote.
 

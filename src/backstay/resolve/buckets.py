@@ -40,7 +40,7 @@ def is_bucket_snapshot(text: str, access: Access) -> bool:
     If the storage does not answer, the result is False, because opening it as a repository reports the same problem.
     """
     parameters = text.partition("?")[2]
-    if not is_address(text) or "@" in parameters:  # REPO@POINT
+    if not is_address(text) or "@" in parameters:  # REPO@BACKUP
         return False
     from backstay.blobs.wrappers.retry import RetryPolicy
 

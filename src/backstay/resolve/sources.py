@@ -8,7 +8,7 @@ Used by the library, and by every command that reads keys or objects:
 
 A repository is given by its address, by its name in the configuration, or as a directory with a `backstay.json`. If a file or a
 directory without `backstay.json` has the same name as a repository in the configuration, the file or directory is opened.
-`REPO@POINT` also names the backup, so that a command with two sources can open a different backup for each source.
+`REPO@BACKUP` also names the backup, so that a command with two sources can open a different backup for each source.
 """
 
 from __future__ import annotations
@@ -138,7 +138,7 @@ class Sources:
 
 
 def chosen_point(point: str, at: str) -> str:
-    """The backup that `REPO@POINT` or --at names; empty if neither names one. Raises `USAGE` if both do."""
+    """The backup that `REPO@BACKUP` or --at names; empty if neither names one. Raises `USAGE` if both do."""
     if point and at:
         raise errors.USAGE.error(
             f"you named two backups: `{point}` after the @, and `{at}` with --at",

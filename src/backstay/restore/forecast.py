@@ -27,7 +27,7 @@ NOT_IN_ETCD = (
     "container images",
     "logs, metrics and traces",
     "data on the disks of nodes (emptyDir, hostPath, caches)",
-    "certificates, keys and manifests of the control plane (the companions of a backup)",
+    "certificates, keys and manifests of the control plane (`companions` in backstay.toml adds them)",
     "resources outside the cluster: load balancers, DNS, cloud disks and identities",
 )
 """Things that no backup of an etcd contains."""

@@ -25,7 +25,7 @@ MERGE_WRONG = declare(
     Severity.ERROR,
     "Somebody with the signing key of a host tried to replace files of backups with a merged file that has other "
     "content. backstay ignores the merged file and keeps the original files.",
-    "find out which host signed the change, and revoke its key with `backstay revoke REPO HOST --from POINT "
+    "find out which host signed the change, and revoke its key with `backstay revoke REPO HOST --from BACKUP "
     "--root-key KIT`",
 )
 

@@ -27,7 +27,7 @@ NOT_LOCKED = declare(
     "backstay.toml requires that the storage protects backups against deletion (object lock), but the storage "
     "does not protect them.",
     "turn on object lock or a retention time for the bucket, or use a storage that supports locks "
-    "(docs/guide/storages.md), or remove `lock` from backstay.toml",
+    "(docs/reference/storages.md), or remove `lock` from backstay.toml",
 )
 
 LEAST_LEFT = 0.25

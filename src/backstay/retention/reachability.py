@@ -163,7 +163,7 @@ def plan_lineage(lineage: Lineage, around: Circumstances) -> LineageSweep:
 
 def _why_it_waits(point: Manifest, mark: Manifest, around: Circumstances) -> str:
     if point.id in around.held:
-        return "held, until a day after its hold has ended"
+        return "protected, until a day after its protection has ended"
     if point.id in around.pinned:
         return "in use, until the restore that reads it has ended"
     if point.id in around.protected:

@@ -165,7 +165,7 @@ class Sender(Closing):
                 self._create_slots(epoch)
                 self.resent += restore_slots(self._repository, self._spool, epoch)
             except errors.BackstayError as problem:
-                lost[last.name] = _loss(f"a key slot in `keys/{epoch}/`", problem)
+                lost[last.name] = _loss(f"a key file in `keys/{epoch}/`", problem)
         for entry in sent:
             try:
                 if sizes.get(entry.name) != entry.size and not self._is_closed.is_set():

@@ -76,6 +76,8 @@ def command(
 
     Changes that REPO does not have yet are in --state-dir, up to 2 GiB. Without REPO, the command archives all clusters
     in backstay.toml, or --cluster; `backstay run` does so too.
+
+    If you can afford to lose the changes since the last backup, `backstay run` without an archive is enough.
     """
     stopped = threading.Event()
     if not call.location:

@@ -131,6 +131,8 @@ def command(
     --with-companions also stores the files that a restore of the control plane needs: certificates, static manifests,
     the EncryptionConfiguration, kubeconfigs and tokens. With --companion-recipient only that recipient can read them,
     so the person who restores the data does not get the keys of the cluster.
+
+    For backups on a schedule, use `backstay run`; for a plain file, `backstay snapshot save`.
     """
     for word in tag:
         require_tag(word)
@@ -279,7 +281,7 @@ def _plan_text(plan: BackupPlan, companions: int) -> str:
             ("Would back up", f"{plan.cluster} at revision {plan.revision}"),
             ("Keys", f"{plan.keys} in {plan.records} records"),
             ("Would store", what),
-            *((("Companions", f"{companions} files"),) if companions else ()),
+            *((("Other files", f"{companions} files"),) if companions else ()),
         ]
     )
 

@@ -28,6 +28,8 @@ def check(call: RepositoryCall, *, read_data: bool) -> int:
 
     The exit status is 4 when an object is missing or changed, and 6 when a signature or the order of backups is
     wrong.
+
+    To prove that the backups decrypt and restore, use `backstay verify`.
     """
     with call.progress() as progress, call.opened() as opened:
         catalogue = read_catalogue(opened)

@@ -27,7 +27,7 @@ from backstay.text.values import size_text
 )
 @click.argument("target", metavar="TARGET")
 def command(call: RepositoryCall, *, target: str) -> int:
-    """Copy REPO to TARGET, which is an empty place or an earlier copy of the same repository.
+    """Copy REPO to TARGET, which is an empty location or an earlier copy of the same repository.
 
     Only missing objects are copied, and each one is verified on its way. Encrypted backups stay encrypted, and no
     identity is needed. An interrupted copy continues where it ended. A TARGET that holds anything else is refused.

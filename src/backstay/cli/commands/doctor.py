@@ -104,11 +104,13 @@ def command(
 
     The command works even if the API server and etcd are down, and changes nothing without --fix or --undo.
 
-    --fix saves what it will change, carries out the repair, and compares etcd's keys with those from before. If etcd is worse off,
-    it undoes the repair. With --yes and without --cause, it only frees space after the alarm NOSPACE, and corrects the modes of
-    data and keys.
+    --fix saves what it will change, carries out the repair, and compares etcd's keys with those from before. If etcd is in a
+    worse state, it undoes the repair. With --yes and without --cause, it only frees space after the alarm NOSPACE, and corrects
+    the modes of data and keys.
 
-    The exit status is 0 when nothing is wrong, 3 with warnings, and 4 with errors; after --fix, it is that of a second look.
+    The exit status is 0 when nothing is wrong, 3 with warnings, and 4 with errors; after --fix, it is that of a new diagnosis.
+
+    For the state of scheduled backups, use `backstay status`.
     """
     _refuse_wrong_usage(before_upgrade, fix=fix, cause=cause, undo=undo)
     checks = (releases.upgrade,) if before_upgrade else selected(only, skip)

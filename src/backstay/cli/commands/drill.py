@@ -45,7 +45,7 @@ _RESOURCES_SHOWN = 12
     backstay drill backup.db --etcd /opt/etcd-3.6/etcd --scratch /mnt/large
     # a whole cluster of three, on this machine's loopback
     backstay drill backup.db --members 3
-    # the newest point of a repository; the signed result is what `backstay status` shows
+    # the newest backup of a repository; the signed result is what `backstay status` shows
     backstay drill /mnt/backups --members 3 --identity operator.key
     """
 )
@@ -77,7 +77,7 @@ _RESOURCES_SHOWN = 12
     help="An etcd user with the role root; needed if the backup has authentication enabled.",
 )
 @log_options
-@click.argument("file", metavar="FILE|REPO[@POINT]")
+@click.argument("file", metavar="FILE|REPO[@BACKUP]")
 def command(
     call: Call,
     *,
@@ -97,6 +97,8 @@ def command(
     report names each failed check. The result is stored in the repository of the backup, signed by this host.
 
     The exit status is 0 when the data is equal, 3 when no etcd was found, and 4 when the data differs.
+
+    For a check that needs no etcd, use `backstay snapshot verify` on a file, or `backstay verify` on a repository.
     """
     program = etcd_for_drills(etcd, access.environment)
     name, _, password = user.partition(":")

@@ -152,11 +152,11 @@ def _text(measured: Measured, schedules: list[Schedule], price: float) -> str:
             ("Between the two", f"{measured.revisions} revisions: {interval.updated} keys changed, {interval.created} created, "
                                 f"{interval.deleted} deleted"),
             ("Base", size_text(interval.base)),
-            ("Each point", f"{size_text(interval.each)}: state S {size_text(interval.state)}, "
+            ("Each backup", f"{size_text(interval.each)}: state S {size_text(interval.state)}, "
                            f"history H {size_text(interval.history)}, other entries X {size_text(interval.entries)}, "
                            f"manifest {size_text(interval.manifest)}"),
             ("Plain copy", size_text(measured.second_size)),
-            ("Plain copies", f"{size_text(asked.estimate.points * measured.second_size)} for as many points"),
+            ("Plain copies", f"{size_text(asked.estimate.points * measured.second_size)} for as many backups"),
         ]
     )  # fmt: skip
     rows = [
@@ -172,11 +172,11 @@ def _text(measured: Measured, schedules: list[Schedule], price: float) -> str:
         )
         for schedule in schedules
     ]
-    header = ("SCHEDULE", "EVERY", "KEPT", "POINTS", "BYTES", "THINNED", "RESTORE MIN", "USD/MONTH")
+    header = ("SCHEDULE", "EVERY", "KEPT", "BACKUPS", "BYTES", "THINNED", "RESTORE MIN", "USD/MONTH")
     aligns = (Align.LEFT, *(Align.RIGHT,) * (len(header) - 1))
     formula = (
-        f"BYTES = B * base + (points - B) * S + points * (H + X + manifest), with B = points / {on_base} bases\n"
-        f"THINNED: of the points older than {ALL_KEPT.days} days, one a day remains. One S then replaces all S of its "
+        f"BYTES = B * base + (BACKUPS - B) * S + BACKUPS * (H + X + manifest), with B = BACKUPS / {on_base} bases\n"
+        f"THINNED: of the backups older than {ALL_KEPT.days} days, one a day remains. One S then replaces all S of its "
         "day, and a key that changed several times counts once.\n"
         f"USD/MONTH is of BYTES at {price:g} for 10^9 bytes; requests and transfer are not included."
     )

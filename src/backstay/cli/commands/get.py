@@ -88,6 +88,8 @@ def get(
 
     KEY is the whole key; write bytes that are not text as `\\xNN`. The value of a Secret is hidden unless you add
     --show-secrets.
+
+    To see a Kubernetes object decoded, use `backstay kube get`.
     """
     key, at = key_bytes(wanted), Revision(revision)
     if not key:

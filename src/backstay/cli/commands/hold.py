@@ -117,7 +117,7 @@ def list_holds(call: RepositoryCall, *, ended: bool) -> None:
         if not holds:
             return "No backup is protected."
         rows = [(hold.id, ",".join(hold.points), _state_text(hold, now), hold.by, hold.reason) for hold in holds]
-        return columns(("HOLD", "POINT", "STATE", "BY", "REASON"), rows)
+        return columns(("HOLD", "BACKUP", "STATE", "BY", "REASON"), rows)
 
     call.show([_hold_plain(hold, now) for hold in holds], table)
 

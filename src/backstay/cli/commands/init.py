@@ -74,11 +74,13 @@ def command(
     plaintext: bool,
     single_writer: bool,
 ) -> None:
-    """Create a repository at REPO: a directory, s3://..., az://..., gs://..., or sftp://... The place must be empty.
-    A missing directory is created; any other place must exist.
+    """Create a repository at REPO: a directory, s3://..., az://..., gs://..., or sftp://... The location must be empty.
+    A missing directory is created; a bucket must exist.
 
     Backups are encrypted to at least two recipients, one of them offline, so that one lost key does not lose the
     backups. The text under "Recovery kit" is shown once: print it and lock it away.
+
+    For scheduled backups, use `backstay config init`, which also creates the repositories.
     """
     parse_location(call.location)  # report an invalid location before any other error
     if plaintext and (recipient or offline_recipient or new_identity or call.access.passphrase):
@@ -172,10 +174,10 @@ def _as_text(made: Founded, location: str, state: str) -> str:
     head = pairs(
         [
             ("Repository", repository.id),
-            ("Place", location),
+            ("Location", location),
             (
                 "Encryption",
-                "sealed" if repository.is_sealed else "NONE: anyone who can read the storage can read everything",
+                "on" if repository.is_sealed else "NONE: anyone who can read the storage can read everything",
             ),
             ("This host", f"signs with {made.writer.public[:16]}..., kept in {state}"),
         ]

@@ -110,7 +110,10 @@ def _as_text(kit: Kit, promise: Promise | None, findings: tuple[Finding, ...]) -
     rows: list[tuple[str, object]] = [
         ("Cluster", kit.point.cluster),
         ("Backup", f"{kit.point.id} of {time_plain(kit.point.time)}"),
-        ("Companions", ", ".join(sorted(kit.kinds)) or ("none" if kit.facts is not None else "sealed")),
+        (
+            "Other files",
+            ", ".join(sorted(kit.kinds)) or ("none" if kit.facts is not None else "unknown without an identity"),
+        ),
         ("Values", _values(kit)),
         ("etcd", kit.release or "unknown release"),
     ]
@@ -134,5 +137,5 @@ def _as_text(kit: Kit, promise: Promise | None, findings: tuple[Finding, ...]) -
 
 def _values(kit: Kit) -> str:
     if kit.providers is None:
-        return "sealed"
+        return "unknown without an identity"
     return f"encrypted by {', '.join(sorted(kit.providers))}" if kit.providers else "not encrypted at rest"

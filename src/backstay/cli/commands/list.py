@@ -45,7 +45,7 @@ from backstay.text.values import size_text
 )
 @switch_option("--archive", help="List the periods in which any second can be restored, and the gaps between them.")
 def list_backups(call: RepositoryCall, *, cluster: str, expired: bool, archive: bool) -> int:
-    """List the backups in REPO, oldest first. Other commands take an id from this list as POINT.
+    """List the backups in REPO, oldest first. Other commands take an id from this list as BACKUP.
 
     Without an identity you see times and sizes, but no revisions and no number of keys. The exit status is 6 when the
     signed list of backups is broken; the backups that can be trusted are listed first.

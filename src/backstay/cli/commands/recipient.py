@@ -164,7 +164,7 @@ def add(call: RepositoryCall, *, label: str, public: str, root_key: Path, offlin
 @click.argument("label")
 def remove(call: RepositoryCall, *, label: str, root_key: Path, remove_slots_too: bool) -> None:
     """Remove a recipient, by label or id, from REPO. It cannot read backups that are made from tomorrow on;
-    `recipient rewrap` takes the older ones from it too.
+    `recipient rewrap` also ends its access to older ones.
 
     Two recipients must remain, one of them offline.
     """
@@ -194,7 +194,7 @@ def remove(call: RepositoryCall, *, label: str, root_key: Path, remove_slots_too
     stay = f", {kept} kept, because they are locked or no other recipient has the key" if kept else ""
     call.show(
         {**_recipient_plain(gone[0]), "slots_removed": removed, "slots_kept": kept, "changed": not call.dry_run},
-        lambda: f"{word} {gone[0].label} ({gone[0].id}); {removed} slots deleted{stay}",
+        lambda: f"{word} {gone[0].label} ({gone[0].id}); {removed} key files deleted{stay}",
     )
 
 
@@ -211,9 +211,9 @@ def rewrap_older(call: RepositoryCall, *, keep_old: bool) -> int:
     """Apply the present list of recipients of REPO to older backups: new recipients can open them, removed ones
     cannot.
 
-    This writes about ninety small objects; no data is read or rewritten. A key is deleted only where another
-    recipient has one, and a locked one stays until its date. A removed recipient can still open what it copied
-    before. The exit status is 3 when something could not be done.
+    This writes one small file for each day of backups and each recipient; no data is read or rewritten. A key is
+    deleted only where another recipient has one, and a locked one stays until its date. A removed recipient can
+    still open what it copied before. The exit status is 3 when something could not be done.
     """
     with call.progress() as progress, call.opened() as opened:
         plan = plan_rewrap(opened, opened.trust.recipients, remove_stale=not keep_old)
@@ -241,21 +241,21 @@ def _rewrapped_text(plan: RewrapPlan, done: Rewrapped | None) -> str:
     if done is None:
         return pairs(
             [
-                ("Epochs", plan.epochs),
-                ("Would add", f"{len(plan.missing)} slots"),
-                ("Would delete", f"{len(plan.stale)} slots of removed recipients"),
+                ("Daily keys", plan.epochs),
+                ("Would add", f"{len(plan.missing)} key files"),
+                ("Would delete", f"{len(plan.stale)} key files of removed recipients"),
             ]
         )
     rows: list[tuple[str, object]] = [
-        ("Epochs", plan.epochs),
-        ("Added", f"{done.added} slots"),
-        ("Deleted", f"{done.removed} slots of removed recipients"),
+        ("Daily keys", plan.epochs),
+        ("Added", f"{done.added} key files"),
+        ("Deleted", f"{done.removed} key files of removed recipients"),
     ]
     if done.kept:
         rows.append(
             (
                 "Kept",
-                f"{len(done.kept)} slots of removed recipients, because they are locked or no other recipient has the key",
+                f"{len(done.kept)} key files of removed recipients, because they are locked or no other recipient has the key",
             )
         )
     rows += [("Failed", f"{slot.name}: {why}") for slot, why in done.failures]

@@ -124,4 +124,4 @@ def _table(tried: list[tuple[TrustedRecipient, list[EpochProof]]]) -> str:
         for recipient, epochs in tried
         for epoch in epochs
     ]
-    return columns(("RECIPIENT", "EPOCH", "", ""), rows)
+    return columns(("RECIPIENT", "DAILY KEY", "", ""), rows)

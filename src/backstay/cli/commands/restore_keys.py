@@ -76,7 +76,9 @@ def command(
     """Put the keys of SOURCE that a running etcd lacks back into it. --endpoints and the other connection options choose that etcd.
 
     Keys that are different now stay as they are, unless you name them with --overwrite; the exit status is then 3. A key that
-    somebody writes in the meantime is never overwritten. Keys of Kubernetes are refused: `backstay kube restore` restores them.
+    somebody writes in the meantime is never overwritten. Keys of Kubernetes are refused.
+
+    For Kubernetes objects, use `backstay kube restore`; for a whole etcd, `backstay recover`.
     """
     if not keys and not prefix:
         raise errors.USAGE.error(

@@ -36,13 +36,13 @@ _POINT = re.compile(r"([0-9a-f]{16})-([1-9][0-9]{0,15})")
     "--from",
     "since",
     multiple=True,
-    metavar="POINT",
-    help="The id of the first backup that is no longer trusted; may be repeated, for ids with another text before the `-`.",
+    metavar="BACKUP",
+    help="The id of the first backup that is no longer trusted; may be repeated for ids that differ before the `-`.",
 )
 @click.argument("writer")
 def revoke(call: RepositoryCall, *, writer: str, since: tuple[str, ...], root_key: Path) -> None:
     """Stop trusting WRITER, a host by its label or key. Its earlier backups and archived changes stay valid.
-    With --from, only the backups before the named one stay valid, and the changes that these have taken over.
+    With --from, only the backups before the named one stay valid, and the archived changes that they include.
 
     Backups that are not trusted any more are not listed and not restored; their objects stay as evidence. Backups of
     other hosts stay. Run it with --dry-run first: that lists the backups and the times that would be lost.
@@ -105,12 +105,12 @@ def _revoked_text(plan: Revocation, loss: ArchiveLoss, dry_run: bool) -> str:
     parts = [f"{word} {plan.writer.label}; {len(plan.ignored)} backups are no longer trusted"]
     if plan.ignored:
         rows = [(point.id, time_plain(point.time), point.cluster) for point in plan.ignored]
-        parts.append(columns(("POINT", "TIME", "CLUSTER"), rows))
+        parts.append(columns(("BACKUP", "TIME", "CLUSTER"), rows))
     if loss.spans:
         parts += ["The archive loses these times, or a part of them:", spans_table(loss.spans)]
     if not loss.is_known:
         parts.append(
-            f"The archive loses all changes that {plan.writer.label} has stored, unless a trusted backup has taken them over. "
+            f"The archive loses all changes that {plan.writer.label} has stored, unless a trusted backup includes them. "
             "To see the times, add --identity FILE to a dry run."
         )
     return "\n\n".join(parts)

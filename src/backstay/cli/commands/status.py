@@ -55,13 +55,17 @@ _MOST_IN_FULL = 5
 )
 @click.argument("repository", required=False, default="", metavar="[REPO]")
 def command(call: RepositoryCall, *, cluster: str, scale: float, html: Path | None) -> int:
-    """Show for each cluster of backstay.toml how much would be lost now and how long a restore takes, beside what was
-    promised, and the state of each copy. With REPO, show the clusters in that repository. --config also takes a directory
-    of configurations. Many clusters get one line each, the worst first.
+    """Show whether the backups of each cluster in backstay.toml are recent, and tested.
+
+    For each cluster, it shows how much would be lost now (RPO), how long a restore takes (RTO), and the state of each repository.
+    With REPO, it shows the clusters in that repository. --config also takes a directory of configurations. Many clusters get
+    one line each, the worst first.
 
     The command reads the storages, so it works on any host that reaches them. The exit status is that of the worst
     problem: 6 for a forged or replaced repository, 4 for a failed verification, 5 for a broken promise or no backup at
     all, 8 if no storage answers, and 3 for smaller problems.
+
+    For the health of etcd itself, use `backstay doctor`; for a snapshot file, `backstay snapshot status`.
     """
     if call.location:
         statuses = repository_statuses(call.location, cluster, call.access, call.reporting)
@@ -202,7 +206,7 @@ def as_text(cluster: ClusterStatus) -> str:
         rows.append(("Encryption", f"`backstay serve` encrypts the values; a restore needs {' and '.join(store_keys)}"))
     if promise is not None:
         following = "as soon as `backstay run` starts" if cluster.next_start is None else time_plain(cluster.next_start)
-        rows.append(("Next run", "a run is making a backup now" if cluster.is_running else following))
+        rows.append(("Next run", "a backup is being made now" if cluster.is_running else following))
         if not cluster.missing:  # otherwise, a finding below names what is missing
             rows.append(("Missing", "nothing; the 3-2-1 rule is met"))
     table = columns(("COPY", "FORM", "SITE", "NEWEST", "VERIFIED"), [_copy_row(copy) for copy in cluster.copies])

@@ -120,6 +120,8 @@ def verify_backups(
     `drilled` also starts a real etcd on it. --all begins with the backups that were not verified for the longest
     time. The exit status is 4 when a backup does not reach the level, and 3 when there was no identity or no etcd to
     try it.
+
+    For a snapshot file, use `backstay snapshot verify`; for a quick look without a key, `backstay check`.
     """
     wanted = Level.REBUILT if level == DRILLED else Level[level.upper()]
     spill = call.access.scratch()

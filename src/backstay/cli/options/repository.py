@@ -117,7 +117,7 @@ at_option = click.option(
     "--at",
     default="latest",
     show_default=True,
-    metavar="POINT",
+    metavar="BACKUP",
     help="Which backup: latest, a tag, an id, a revision, a time such as yesterday or 2h (ago), or before-delete:KEY.",
 )
 root_key_option = click.option(

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from datetime import datetime
 from typing import TYPE_CHECKING, TypeAlias
 
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from backstay.repository.archive.timeline import State
     from backstay.repository.notes.verification_results import Fact, PointFact
 
-SEALED = "sealed"
+SEALED = "encrypted"
 """Printed instead of a value that can be read only with an identity."""
 
 
@@ -97,13 +97,13 @@ def point_rows(manifest: Manifest, facts: PointFacts | None, tags: Sequence[str]
         ("Needs", f"{len(manifest.runs)} objects, {size_text(manifest.stored_bytes)}"),
     ]
     if manifest.parent is not None:
-        rows.append(("Goes on from", f"{manifest.parent.lineage}-{manifest.parent.sequence}"))
+        rows.append(("Continues", f"{manifest.parent.lineage}-{manifest.parent.sequence}"))
     words = all_tags(facts, tags)
     if words:
         rows.append(("Tags", ", ".join(words)))
     if facts is None:
         return [*rows, ("Content", "encrypted: give an identity to see it")]
-    source = ("Source", ", ".join(f"{name} {value}" for name, value in facts.source.items()))
+    source = ("Source", _source_text(facts.source))
     if manifest.is_state_only:
         return [
             *rows,
@@ -184,3 +184,15 @@ def say_other_clusters(catalogue: Catalogue, cluster: str, reporting: Reporting)
         reporting.note(
             printable(f"the repository has no backup of a cluster called {cluster}; it has backups of {others}")
         )
+
+
+def _source_text(source: Mapping[str, str]) -> str:
+    """What a backup was made of."""
+    match source:
+        case {"kind": "etcd", "version": version, "endpoint": endpoint, "member": member, "cluster": cluster}:
+            return f"etcd {version} at {endpoint}, member {member} of cluster {cluster}"
+        case {"kind": "import", "name": name, "time": origin}:
+            return f"the imported file {name}, dated by the {origin}"
+        case {"kind": "file" | "directory" as kind, "name": name}:
+            return f"the {kind} {name}"
+    return ", ".join(f"{name} {value}" for name, value in source.items())

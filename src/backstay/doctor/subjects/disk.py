@@ -261,7 +261,7 @@ def close_modes(facts: Facts) -> Repair:
     """Give only the owner access to the data and the keys."""
     too_open = (private for private in facts.private_paths if private.mode & 0o077)
     steps = tuple(SetAccess.mode(private.path, private.mode, private.mode & 0o700) for private in too_open)
-    return Repair("close the data and the keys to other users", steps, is_safe=True)
+    return Repair("make the data and the keys unreadable for other users", steps, is_safe=True)
 
 
 def largest_directories(facts: Facts) -> Command:

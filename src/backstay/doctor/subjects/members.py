@@ -336,7 +336,7 @@ def data_apart(facts: Facts, proof: Finding) -> Advice:
     if isinstance(advice, str) and proof.code == CLUSTER_MISMATCH.code and (facts.revision or 0) > FIRST_REVISION:
         whole = suggest(OWN, "sudo backstay recover --from {}", facts.data_dir or "DIR")
         why = (
-            f"this keeps the data of this host aside; if the whole cluster shall go back to that data instead: {whole}"
+            f"this keeps the data of this host aside; if the whole cluster should return to that data instead: {whole}"
         )
         return fragment("{}", split_note(advice)[0], note=why)
     return advice

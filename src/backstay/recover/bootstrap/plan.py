@@ -331,7 +331,7 @@ def _steps(
     # Restore while everything still runs, so that a failure stops nothing. If etcd writes to the source, stop it first.
     steps = [check, stop, *steps] if facts.is_source_in_use else [check, *steps, stop]
     swapped = "; ".join(
-        f"{exchange.live} to {exchange.kept}, the restored one into its place" for exchange in exchanges
+        f"{exchange.live} to {exchange.kept}, and the restored directory into its place" for exchange in exchanges
     )
     steps.append(PlannedStep("exchange", f"move {swapped}", 1.0))
     if facts.old.others and ETCD in names:

@@ -13,7 +13,7 @@ from backstay.backup.companions.collect import collect_available
 from backstay.backup.companions.paths import ENCRYPTION
 from backstay.durable import Disk, durable_file, translated
 from backstay.errors import BackstayError
-from backstay.errors.suggest import ROUTINE, Command, quoted, suggest
+from backstay.errors.suggest import ROUTINE, Command, fragment, quoted, suggest
 from backstay.host.discovery import EtcdHost, HostFiles
 from backstay.repository.points.companions import CompanionFile
 
@@ -113,8 +113,8 @@ class Reset:
         return errors.COMPANIONS_MISSING.error(
             f"the restore of {self.distribution.title} needs {what}, and neither the backup nor this host has them",
             where=str(self.source),
-            next_step=f"specify a backup that has the companions `{self.distribution.value}`, or {own_backup}; or run the command "
-            "on a control-plane host that still has its files",
+            next_step=f"specify a backup that was made with `{fragment('--with-companions {}', self.distribution.value)}`, or "
+            f"{own_backup}; or run the command on a control-plane host that still has its files",
         )
 
 

@@ -95,7 +95,7 @@ def joining(distribution: Distribution, url: str, files: HostFiles, member: str)
     )
     steps = [Step("here", stop_command(distribution, files), "its etcd must end first")]
     if files.may_exist(data := f"{server.directory}/db"):
-        steps.append(Step("here", move_aside(data), "keeps the old data, because local snapshots are in there"))
+        steps.append(Step("here", move_aside(data), "keeps the old data, because it contains local snapshots"))
     steps.append(Step("here", control(services, "start", _service(server)), f"it copies everything from {url}"))
     lines = tuple(f"{name}: {_in_yaml(value)}" for name, value in added.items())
     return Joining(tuple(steps), tuple(notes), settings, lines, _with_lines(settings, lines))
@@ -129,7 +129,7 @@ def _steps(reset: Reset, server: Server, file: Path, token: Command) -> Iterator
         join = suggest(OWN, "sudo backstay recover --join {}", f"https://{in_url(address)}:2379")
         yield Step(name, join, "writes `server:` and shows the next commands")
     for path in server.joined_in:
-        why = "when the others have joined: without `server:` an empty disk founds an empty cluster"
+        why = "when the others have joined: without `server:` etcd creates an empty cluster on an empty disk"
         yield Step(first, suggest(ROUTINE, _PUT_BACK, path), why)
 
 

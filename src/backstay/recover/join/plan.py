@@ -98,7 +98,9 @@ def _steps(facts: JoinFacts, aside: Path, exchanges: tuple[DirectoryExchange, ..
         yield PlannedStep("remove", f"remove the old member {facts.replaced.name or own.name} from the cluster", 1.0)
     yield PlannedStep("add", f"add {own.name} at {', '.join(own.peer_urls)} as a learner, which has no vote", 5.0)
     yield PlannedStep("write", f"write {exchanges[0].restored}: a log with the id of this member, and no data", 1.0)
-    swapped = "; ".join(f"{exchange.live} to {exchange.kept}, the new one into its place" for exchange in exchanges)
+    swapped = "; ".join(
+        f"{exchange.live} to {exchange.kept}, and the new directory into its place" for exchange in exchanges
+    )
     yield PlannedStep("exchange", f"move {swapped}", 1.0)
     if ETCD in names:
         yield guard_step(facts)

@@ -197,7 +197,7 @@ def open_facts(manifest: Manifest, repository: str, keys: Keys) -> PointFacts:
     header = decode_header(data, where)
     trailer = decode_trailer(data[-TRAILER_SIZE:], len(data), where)
     if header.kind is not ObjectClass.MANIFEST or trailer.offset != HEADER_SIZE or trailer.number != 0:
-        raise damaged(where, "its private part is not a sealed manifest")
+        raise damaged(where, "its private part is not an encrypted manifest")
     seal = SealReader(header, repository, keys(header.epoch, where), where)
     content = seal.open(0, data[HEADER_SIZE + LENGTH_SIZE : -TRAILER_SIZE], is_last=True)
     return _facts(Fields(parse_object(unpack(content, where), where), where))
@@ -280,16 +280,16 @@ def _check_runs(manifest: Manifest) -> None:
     if manifest.change is not None:
         merged = [row.run for row in manifest.change.rows] if isinstance(manifest.change, Merge) else []
         if [run.name for run in manifest.runs] != merged or set(kinds) - {ObjectClass.MERGED}:
-            raise damaged(where, "its list of runs differs from the runs that it merged")
+            raise damaged(where, "its list of data files differs from the files that it merged")
         if manifest.sealed or manifest.parent is not None:
             raise damaged(where, "it has fields that only a backup can have")
         return
     if kinds[-1:] == [ObjectClass.COMPANIONS]:
         kinds.pop()
     if kinds[:1] != [ObjectClass.BASE] or kinds[-1:] != [ObjectClass.ENTRIES]:
-        raise damaged(where, "its runs do not begin with a base and end with the entries")
+        raise damaged(where, "its data files do not begin with a base and end with the entries")
     if ObjectClass.COMPANIONS in kinds:
-        raise damaged(where, "its companions are not its last run")
+        raise damaged(where, "its certificates and configuration are not in its last data file")
 
 
 def _base64(fields: Fields) -> bytes:

@@ -100,7 +100,7 @@ def _slot(fields: Fields) -> SlotReference:
     slot = SlotReference(fields.text("name"), fields.number("size"), fields.text("sha256", object_names.SHA256))
     fields.finish()
     if object_names.slot_kind(slot.name) is None:
-        raise damaged(fields.where, "it names a slot with an invalid name")
+        raise damaged(fields.where, "it lists a key file with an invalid name")
     return slot
 
 

@@ -87,11 +87,15 @@ def _prove(
     try:
         key = open_epoch(epoch, [(recipient.type, repository.fetch(name))], identities, repository.id)
         if key is None:
-            return EpochProof(epoch, False, "its slot does not open")
+            return EpochProof(epoch, False, "its key file in the repository cannot be decrypted")
         if sample is not None:
             open_facts(sample, repository.id, _only(key))
     except _NOT_OPENED as problem:
-        return EpochProof(epoch, False, "it has no slot" if problem.kind is errors.OBJECT_MISSING else str(problem))
+        return EpochProof(
+            epoch,
+            False,
+            "the repository has no key file for it" if problem.kind is errors.OBJECT_MISSING else str(problem),
+        )
     return EpochProof(epoch, True)
 
 

@@ -134,7 +134,7 @@ def companions_of(point: PointReader) -> Listing | None:
         elif entry.bucket == LISTING:
             files.append(_listed(entry, reference.name))
     if about is None:
-        raise damaged(reference.name, "it has no description of its companions")
+        raise damaged(reference.name, "it has no list of its certificates and configuration files")
     listing = Listing(about.texts("layouts", longest=4096), about.texts("recipients", longest=1000), tuple(files))
     about.finish()
     return listing
@@ -212,9 +212,9 @@ def _listed(entry: BucketElement, where: str) -> Companion:
     try:
         path = entry.key.decode()
     except UnicodeDecodeError:
-        raise damaged(where, "the path of a companion is not valid UTF-8") from None
+        raise damaged(where, "the path of a stored file is not valid UTF-8") from None
     if not _PATH.fullmatch(path) or any(part in (".", "..") for part in path.split("/")) or len(path) > 4096:
-        raise damaged(where, "a companion has an invalid path")
+        raise damaged(where, "a stored file has an invalid path")
     fields = Fields(parse_object(entry.value, where), where)
     file = Companion(
         path,

@@ -46,7 +46,9 @@ class RepositorySource(Closing):
     def describe(self) -> str:
         manifest = self.point.manifest
         at = "" if self._revision == self._view.revision else f" at revision {self._revision}"
-        return f"point {manifest.id} of {manifest.cluster}, {manifest.time:%Y-%m-%d %H:%M:%S}Z{at}, in {self._location}"
+        return (
+            f"backup {manifest.id} of {manifest.cluster}, {manifest.time:%Y-%m-%d %H:%M:%S}Z{at}, in {self._location}"
+        )
 
     @property
     def findings(self) -> tuple[Finding, ...]:

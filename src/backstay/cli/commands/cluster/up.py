@@ -74,6 +74,8 @@ def command(
     The command waits until every member serves the same data. With a directory in --from, the first member starts on it, and the
     others join one by one: first as learners, and as voters when they have caught up. Run the command again to restart a stopped
     cluster, or to continue after an interruption. Of the connection options, only --user and --password are used.
+
+    For one member that needs no etcd program, use `backstay serve`.
     """
     environment = call.environment
     cluster_dir = cluster_directory(directory, name)

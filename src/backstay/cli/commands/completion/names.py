@@ -37,7 +37,7 @@ def _offer_for(parameter: click.Parameter) -> tuple[Offer | None, bool]:
     shown = parameter.metavar or parameter.name or ""
     if "--cluster" in parameter.opts or "CLUSTER" in shown:
         return _clusters, False
-    if "POINT" in shown and "REPO" not in shown:
+    if "BACKUP" in shown and "REPO" not in shown:
         return _backups, False
     if shown in ("source", "SOURCE") or shown.startswith(("FILE|DIRECTORY|REPO", "FILE|REPO")):
         return _sources, True

@@ -30,7 +30,7 @@ _DOES_NOT_MAINTAIN = "only `backstay run --identity`; with `maintain = true`, by
 @config_option
 @click.argument("cluster", required=False, default="", metavar="[CLUSTER]")
 def explain(call: Call, *, cluster: str, config: str) -> None:
-    """Show the promise to CLUSTER, or to every cluster of the configuration.
+    """Show the schedule, the retention and the repositories of CLUSTER, or of every cluster in the configuration.
 
     A backup starts early enough to end before the promised time (RPO) has passed since the last one. `Missing` lists
     what the 3-2-1 rule still needs: another storage system, another site, an object store, and one copy that is

@@ -138,14 +138,17 @@ def command(
 ) -> None:
     """Write FILE (backstay.toml unless given) for the etcd of this host, and create the repositories in it.
 
-    With this file, `backstay run` saves, verifies, tests a restore each day, and deletes expired backups.
-    On a terminal, the command asks for missing options. It does not change existing files. It writes two kinds of keys. Move both
-    away from this host, because each can open every backup. With --alert, it sends a first message as a test.
+    Then `backstay deploy systemd --start` starts the backups. The host also tests a restore each day, and deletes expired backups.
+
+    The command also writes operator.key, and a recovery kit for each repository. Move them away from this host, because they open
+    the backups. It changes no existing file. On a terminal, it asks for missing options. With --alert, it sends a test message.
+
+    To create only a repository, or to choose its keys yourself, use `backstay init`.
     """
     if not places and (file.is_dir() or ("/" in str(file) and not file.suffix)):
         raise errors.USAGE.error(
             f"`{file}` would be the name of the configuration file",
-            next_step=f"name a place for backups with `{fragment('--to {}', file)}`",
+            next_step=f"specify where backups go with `{fragment('--to {}', file)}`",
         )
     if file.exists():
         raise errors.TARGET_EXISTS.error(
@@ -296,7 +299,7 @@ def _tell_shared_disk(repositories: dict[str, str], root: Path, reporting: Repor
     if shared:
         reporting.note(
             f"on the same disk as this system: {', '.join(shared)}. If this disk breaks, these backups are lost too: mount another "
-            "disk or a share there, or use a place on another machine"
+            "disk or a share there, or use a storage on another machine"
         )
 
 

@@ -43,7 +43,7 @@ def manifests_heading(deployment: Deployment, options: PodOptions) -> str:
     if options.secret:
         literals = Command("".join(fragment(" --from-literal={}=...", name) for name in deployment.variables))
         lines += [
-            "First create this Secret with the keys of your storage (other variables: docs/guide/storages.md):",
+            "First create this Secret with the keys of your storage (other variables: docs/reference/storages.md):",
             _create_secret(options.secret, where, literals),
         ]
     if options.signing_key_secret:

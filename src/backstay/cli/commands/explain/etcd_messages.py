@@ -125,7 +125,7 @@ MESSAGES: tuple[Message, ...] = (
         ),
         "Pages of the database are damaged, often after a full disk.",
         "backstay snapshot verify /var/lib/etcd",
-        "`backstay recover --from` the newest backup that verifies",
+        "`backstay recover`, which adds the writes in etcd's log to the newest backup",
         "database-damaged",
     ),
     Message(
@@ -154,7 +154,7 @@ MESSAGES: tuple[Message, ...] = (
         ),
         "Not enough members run for a majority, or they do not reach each other.",
         "backstay ctl endpoint status --cluster -w table",
-        "start the other members; if they are lost for good, found a new cluster from the remaining data with "
+        "start the other members; if they are lost for good, create a new cluster from the remaining data with "
         "`backstay recover`",
         "quorum-lost",
     ),

@@ -51,13 +51,13 @@ class DiffFormat(Enum):
 @click.option(
     "--at-a",
     default=None,
-    metavar="POINT",
+    metavar="BACKUP",
     help="The backup to read if A is a repository; otherwise, the revision of etcd.",
 )
 @click.option(
     "--at-b",
     default=None,
-    metavar="POINT",
+    metavar="BACKUP",
     help="The backup to read if B is a repository; otherwise, the revision of etcd.",
 )
 @click.option("--from", "first", type=click.IntRange(min=1), help="The older revision, to compare two revisions of A.")
@@ -95,6 +95,8 @@ def diff(
     A and B can be a snapshot file, a data directory, a repository or `live`. With --from or --to, one source is compared with
     itself at another revision. Values of Secrets are hidden unless you add --show-secrets, but differences are reported. The exit
     status is 3 if neither source has such objects.
+
+    To see only what you must restore after an accident, use `backstay kube lost`.
     """
     from backstay.kube.compare import shown
     from backstay.kube.compare.changes import changes

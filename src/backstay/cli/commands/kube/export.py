@@ -90,6 +90,8 @@ def command(
     Objects that a cluster creates by itself are left out, unless you name them: children of controllers, events, leases, tokens and
     defaults of the server. stderr lists them with the reasons. Apply the stream twice, or the directories one by one, because
     definitions of resources must exist before their objects. The exit status is 3 if SOURCE has objects but none was exported.
+
+    To bring deleted objects back into the same cluster, use `backstay kube restore`.
     """
     from backstay.kube.export.export import Export
 

@@ -66,6 +66,8 @@ def command(
 
     TYPE is written as for kubectl: pods, po, deployments.apps, all, or several with commas. A KEY may be shorter than in
     etcd: /registry/services/default/web. The values of Secrets are left out unless --show-secrets is given.
+
+    For the stored bytes of a key, use `backstay get`.
     """
     selects_fields = output.form.names_fields or output.listing.order is not None or bool(choice.fields.terms)
     is_any_field_needed = selects_fields or output.form.name == "writers"

@@ -5,7 +5,7 @@
     with kube.open(other, reporting, at="...") as second:  the `Objects` of another source; `at` replaces --at
     with kube.both(first, second, reporting) as (a, b):    the `Objects` of two sources
 
-SOURCE is a snapshot file, a data directory, `live`, or a repository (also `REPO@POINT`). For a repository, --at names the backup;
+SOURCE is a snapshot file, a data directory, `live`, or a repository (also `REPO@BACKUP`). For a repository, --at names the backup;
 for other sources, the revision.
 """
 

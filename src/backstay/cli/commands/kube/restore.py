@@ -86,6 +86,8 @@ def command(
     is there in the end and works, also those that were left to controllers. Objects that are different now stay as they are,
     unless you name them with --overwrite, and the exit status is 3. In a repository, the command uses the last state before
     the objects were deleted, unless you add --at. If it is interrupted, run it again. Nothing is written to etcd directly.
+
+    If the API server is down, use `backstay recover`; for keys without Kubernetes, `backstay restore-keys`.
     """
     from backstay.cli.commands.kube.restore_report import plan_text, result_text
     from backstay.cli.output.tables import printable

@@ -12,6 +12,8 @@ from backstay.cli.context import Call, own_command
 if TYPE_CHECKING:
     from backstay.kube.objects.usage import Usage
 
+_REMEDY = "To shrink it, delete LIVE objects that nobody needs. `backstay defragment --compact` frees HISTORY and unused pages."
+
 
 @own_command(
     examples="""
@@ -27,7 +29,10 @@ def top(call: Call, *, source: str, limit: int, kube: KubeSettings) -> None:
     """Show what fills SOURCE: kinds, namespaces, the largest objects, the most written ones, leases and events.
 
     LIVE are existing objects. HISTORY are older revisions and deleted objects that compaction has not removed yet. The bytes are
-    those of keys and values; etcd's file is larger, because it also has free pages.
+    those of keys and values; etcd's file is larger, because it also has free pages. SOURCE is `live` for the running etcd.
+
+    If LIVE is large, delete the objects that nobody needs. If HISTORY is large, etcd is not compacted: `backstay doctor` checks
+    that. If the file is much larger than both, `backstay defragment` returns the free pages to the disk.
     """
     from backstay.kube.objects.usage import usage_of
     from backstay.resolve.quota import quota_of
@@ -36,7 +41,7 @@ def top(call: Call, *, source: str, limit: int, kube: KubeSettings) -> None:
         usage, quota = usage_of(objects, limit), quota_of(objects, source, call.environment)
         file_bytes = objects.source.file_size
     plain = {**_top_plain(usage), "file_bytes": file_bytes, "quota_bytes": quota}
-    call.show(plain, lambda: f"{_top_text(usage)}\n{_file_text(file_bytes, quota)}")
+    call.show(plain, lambda: f"{_top_text(usage)}\n{_file_text(file_bytes, quota)}\n\n{_REMEDY}")
 
 
 def _file_text(file_bytes: int, quota: int | None) -> str:

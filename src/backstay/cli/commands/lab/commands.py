@@ -122,7 +122,7 @@ def _next_line(progress: Progress, current: Current | None, left: Mapping[str, A
     examples="backstay lab check\nbackstay lab check -o json | jq -r '.facts[] | select(.standing == \"no\") | .why'"
 )
 def check(call: Call) -> int:
-    """Check which facts are true, and what prevents the first that is not.
+    """Check which goals of the lab you have reached, and what is missing for the next one.
 
     The judge checks only the cluster, not your commands, so you can use any tool. The exit status is 0 when the lab is solved,
     and 3 when it is not.

@@ -40,6 +40,7 @@ _PATH = click.Path(path_type=Path, readable=False)
     sudo backstay recover --plan
     sudo backstay recover
     # exactly this state
+    sudo backstay recover --at yesterday
     sudo backstay recover --from /backup/etcd.db
     sudo backstay recover --from near --at 2026-11-27T18:00
     # a new host: certificates, manifests and data
@@ -53,7 +54,7 @@ _PATH = click.Path(path_type=Path, readable=False)
     sudo backstay recover --stand-by --for cp1
     sudo backstay recover --seen "$LINE"
     sudo backstay recover --join https://10.0.0.1:2379 --founder 8e9e05c52164694d
-    # one broken member of a cluster that lives
+    # one broken member of a running cluster
     sudo backstay recover --join https://10.0.0.1:2379
     """,
     changes=True,
@@ -171,6 +172,8 @@ def command(
     again, and waits for the API server. With several hosts, do this on the first one. Its report ends with the --join command for
     the others. --join also repairs one broken or emptied member of a running cluster. Nothing is deleted. After an interruption,
     --resume finishes the recovery and --rollback undoes it.
+
+    If the cluster runs and only some objects are gone, use `backstay kube restore`: it keeps all later changes.
     """
     _refuse_empty({"--from": source, "--join": join, "--leave": leave_name})
     others = {

@@ -84,7 +84,7 @@ from backstay.text.values import size_text
 )
 @click.option(
     "--at",
-    metavar="POINT",
+    metavar="BACKUP",
     help="Which state: latest (the last backup), a tag, an id, a revision, a time such as yesterday or 2h (ago), or "
     "before-delete:KEY. Without it, the newest state, also from the archive.",
 )
@@ -112,7 +112,7 @@ def command(
     nothing. It overwrites nothing. The result appears only after every hash in it was compared with the recorded one.
 
     `before-delete:KEY` is the last state before the deletion began, in which a Kubernetes object is not Terminating
-    yet. The exit status is 3 if its namespace is, or if an encrypted value does not show it.
+    yet. The exit status is 3 if its namespace is Terminating, or if backstay cannot tell because the value is encrypted.
 
     In a data directory with Kubernetes' keys the revision is raised, so that controllers list all objects again.
 
@@ -121,6 +121,8 @@ def command(
     --plan writes nothing: it shows how long a restore takes, the objects in the backup, each volume with its handle,
     and what no backup of etcd holds. If the signed list of backups is broken (exit status 6), a backup that `list`
     still names can be restored by its full id.
+
+    This changes no running etcd. For that, use `backstay recover`; for deleted objects, `backstay kube restore`.
     """
     if not target and not only_plan and companions is None:
         raise errors.USAGE.error(

@@ -42,7 +42,7 @@ class CompanionsRestore:
 
     def as_text(self) -> str:
         """The files, and whether they were restored, for people."""
-        word = "Companions in" if self._done else "Would write companions to"
+        word = "Certificates and configuration in" if self._done else "Would write certificates and configuration to"
         text = f"{word} {self._directory}:\n\n{companions_table(self._files)}"
         if self._done and not self._owners_kept:
             text += "\n\nThe files belong to you, because only root can restore their owners."

@@ -19,7 +19,7 @@ def take_lease(call: RepositoryCall, *, number: int) -> None:
     """Take the maintenance lock from another host. NUMBER is in the message of the command that was refused; the
     repository keeps a record of this.
 
-    A host that is alive stops before it deletes anything more. You need not do this for a dead one: its lock ends
+    If that host still runs, it stops before it deletes anything more. You need not do this for a dead host: its lock ends
     after a minute.
     """
     with call.opened() as opened:

@@ -64,7 +64,7 @@ def merge_runs(call: RepositoryCall, *, cluster: str) -> int:
 def _merged_text(done: Merged, *, dry_run: bool) -> str:
     if not done.rows:
         return "Nothing to merge."
-    before = f"{done.replaced} runs, {size_text(done.before_bytes)}"
+    before = f"{done.replaced} data files, {size_text(done.before_bytes)}"
     if dry_run:
         return f"Would merge {before}, into {done.rows}"
     return f"Merged {before}, into {done.rows}, {size_text(done.after_bytes)}; the next sweep deletes the old ones"

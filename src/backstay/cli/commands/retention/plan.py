@@ -44,8 +44,8 @@ def plan(call: RepositoryCall, *, retention: RetentionOptions, now: str) -> int:
 
     A rule such as `15m:7d` keeps the last backup of every 15 minutes for 7 days, counted from the newest backup.
     Protected backups, the newest ones, and the newest well verified ones stay in any case. A backup that is older
-    than --all-within keeps its state, but not the revisions between it and the one before; the plan calls this `fade`.
-    With a dropped or faded backup, the archived seconds before and after it go too; with an identity, the plan
+    than --all-within keeps its state, but not the revisions between it and the one before.
+    If a backup or its history is dropped, so are the archived changes before and after it; with an identity, the plan
     lists them. The exit status is 9 when the plan looks like a mistake and is refused.
     """
     time = given_time(now, "--now") if now else call.now()
@@ -105,7 +105,7 @@ def as_text(plan: Plan, policy_source: str) -> str:
             point.id,
             time_plain(decision.times[point.id]),
             point.cluster,
-            "fade" if point.id in fading else "keep" if decision.reasons[point.id] else "drop",
+            "keep without history" if point.id in fading else "keep" if decision.reasons[point.id] else "drop",
             f"{ends[point.id].astimezone(plan.policy.zone):%Y-%m-%d}" if point.id in ends else "",
             "; ".join(decision.reasons[point.id]),
         )

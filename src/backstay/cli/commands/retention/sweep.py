@@ -54,7 +54,7 @@ def sweep_marked(call: RepositoryCall, *, grace: str, allow_many: bool, only_dec
     """Delete from REPO what nobody needs: backups that were marked a day ago, files that were merged, and leftovers
     of interrupted backups.
 
-    The command first records what it will delete in a signed commit. It never deletes what a remaining backup, a
+    The command first records what it will delete in a signed document. It never deletes what a remaining backup, a
     protection or a running restore needs, and leaves locked objects. It does not trust marks alone, because somebody
     may have made them with a stolen key: if backstay.toml has REPO, only backups that the tier
     does not keep are deleted. Otherwise the exit status is 9 when more than a fifth of all backups would be deleted at once.
@@ -112,9 +112,9 @@ def _plan_text(plan: SweepPlan) -> str:
     waiting = [f"{name} waits: {why}" for name, why in plan.waiting]
     fading = sum(len(lineage_sweep.fading) for lineage_sweep in plan.lineages)
     history = f" and the history of {fading}" if fading else ""
-    batches = f"{len(plan.batches)} files of the archive that no listed moment needs, " if plan.batches else ""
+    batches = f"{len(plan.batches)} files of the archive that no restore needs, " if plan.batches else ""
     first = (
-        f"Would remove {points} backups{history} for good: {runs} runs, {batches}{size_text(plan.freed_bytes)}, "
+        f"Would remove {points} backups{history} for good: {runs} data files, {batches}{size_text(plan.freed_bytes)}, "
         f"and {others} small objects"
     )
     return "\n".join([first, *waiting])
@@ -136,7 +136,9 @@ def _swept_text(swept: Swept) -> str:
     text = f"{len(swept.points)} backups were deleted; removed {swept.removed} objects, {size_text(swept.freed_bytes)}"
     lines = [text, *(f"{name} waits: {why}" for name, why in swept.waiting)]
     if swept.locked:
-        lines.append(f"{len(swept.locked)} objects are retained by a lock of the storage, until a sweep after its end")
+        lines.append(
+            f"{len(swept.locked)} objects stay because the storage has locked them; a later sweep deletes them"
+        )
     elif not swept.points and not swept.waiting:
         lines.append(
             "No backup is marked for deletion. `backstay retention plan` shows why each one stays, and until when."

@@ -32,7 +32,7 @@ from backstay.text.plural import counted
     metavar="TEXT",
     help="Why the backups must stay; everybody who can read the storage can read this text.",
 )
-@click.argument("points", metavar="POINT", nargs=-1)
+@click.argument("points", metavar="BACKUP", nargs=-1)
 def undelete_backups(call: RepositoryCall, *, points: tuple[str, ...], everything: bool, reason: str) -> None:
     """Keep backups that were marked for deletion, by their ids (`backstay list --expired`), as long as no sweep has
     deleted them.

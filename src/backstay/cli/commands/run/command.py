@@ -90,10 +90,10 @@ if TYPE_CHECKING:
     "--test",
     "tests",
     is_flag=True,
-    help="Save a backup to every place now, verify it, restore the same data into a temporary directory, and exit.",
+    help="Save a backup to every repository now, verify it, restore the same data into a temporary directory, and exit.",
 )
 @click.option(
-    "--now", "is_requested", is_flag=True, help="Make a backup in every place now, even if none is due, and exit."
+    "--now", "is_requested", is_flag=True, help="Make a backup in every repository now, even if none is due, and exit."
 )
 @click.option(
     "--cluster",
@@ -159,13 +159,15 @@ def command(
     """Back up a cluster of backstay.toml whenever a backup is due. The command keeps running and checks every minute; with
     --once it checks once and ends, for a timer.
 
-    Without an identity it works as an agent: it reads etcd once, saves to every place that is due, verifies the new
+    Without an identity it works as an agent: it reads etcd once, saves to every repository that is due, verifies the new
     backups, and marks old ones for deletion. With `maintain = true` in backstay.toml, it also restores a new backup as a
     test each day, and deletes what was marked a day ago. If the tier has an `archive`, it stores every change within
     seconds, unless --once is given. With --identity it only tests and deletes, for the agents of other hosts.
 
-    The exit status is 3 when only some places got their backup, 8 when none did, 12 when etcd could not be read, and
+    The exit status is 3 when only some repositories got their backup, 8 when none did, 12 when etcd could not be read, and
     75 while another run of the cluster is active.
+
+    For one backup without backstay.toml, use `backstay backup`. `backstay deploy` starts this command for you.
     """
     push_to = _gateway(push_to, access.environment)
 

@@ -206,7 +206,11 @@ def maintenance_text(report: MaintenanceReport) -> str:
             lines.append(f"  {outcome.name}: {outcome.failure}")
             continue
         care = outcome.result.care
-        rebuilt = f", the newest rebuilt in {care.rebuilt_seconds:.1f} s" if care.rebuilt_seconds is not None else ""
+        rebuilt = (
+            f", the newest restored as a test in {care.rebuilt_seconds:.1f} s"
+            if care.rebuilt_seconds is not None
+            else ""
+        )
         swept = f"{outcome.result.swept} deleted, {size_text(outcome.result.freed_bytes)} freed"
         lines.append(f"  {outcome.name}: {care.verified} verified{rebuilt}; {outcome.result.merged} merged; {swept}")
         lines += [f"    {found}" for found in outcome.result.findings if found.severity > Severity.NOTE]
@@ -221,6 +225,6 @@ def rebuilds_plain(rebuilds: Mapping[str, bool]) -> dict[str, Plain]:
 def rebuilds_text(rebuilds: Mapping[str, bool]) -> str:
     """The plan of a maintainer for people."""
     return "\n".join(
-        f"{name}: would verify{' and rebuild the newest point' if wanted else ''}, merge, sweep"
+        f"{name}: would verify{' and restore the newest backup as a test' if wanted else ''}, merge, sweep"
         for name, wanted in rebuilds.items()
     )

@@ -58,7 +58,7 @@ _log = logging.getLogger(__name__)
 @click.option(
     "--at",
     default="",
-    metavar="POINT",
+    metavar="BACKUP",
     help="With --from REPO, which backup: latest, a tag, an id, a revision, a time, before-delete:KEY.",
 )
 @click.option("--cluster", default="", metavar="NAME", help="With --from REPO: only backups of this cluster.")
@@ -103,7 +103,7 @@ def command(
     output: Format,
     **etcd_flags: Any,
 ) -> None:
-    """Run the embedded store: an etcd v3 server in one process.
+    """Run an etcd v3 server in one process.
 
     It accepts etcd's flags and ETCD_* variables, or its --config-file. The data directory has etcd's own format: real etcd 3.4
     to 3.7 starts on it, and this command starts on the directory of a single etcd. Clients see etcd 3.7.3.
@@ -114,6 +114,8 @@ def command(
     With --encryption-config, every value is encrypted on disk, in backups and in snapshots; clients notice nothing.
 
     SIGTERM and SIGINT finish running calls and stop; SIGHUP reads the certificates and keys again. -o is the format of --dry-run.
+
+    For a real etcd, also with several members, use `backstay cluster up`.
     """
     flags = given_flags(etcd_flags)
     if version:

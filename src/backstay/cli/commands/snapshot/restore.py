@@ -151,6 +151,8 @@ def command(
     The database is rebuilt from the records of SOURCE, and compared, before the directory gets its name. Nothing is overwritten.
     Every release of etcd from 3.4 to 3.7 starts on the result. Restore all members from the same source with the same options. The
     report has the HashKV that the started server must return.
+
+    For a backup in a repository, use `backstay restore`; to restart a control plane on it, `backstay recover`.
     """
     if mark_compacted != bool(bump_revision):
         raise errors.USAGE.error(

@@ -100,6 +100,8 @@ def command(
     Names are in UTC. The command deletes an old backup only if it is older than --keep, the new one is stored in the same place,
     and newer verified ones remain. It deletes only its own backups, which have a .json. With --remove-unrecorded it also deletes
     those of other scripts with the same names. It never touches other files.
+
+    For a single file, use `backstay snapshot save`; to store only the changes, `backstay backup`.
     """
     environment, clock = call.environment, call.clock
     retention = Retention(_kept_for(keep, call.reporting), keep_last, remove_unrecorded)

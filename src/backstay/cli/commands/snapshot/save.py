@@ -103,6 +103,8 @@ def command(
     With several endpoints, the command copies a healthy follower. The file gets its name only after the SHA-256, the pages and the
     revisions are verified, and HashKV is compared with the members; otherwise no file remains. An existing file is replaced only
     with --replace, after the new one is verified. Without --endpoints, the etcd of this host is found automatically.
+
+    For encrypted backups on a schedule, use `backstay config init`; for one in a repository, `backstay backup`.
     """
     clock = SystemClock()
     path = resolve_target(file, clock)

@@ -48,6 +48,8 @@ def status(*, file: Path, release: str, unpacking: Unpacking, output: EtcdFormat
 
     The command also checks the pages, records, revisions, and the SHA-256 if the file has one. For a damaged file it reports an
     error and prints no numbers; `backstay snapshot verify` lists all problems.
+
+    For the state of scheduled backups, use `backstay status`.
     """
     # etcd's tool prints nothing to stderr with `-w json`, and scripts read both streams.
     progress = replace(reporting, json_phases=False).watch()

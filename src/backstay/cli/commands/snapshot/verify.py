@@ -55,6 +55,8 @@ def command(call: Call, *, file: Path, level: str, etcd_version: str, unpacking:
     rebuilt    a new file, built from its records, has the same content
 
     The exit status is 0 without problems, 3 with warnings, and 4 when the verification failed.
+
+    For a repository, use `backstay verify`; to start a real etcd on the file, `backstay drill`.
     """
     with (
         call.progress() as progress,

@@ -1,0 +1,100 @@
+"""The main steps with backstay, and the two short pages that show them: `backstay` alone, and `backstay --help`.
+
+README.md shows the same steps; `tests/docs/test_readme.py` compares them. `backstay --help-all` lists every command.
+"""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+import click
+
+from backstay.cli.command_groups import LazyGroup
+
+PURPOSE = "Backups of any etcd that are proven to restore, and recovery when it is down."
+
+
+class Example(NamedTuple):
+    """A command of a step: its path in the command table, a line as it is typed on a control plane, and what that line does."""
+
+    path: str
+    line: str
+    effect: str
+
+
+STEPS: dict[str, tuple[Example, ...]] = {
+    "Try it": (
+        Example("snapshot save", "sudo backstay snapshot save backup.db", "save this host's etcd, and verify the file"),
+        Example("drill", "sudo backstay drill backup.db", "prove that a real etcd starts on it"),
+    ),
+    "Set it up": (
+        Example("config init", "sudo backstay config init --to DIR", "choose where backups go, and when"),
+        Example("deploy systemd", "sudo backstay deploy systemd --start", "back up now, and then on schedule"),
+    ),
+    "See that it works": (Example("status", "sudo backstay status", "the newest backup, and its last test restore"),),
+    "Look inside": (
+        Example("console", "sudo backstay console", "backups and changes in the browser"),
+        Example("kube get", "sudo backstay kube get backup.db pods -A", "objects, as kubectl shows them"),
+        Example("kube top", "sudo backstay kube top live", "why the database is large"),
+    ),
+    "Get something back": (
+        Example(
+            "kube restore", "sudo backstay kube restore REPO -n NAME", "a deleted namespace, into the running cluster"
+        ),
+        Example(
+            "restore", "sudo backstay restore REPO --to old.db", "a backup as a file; --at yesterday for an older one"
+        ),
+    ),
+    "Recover": (
+        Example("doctor", "sudo backstay doctor", "what is wrong, and the next command"),
+        Example("recover", "sudo backstay recover", "bring a dead control plane back"),
+    ),
+}
+_OWN_LINE = ("serve", "ctl")
+"""Commands outside the steps that get a line in `--help`, as groups do."""
+
+
+def first_page() -> str:
+    """What `backstay` alone prints."""
+    width = max(len(example.line) for examples in STEPS.values() for example in examples)
+    lines = [f"backstay: {PURPOSE[0].lower()}{PURPOSE[1:]}", ""]
+    for title, examples in STEPS.items():
+        lines += [title, *(f"  {example.line:<{width}}  {example.effect}" for example in examples)]
+    return "\n".join([*lines, "", "More commands: backstay --help. Options and examples: backstay COMMAND --help."])
+
+
+class RootGroup(LazyGroup):
+    """The top of the command tree, whose help fits one screen."""
+
+    def format_help(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        if self.path:
+            super().format_help(ctx, formatter)
+            return
+        self.format_usage(ctx, formatter)
+        formatter.write(f"\n{PURPOSE}\n\n")
+        commands = {path: entry.summary for path, entry in self.below().items()}
+        sections = {
+            title: {example.path: commands[example.path] for example in examples if example.path in commands}
+            for title, examples in STEPS.items()
+        }
+        names = self.list_commands(ctx)
+        sections["More"] = {name: commands[name] for name in _OWN_LINE if name in commands}
+        sections["More"] |= {f"{name} ...": self.summaries[name] for name in sorted(names) if name not in commands}
+        shown = {name for rows in sections.values() for name in rows}
+        width = max(map(len, shown), default=0)
+        for title, rows in sections.items():
+            if rows:
+                formatter.write_heading(title)
+                with formatter.indentation():
+                    formatter.write_dl([(name.ljust(width), summary) for name, summary in rows.items()])
+        formatter.write_heading("Other commands")
+        with formatter.indentation():
+            formatter.write_text(", ".join(sorted(name for name in names if name in commands and name not in shown)))
+        formatter.write("\n`backstay --help-all` describes every command, and the options for all of them.\n")
+        formatter.write("`backstay COMMAND --help` shows the options and examples of one command.\n")
+
+    def full_help(self, ctx: click.Context) -> str:
+        """What `--help-all` prints."""
+        formatter = ctx.make_formatter()
+        super().format_help(ctx, formatter)
+        return formatter.getvalue().rstrip("\n")
