@@ -264,6 +264,11 @@ def _add_as_learner(site: Site) -> None:
     _empty_as_existing(site)
 
 
+def _add_learner_that_never_starts(site: Site) -> None:
+    with site.subject.client() as client:
+        client.cluster.add((f"https://127.0.0.9:{site.subject.plane.ports.peer}",), is_learner=True)
+
+
 def _save_privately(site: Site) -> None:
     with site.subject.client() as client:
         (site.subject.root / "older").write_bytes(b"".join(chunk.blob for chunk in client.maintenance.snapshot()))
@@ -354,6 +359,7 @@ FAULTS = {
     "35-other-token": Fault(f"{_DATA} members", _start_with_other_token, members=(3,)),
     "37-others-stopped": Fault("others", _stop_others, members=(3,)),
     "38-learner": Fault(f"{_DATA} members", _add_as_learner, members=(3,)),
+    "38-learner-never-starts": Fault(f"{_DATA} members", before=_add_learner_that_never_starts, members=(1,)),
     "39-quota": Fault(f"quota {_DATA}", before=_reach_quota, members=(1,)),
 }
 
