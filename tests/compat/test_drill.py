@@ -51,7 +51,7 @@ def test_without_a_user_the_report_lists_the_skipped_checks(newest_peer: Peer, s
 
 def test_without_a_server_a_drill_is_not_called_one(snapshot: Path) -> None:
     report = rehearse(snapshot, None)
-    assert report.passed
+    assert report.passed is None
     assert report.level == "rebuilt"
     assert "no etcd program was found" in report.notes[0]
 

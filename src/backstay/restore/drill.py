@@ -70,7 +70,8 @@ class DrillReport:
 
     source: str
     began: datetime
-    passed: bool
+    passed: bool | None
+    """None if nothing differs, but no server was asked."""
     level: str
     revision: int
     keys: int
@@ -144,7 +145,7 @@ def _drill(
     return DrillReport(
         source=shown(options.source),
         began=began,
-        passed=passed,
+        passed=passed and (answered or None),
         level="drilled" if passed and answered else "rebuilt" if passed else "listed",
         revision=plan.revision_after,
         keys=sum(resources.values()),

@@ -58,7 +58,7 @@ def drill_point(
 
 def finding_of(report: DrillReport, subject: str) -> Finding | None:
     """The finding that explains why a point was not `drilled`; None if it was."""
-    if not report.passed:
+    if report.passed is False:
         differing = "; ".join(
             f"{comparison.what}: {comparison.answered}, not {comparison.predicted}"
             for comparison in report.comparisons

@@ -128,7 +128,7 @@ def command(
     if program is None:
         report = replace(report, notes=(*report.notes, *unused_images(access.environment)))
     call.show(report, lambda: as_text(report))
-    if not report.passed:
+    if report.passed is False:
         return ExitStatus.VERIFICATION_FAILED
     return ExitStatus.OK if report.level == DRILLED else ExitStatus.WARNINGS
 
@@ -182,7 +182,7 @@ def as_text(report: DrillReport) -> str:
     differing = ", ".join(comparison.what for comparison in report.comparisons if not comparison.agrees)
     why = "its etcd was not asked for the data" if report.server else "no etcd was started"
     verdict = f"INCOMPLETE: {report.source} was restored and verified, but {why}"
-    if not report.passed:
+    if report.passed is False:
         verdict = f"FAILED: {report.source} differs from what was saved: {differing}"
     elif report.level == DRILLED and report.encrypted_with:
         verdict = f"passed: {report.source} has all data, encrypted with {' and '.join(report.encrypted_with)}"
