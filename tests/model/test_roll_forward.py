@@ -42,3 +42,9 @@ def test_no_release_gives_a_mixture_of_two_clusters(etcd_peer: Peer, tmp_path: P
 def test_a_tail_that_a_new_leader_has_overwritten_is_not_applied(etcd_peer: Peer, tmp_path: Path) -> None:
     for number in range(4):
         overwritten_tail(etcd_peer, tmp_path, _seed(etcd_peer, number))
+
+
+def test_one_short_value_that_two_clusters_share_by_chance_proves_nothing(tmp_path: Path) -> None:
+    """The log has changes of users, so that each of its other writes might have been refused."""
+    endings = strangers(peers.peer("3.5.1"), tmp_path, 91, "other")
+    assert all(ending.startswith("refused") for ending in endings), endings

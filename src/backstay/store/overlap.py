@@ -42,6 +42,7 @@ from backstay.text.values import LeaseId, MemberId, Revision
 _Change: TypeAlias = tuple[bytes, bytes | None, int]
 """(key, value, lease) of a record. The value of a deletion is None."""
 
+_DISTINCTIVE_BYTES = 8
 _MOST_POSITIONS = 8
 _MOST_CONTENTS = 10_000
 _MOST_RANGES = 256
@@ -63,22 +64,24 @@ class Overlap:
     """Why database and log cannot have the same history; empty if they may."""
     unexplained: int = 0
     """How many writes at the beginning of the overlap have no record, although they were probably not refused."""
+    missing: int = 0
+    """How many puts below the compact revision have left no record, although they were probably not refused."""
     confirmed: int = 0
     """How many revisions with a value were found in both."""
     confirmed_after: int = 0
     """The log has every revision after this one."""
     lowest_start: int = 0
     """The lowest revision that the store can have had before the oldest compared entry."""
-    contents: dict[int, bool] = field(default_factory=dict)
-    """The hash of key and value of some confirmed writes, and whether only one entry has them."""
+    contents: dict[int, int] = field(default_factory=dict)
+    """The hash of key and value of some confirmed writes, and the size of the value; 0 if several entries have them."""
     alarms: dict[Alarm, bool] = field(default_factory=dict)
     leases: dict[int, bool] = field(default_factory=dict)
     """Whether the last entry about an alarm or a lease has created it."""
 
     def is_distinctive(self, later: Iterable[bytes]) -> bool:
-        """Whether a confirmed write is repeated neither in the overlap nor in the `later` requests.
+        """Whether the confirmed writes have enough bytes that are repeated neither in the overlap nor in the `later` requests.
 
-        A heartbeat that always writes the same value fits any position of any cluster, so it is not evidence.
+        A heartbeat that always writes the same value fits any position of any cluster, so it is not evidence. Nor is one `true`.
         """
         repeated = {
             hash((put.key, put.value))
@@ -86,7 +89,7 @@ class Overlap:
             if isinstance(write := _decoded(data, is_plain=True), _Write)
             for put in write.puts
         }
-        return any(is_unique and content not in repeated for content, is_unique in self.contents.items())
+        return sum(size for content, size in self.contents.items() if content not in repeated) >= _DISTINCTIVE_BYTES
 
 
 def applied_indexes(state: StoreState) -> tuple[int, ...]:
@@ -238,7 +241,7 @@ class _Rules:
                 continue
             for put in found.puts:
                 if (content := hash((put.key, put.value))) in contents:
-                    contents[content] = False
+                    contents[content] = 0
             yield index, found, self._outcome(found)
             if found.request is not None:
                 self._undo(found.request.body)
@@ -418,13 +421,13 @@ def _change(record: mvcc.Record) -> _Change:
 
 
 def _confirm(overlap: Overlap, records: list[_Change]) -> None:
-    contents = [hash((key, value)) for key, value, _ in records if value is not None]
+    contents = [(hash((key, value)), len(value)) for key, value, _ in records if value is not None]
     overlap.confirmed += bool(contents)
-    for content in contents:
+    for content, size in contents:
         if content in overlap.contents:
-            overlap.contents[content] = False
+            overlap.contents[content] = 0
         elif len(overlap.contents) < _MOST_CONTENTS:
-            overlap.contents[content] = True
+            overlap.contents[content] = max(size, 1)
 
 
 # --- below the compact revision ---
@@ -453,7 +456,7 @@ class _Survivors:
                 continue
             item = state.read(put.key)
             if item is None:
-                fits = not is_sure or any(deleted.holds(put.key) for deleted in self._deleted)
+                fits = any(deleted.holds(put.key) for deleted in self._deleted)
             elif fits := put.gives(item.value, item.lease):
                 self._settled.add(put.key)
                 fits = overlap.lowest_start <= item.mod_revision <= self._highest
@@ -464,6 +467,7 @@ class _Survivors:
             if is_sure and not fits:
                 overlap.contradiction = f"entry {index} of the log does not fit the last record of its key"
                 return False
+            overlap.missing += not fits and write.is_unconditional and outcome is _Outcome.PROBABLY_ALLOWED
         self._note_deletions(write)
         overlap.lowest_start -= 1
         self._highest -= is_sure

@@ -3,7 +3,7 @@
 1. The log has the backup's last entry (consistent_index), and the entries after it without a gap.
 2. If the backup has the term of this entry, the terms are equal.
 3. The overlap agrees. If the log has the whole history of its cluster, replaying it must give the backup. Otherwise the entries
-   before the backup must fit its records (`store.overlap`), and one of these writes must be distinctive.
+   before the backup must fit its records (`store.overlap`), and these writes must be distinctive.
 4. Every witness agrees. `roll` checks this during the replay.
 """
 
@@ -146,14 +146,14 @@ def _prove_at(
 def _why_not_enough(overlap: Overlap, stretch: Stretch, index: int, *, is_restored: bool) -> str:
     if overlap.contradiction:
         return f"the log has another history than the backup: {overlap.contradiction}"
-    if overlap.unexplained:
+    if overlap.unexplained or overlap.missing > overlap.confirmed:
         return "the log has writes from before the backup that the backup does not have"
     if not overlap.confirmed:
         return "the log has no write from before the backup, by which the two could be compared"
     if is_restored and overlap.lowest_start <= EMPTY_STORE:
         return "the log begins with a restore, but the backup may have nothing from before that restore"
     if not overlap.is_distinctive(_later(stretch, index)):
-        return "the log and the backup share only writes that repeat, which another cluster could have as well"
+        return "the log and the backup share only writes that repeat or are very short, which another cluster could have as well"
     return ""
 
 
