@@ -51,6 +51,7 @@ def main(before: Sequence[str] = ()) -> NoReturn:
     try:
         from backstay.cli.app import run
 
+        gc.freeze()  # modules stay to the end; without these objects, a short command never has to search for cycles
         _leave(run([*before, *sys.argv[1:]]))
     except KeyboardInterrupt:  # during the imports, or after the command has ended
         os._exit(_INTERRUPTED)
