@@ -17,6 +17,7 @@ import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
+from functools import lru_cache, partial
 from pathlib import Path
 from typing import Any
 
@@ -31,6 +32,9 @@ from backstay.etcd.connection_options import ConnectionOptions, Credentials
 from backstay.host import systemd
 from backstay.lab.cluster.certificates import make_certificates
 from backstay.repository import object_names
+from backstay.repository.lineage import catalogue
+from backstay.repository.notes import note
+from backstay.repository.repository import Repository
 from backstay.runtime.clock import SystemClock
 from tests.support import peers
 from tests.support.alert_servers import web_hook
@@ -302,6 +306,23 @@ class Installation(UnitRunner):
             return put(store, name, *rest, **options)
 
         return put_if_room
+
+
+def read_documents_once(patch: pytest.MonkeyPatch) -> None:
+    """Manifests and notes never change, and reading all of them in each command takes most of the time of a long life.
+
+    Every listing is still real, so a document that was deleted is gone.
+    """
+    fetched: dict[tuple[str, str], bytes] = {}
+
+    def fetch(repository: Repository, name: str) -> bytes:
+        if (key := (repository.id, name)) not in fetched:
+            fetched[key] = repository.fetch(name)
+        return fetched[key]
+
+    patch.setattr(Repository, "fetch_all", lambda self, names: (partial(fetch, self, name) for name in names))
+    patch.setattr(catalogue, "decode_manifest", lru_cache(5_000)(catalogue.decode_manifest))
+    patch.setattr(note, "read_document", lru_cache(5_000)(note.read_document))
 
 
 def _wait(is_so: Callable[[], bool]) -> None:
