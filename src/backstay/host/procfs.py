@@ -15,6 +15,7 @@ The kernel returns the table in pieces. If a socket is opened or closed while th
 from __future__ import annotations
 
 import contextlib
+import functools
 import ipaddress
 import os
 import re
@@ -75,7 +76,7 @@ def processes(proc: Path) -> Iterator[Process]:
 
 
 def sockets(proc: Path) -> tuple[Socket, ...]:
-    """Every TCP socket of this network namespace, once."""
+    """Every TCP socket of this network namespace that listens or is connected, once. A busy node has thousands of closed ones."""
     return tuple({row.identity: row for row in _rows(proc)}.values())
 
 
@@ -87,6 +88,8 @@ def _rows(proc: Path) -> Iterator[Socket]:
             continue
         for row in rows:
             columns = row.split()
+            if int(columns[3], 16) not in (LISTEN, ESTABLISHED):
+                continue
             local, local_port = columns[1].split(":")
             remote, remote_port = columns[2].split(":")
             yield Socket(
@@ -174,6 +177,7 @@ def start_ticks(proc: Path, pid: int) -> int | None:
         return None
 
 
+@functools.lru_cache(1024)
 def _address(word: str) -> str:
     raw = bytes.fromhex(word)
     if sys.byteorder == "little":
