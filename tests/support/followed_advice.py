@@ -27,7 +27,7 @@ SKIPPED = ("--skip", "clock,space,releases")
 DOCTOR = ("doctor", "--quiet", "-o", "json", *SKIPPED)
 
 _READS = re.compile(
-    r"backstay (explain|status|list|pki show|snapshot (verify|status)|ctl (member list|endpoint)|recover --look|"
+    r"backstay (explain|status|list|keys|pki show|snapshot (verify|status)|ctl (member list|endpoint)|recover --(look|plan)|"
     r"doctor(?!.* --(fix|undo)))"
 )
 _ABOUT_ALL_DATA = re.compile(

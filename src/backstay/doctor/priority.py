@@ -64,10 +64,18 @@ RULES = (
     disk.mode_refused,
     process.program_unusable,
     process.container_unusable,
-    # The data
+    # The place of the data
     data.elsewhere,
     data.data_unmounted,
     data.log_elsewhere,
+    # No recovery can start an etcd without its certificates and ports.
+    tls.expired,
+    tls.not_yet_valid,
+    tls.wrong,
+    process.suspended,
+    network.port_taken,
+    network.address_not_here,
+    # The data
     data.behind,
     settings.cannot_begin,
     members.old_server_address,
@@ -79,13 +87,7 @@ RULES = (
     members.emptied,
     members.removed,
     members.list_damaged,
-    # Certificates and the network
-    tls.expired,
-    tls.not_yet_valid,
-    tls.wrong,
-    process.suspended,
-    network.port_taken,
-    network.address_not_here,
+    # The network
     network.peer_scheme,
     network.peer_port_local,
     network.name_unresolved,

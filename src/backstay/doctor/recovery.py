@@ -86,6 +86,9 @@ def restore_alone(facts: Facts) -> Advice:
     """Create the cluster again on this host, from its own files or from a backup."""
     source = _best_source(facts)
     distribution = distribution_of(facts.discovery) if facts.discovery is not None else None
+    if distribution is None and is_recoverable(facts) and source is None and not facts.repositories:
+        task = "doctor has found no backup: bring one to this host, and run `sudo backstay recover --from SOURCE`"
+        return Decision(task, suggest(OWN, "sudo backstay recover --plan{}", _which_etcd(facts), note="searches again"))
     if (distribution is None and is_recoverable(facts)) or (distribution is not None and source is None):
         return suggest(OWN, "sudo backstay recover{}{}", _named_backup(facts, source), _which_etcd(facts))
     if source is not None and source.part is Part.LOG and facts.installation is not None:

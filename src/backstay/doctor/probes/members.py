@@ -132,11 +132,14 @@ def _of_last_recovery(host: Host, clock: Clock) -> tuple[Member, ...]:
 
 
 def _elsewhere(members: Iterable[Member], etcd: Installation, without: Iterable[Member]) -> list[Member]:
-    """The `members` on other hosts, once each. Entries with the same name or the same address are the same member."""
+    """The `members` on other hosts, once each. Entries with the same name or the same address are the same member.
+
+    A learner that has never started is left out: it has neither data nor a vote.
+    """
     own_peers = urls_of(etcd.flags, ADVERTISED) or [DEFAULT_PEER_URL]
     seen = {etcd.name, *own_peers, *(mark for member in without for mark in _marks(member, etcd))}
     found = []
-    for member in members:
+    for member in (member for member in members if member.name or not member.is_learner):
         marks = _marks(member, etcd)
         if seen.isdisjoint(marks) and (member.peer_urls or _client_url(member, etcd)):
             found.append(member)
