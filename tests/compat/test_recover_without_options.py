@@ -6,6 +6,7 @@ import os
 import shutil
 import subprocess
 import sys
+import time
 from pathlib import Path
 
 import pytest
@@ -65,6 +66,35 @@ def test_no_acknowledged_write_is_lost_with_a_destroyed_database(
         assert "Lost: nothing." in host.out
         assert served(plane) == acknowledged
         assert len(list(plane.data.parent.iterdir())) == 3  # the data, the old data, and the journals
+
+
+def test_a_second_recovery_neither_undoes_the_first_nor_repeats_its_revisions(
+    newest_peer: Peer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    with ControlPlane(tmp_path / "host", newest_peer) as plane:
+        host = ProtectedHost(plane, tmp_path / "keys", capsys)
+        host.configure()
+        plane.wait_ready()
+        wanted = write(plane, "wanted", 10)
+        plane.path("/backup").mkdir()
+        yesterday = save(plane, plane.path("/backup/yesterday.db"))
+        os.utime(yesterday, (time.time() - 60,) * 2)
+        write(plane, "unwanted", 10)
+        assert host.run("backup", "near") == 0, host.err
+        assert host.run("recover", "--from", str(yesterday), "--yes", "--cluster-name", MEMBER_NAME) == 0, host.err
+        with plane.client() as client:
+            seen = client.kv.put(b"/registry/leases/kube-system/kube-scheduler", b"1").header.revision
+        plane.kubelet.pause()
+        plane.kubelet.kill_all()
+        shutil.rmtree(plane.data / "member")
+
+        problems = [row["problem"] for row in host.plan()["sources"]]
+        assert sum("went back to an earlier state" in problem for problem in problems) == 2, problems
+        plane.kubelet.go_on()
+        assert host.run("recover", "--yes", "--cluster-name", MEMBER_NAME) == 0, host.err
+        assert served(plane) == wanted
+        with plane.client() as client:
+            assert client.maintenance.status().header.revision > seen
 
 
 def test_the_empty_cluster_and_its_backup_are_replaced_by_the_directory_that_was_moved_aside(

@@ -6,14 +6,11 @@ If one host went back alone, its etcd would serve old data beside the new cluste
 from __future__ import annotations
 
 from collections.abc import Iterable
-from datetime import datetime
 
 from backstay import errors
 from backstay.errors import BackstayError
 from backstay.errors.suggest import OWN, Command, suggest
 from backstay.etcd.client import Client
-from backstay.host import Host
-from backstay.recover import journal_lines
 from backstay.recover.bootstrap.old_cluster import accepts, with_short_deadline
 from backstay.recover.bootstrap.plan import RecoverPlan
 from backstay.recover.host.bootstrap_guard import has_log
@@ -70,18 +67,6 @@ def ambiguous_rollback(plan: HostPlan, *, has_ended: bool) -> BackstayError:
 def is_of_several(plan: HostPlan) -> bool:
     """Whether the plan also concerned other hosts."""
     return isinstance(plan, JoinPlan) or (isinstance(plan, RecoverPlan) and bool(plan.others))
-
-
-def rolled_back_periods(host: Host) -> list[tuple[datetime, datetime]]:
-    """The periods in which this host served the data of a recovery that was undone later. Raises `FORMAT_INVALID`."""
-    periods = []
-    for path in journal_lines.paths(host.path(journal_lines.DIRECTORY)):
-        times = {
-            (line["kind"], line.get("step")): datetime.fromisoformat(line["at"]) for line in journal_lines.read(path)
-        }
-        if (begin := times.get(("done", "exchange"))) and (end := times.get(("old-data-back", None))):
-            periods.append((begin, end))
-    return periods
 
 
 def what_remains(plan: HostPlan) -> tuple[str, ...]:

@@ -21,10 +21,10 @@ from backstay.recover.host.facts import files_of
 from backstay.recover.host.kubelet_certificate import missing_certificate
 from backstay.recover.host.new_host import FilesOfNewHost
 from backstay.recover.host.plan import HostPlan
-from backstay.recover.rollback import rolled_back_periods
 from backstay.recover.sources.candidate import Candidate, Kind
 from backstay.recover.sources.choice import Choice, choose_best, choose_in_repository, choose_named
 from backstay.recover.sources.directories import find_directories
+from backstay.recover.sources.earlier_recoveries import given_up_periods
 from backstay.recover.sources.member import LocalMember, local_member
 from backstay.recover.sources.reader import Reader
 from backstay.repository.points.companions import CompanionFile
@@ -127,7 +127,7 @@ class SourceChooser(Closing):
         directories = list(find_directories(member.files, self._search.silent)) if member.files is not None else []
         if named is None:
             reader = self._reader([*directories, *self._search.known(found, urls, member.files)], beside)
-            return reader, choose_best(reader, member, rolled_back_periods(self._host))
+            return reader, choose_best(reader, member, given_up_periods(self._host))
         first = named.candidates[0]
         if first.kind is Kind.DIRECTORY and request.rolls_forward:
             reader = self._reader([first, *self._search.known(found, urls, member.files)], beside)

@@ -37,6 +37,7 @@ from backstay.recover.host.new_host import FilesOfNewHost
 from backstay.recover.host.plan import HostPlan
 from backstay.recover.sources.candidate import LocalSource, MemberFiles
 from backstay.recover.sources.choice import Choice, choice_of, why_not_all
+from backstay.recover.sources.earlier_recoveries import highest_revision
 from backstay.recover.sources.reader import reopened
 from backstay.recover.votes import voter_of, votes_of
 from backstay.runtime.clock import Clock
@@ -104,6 +105,8 @@ class RecoverFacts(HostFacts):
     now: int
     disagreeing: tuple[str, ...] = ()
     """Hosts whose committed data differs from the source at the same revision."""
+    served_revision: int = 0
+    """The highest revision of which this host knows that clients may have seen it."""
 
     @property
     def source(self) -> SourceFacts:
@@ -187,6 +190,7 @@ def gather_facts(
         votes=votes_of(options.seen, known_ids(found.data_directory)),
         now=int(clock.now().timestamp()),
         disagreeing=disagreeing,
+        served_revision=max(stored(found.data_directory).revision, highest_revision(host)),
     )
 
 

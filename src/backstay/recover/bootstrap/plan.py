@@ -145,8 +145,11 @@ def make_plan(facts: RecoverFacts, options: RecoverOptions, began: datetime, hos
     """
     identifier = began.strftime(ID_FORMAT)
     data_target, log_target, exchanges = target_directories(facts, identifier)
+    # The source may be from before earlier recoveries, each of which has raised the revision.
+    earlier = max(0, round((facts.served_revision - facts.source.revision) / DEFAULT_BUMP))
+    changes = replace(CHANGES, bump=DEFAULT_BUMP * (1 + earlier))
     restore = snapshot_restore.make_plan(
-        facts.source, CHANGES, facts.cluster, (Target(facts.cluster.members[0].name, data_target, log_target),)
+        facts.source, changes, facts.cluster, (Target(facts.cluster.members[0].name, data_target, log_target),)
     )
     why_offline = _why_offline(facts, options)
     program = None if why_offline else options.program

@@ -7,7 +7,7 @@ Each step may run again after any interruption, and `undo` undoes all of them fr
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import asdict
+from dataclasses import asdict, replace
 
 from backstay import errors
 from backstay.cluster.etcd_search import find_again
@@ -76,7 +76,8 @@ def restore(work: Work[RecoverPlan]) -> Result:
             source = snapshot_restore.examine(store, skip_hash_check=plan.skip_hash_check, progress=work.progress)
             if source.revision < plan.revision_before or (_is_fixed(plan) and source.revision != plan.revision_before):
                 raise _changed(plan, f"revision {source.revision} instead of {plan.revision_before}")
-        restore_plan = snapshot_restore.make_plan(source, CHANGES, cluster, targets)
+        changes = replace(CHANGES, bump=plan.revision_after - plan.revision_before)
+        restore_plan = snapshot_restore.make_plan(source, changes, cluster, targets)
         result = snapshot_restore.restore(store, restore_plan, cluster, targets, disk=work.disk, progress=work.progress)
     control_plane.give_to_owner(plan, plan.data_target, plan.log_target)
     resources = verify.count_restored(plan.data_target / "member" / "snap" / "db")

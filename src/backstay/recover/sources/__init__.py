@@ -7,6 +7,7 @@ files         snapshot files, on this host and in buckets
 repositories  the backups and the archive of a repository
 reader        opens candidates, and rolls backups forward
 history       compares two stores, and recognises an empty cluster
+earlier_recoveries  the data that was given up, and the revisions that were served
 ranking       the rule that chooses the best source
 choice        the chosen source and the runners-up, for the plan
 """

@@ -16,10 +16,11 @@ from backstay.errors import BackstayError
 from backstay.errors.suggest import OWN, Command, fragment, suggest
 from backstay.recover.sources.candidate import Candidate, Kind, LocalSource, MemberFiles
 from backstay.recover.sources.directories import changed
+from backstay.recover.sources.earlier_recoveries import Period
 from backstay.recover.sources.history import index_of
 from backstay.recover.sources.member import LocalMember
 from backstay.recover.sources.member_log import last_entry, last_write, why_not_the_end
-from backstay.recover.sources.ranking import EMPTY, NEARLY_EMPTY, Period, Ranking, options_for
+from backstay.recover.sources.ranking import EMPTY, NEARLY_EMPTY, Ranking, options_for
 from backstay.recover.sources.reader import Reader, Reading, caught
 from backstay.repository.points.companions import CompanionFile
 from backstay.snapshot.opened import OpenedStore
@@ -71,13 +72,13 @@ class Choice:
     companions: Callable[[], Sequence[CompanionFile]] = tuple
 
 
-def choose_best(reader: Reader, member: LocalMember, rolled_back: Sequence[Period] = ()) -> Choice:
+def choose_best(reader: Reader, member: LocalMember, given_up: Sequence[Period] = ()) -> Choice:
     """The best of all candidates. Raises as `Ranking.best` does."""
-    ranking = Ranking(reader, member, rolled_back)
+    ranking = Ranking(reader, member, given_up)
     try:
         best = ranking.best()
     except errors.SourceNotFound:
-        ranking = Ranking(reader, replace(member, is_authority_enough=True), rolled_back)
+        ranking = Ranking(reader, replace(member, is_authority_enough=True), given_up)
         best = ranking.best()
     loss = _Loss(best, ranking)
     rows = {candidate: loss.row(candidate) for candidate in reader.candidates if candidate is not best.candidate}

@@ -1,6 +1,6 @@
 """The rule that chooses the best source: the latest state of this host's cluster.
 
-1. A source is left out if it is damaged, empty, of another cluster, or of a recovery that was rolled back.
+1. A source is left out if it is damaged, empty, of another cluster, or was given up by a recovery or a rollback.
 2. The member's own directory leads. If it is left out, the newest source leads.
 3. Another source takes the lead if it continues the leader; or if it is a later state of the same cluster after a restore; or if
    the leader is a nearly empty cluster that has started since.
@@ -21,6 +21,7 @@ from backstay.errors.suggest import OWN, Command, suggest
 from backstay.recover.bootstrap.old_cluster import FRESH_SHARE
 from backstay.recover.sources import history
 from backstay.recover.sources.candidate import Candidate, Kind
+from backstay.recover.sources.earlier_recoveries import Period
 from backstay.recover.sources.member import LocalMember
 from backstay.recover.sources.reader import LOCKED, Reader, Reading, caught
 
@@ -40,16 +41,14 @@ _MOST_NAMED = 5
 _LAG = timedelta(minutes=1)
 """An archive or a backup may be this much later than the last write in the log, and still have nothing more."""
 
-Period = tuple[datetime, datetime]
-
 
 @dataclass(slots=True)
 class Ranking:
-    """Ranks the candidates of `reader`. `rolled_back` are the periods in which a recovery that was undone has served."""
+    """Ranks the candidates of `reader`."""
 
     reader: Reader
     member: LocalMember
-    rolled_back: Sequence[Period] = ()
+    given_up: Sequence[Period] = ()
     among: Sequence[Candidate] = ()
     """If not empty, only these candidates are ranked."""
     left_out: dict[Candidate, str] = field(default_factory=dict)
@@ -95,14 +94,14 @@ class Ranking:
     def why_left_out(self, candidate: Candidate) -> str:
         """Why `candidate` cannot be chosen; "" if it can, or if it was not read."""
         known = self.reader.known(candidate)
-        if known is not None or candidate.problem or self._why_undone(candidate):
+        if known is not None or candidate.problem or self._why_given_up(candidate):
             self._usable(candidate)
         return self.left_out.get(candidate, "")
 
     def _usable(self, candidate: Candidate) -> Reading | None:
         if candidate in self.left_out:
             return None
-        reason = candidate.problem or self._why_undone(candidate)
+        reason = candidate.problem or self._why_given_up(candidate)
         if not reason:
             reading = self.reader.attempt(candidate)
             verdict = caught(partial(self._why_unfit, reading)) if isinstance(reading, Reading) else reading
@@ -112,10 +111,9 @@ class Ranking:
         self.left_out[candidate] = reason
         return None
 
-    def _why_undone(self, candidate: Candidate) -> str:
-        time = candidate.time if candidate.kind is not Kind.DIRECTORY else None
-        is_undone = time is not None and any(begin < time < end for begin, end in self.rolled_back)
-        return "it was saved from a recovery that was rolled back" if is_undone else ""
+    def _why_given_up(self, candidate: Candidate) -> str:
+        time = None if self.is_own(candidate) else candidate.time
+        return next((why for begin, end, why in self.given_up if time is not None and begin < time < end), "")
 
     def _why_unfit(self, reading: Reading) -> str:
         if reading.is_empty():
