@@ -63,8 +63,9 @@ def test_reading_a_file_or_a_repository_does_not_wait_for_the_network(tmp_path: 
         modules = imported(*command)
         assert "backstay.sources.stored" in modules
         assert not of((*network, "cryptography", "yaml", "tarfile"), modules)
-    assert backstay("init", str(repository), "--plaintext").returncode == 0
-    modules = imported("status", str(repository))
+    state = ("--state-dir", str(tmp_path / "state"))
+    assert backstay("init", str(repository), "--plaintext", *state).returncode == 0
+    modules = imported("status", str(repository), *state)
     assert "backstay.repository.repository" in modules
     assert not of(network, modules)
 
