@@ -63,11 +63,7 @@ class LocalHost:
     def processes(self) -> tuple[Process, ...]:
         if not self._proc.is_dir():
             return ()
-        found = procfs.processes(self._proc)
-        if self._is_whole:
-            return tuple(found)
-        mark = f"{self.root}/"
-        return tuple(process for process in found if any(mark in argument for argument in process.arguments))
+        return tuple(procfs.processes(self._proc, "" if self._is_whole else f"{self.root}/"))
 
     def listeners(self) -> tuple[Listener, ...]:
         owners = self._owners()

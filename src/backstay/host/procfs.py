@@ -51,28 +51,29 @@ class Socket(NamedTuple):
         return (*self[:4], self.inode if self.state == LISTEN else None)
 
 
-def processes(proc: Path) -> Iterator[Process]:
-    """Every process with a command line; kernel threads have none."""
-    uptime, own_pod = _uptime_seconds(proc), _pod_of(proc / "self")
-    for entry in sorted(proc.iterdir(), key=lambda path: (len(path.name), path.name)):
-        if not entry.name.isdigit():
-            continue
+def processes(proc: Path, containing: str = "") -> Iterator[Process]:
+    """Every process with a command line, if that is `containing` a text; kernel threads have none."""
+    uptime, own_pod, wanted = _uptime_seconds(proc), _pod_of(proc / "self"), os.fsencode(containing)
+    for pid in _pids(proc):
         try:
-            command_line = (entry / "cmdline").read_bytes()
+            with open(f"{proc}/{pid}/cmdline", "rb", buffering=0) as file:
+                command_line = file.read()
+            if not command_line or wanted not in command_line:
+                continue
+            entry = proc / str(pid)
             uid = entry.stat().st_uid
             name, state, started = _name_state_and_start(entry)
             pod = _pod_of(entry)
         except OSError:
             continue  # it has ended in the meantime
-        if command_line:
-            arguments = tuple(part.decode(errors="surrogateescape") for part in command_line.rstrip(b"\0").split(b"\0"))
-            if serve_arguments(arguments) is not None:
-                name = "etcd"
-            age = uptime - started if uptime is not None else None
-            is_workload = len(pod) > 32 and pod != own_pod  # the whole host may run in a pod, including this process
-            is_stopped = state in ("T", "t")
-            variables = _variables(entry) if name == "etcd" else {}
-            yield Process(int(entry.name), name, arguments, uid, age, is_workload, is_stopped, variables)
+        arguments = tuple(part.decode(errors="surrogateescape") for part in command_line.rstrip(b"\0").split(b"\0"))
+        if serve_arguments(arguments) is not None:
+            name = "etcd"
+        age = uptime - started if uptime is not None else None
+        is_workload = len(pod) > 32 and pod != own_pod  # the whole host may run in a pod, including this process
+        is_stopped = state in ("T", "t")
+        variables = _variables(entry) if name == "etcd" else {}
+        yield Process(pid, name, arguments, uid, age, is_workload, is_stopped, variables)
 
 
 def sockets(proc: Path) -> tuple[Socket, ...]:
@@ -105,20 +106,19 @@ def _rows(proc: Path) -> Iterator[Socket]:
 def socket_owners(proc: Path) -> dict[str, int]:
     """The process id for the inode of each socket. Sockets of processes that this user may not see are missing."""
     owners = {}
-    for entry in proc.iterdir():
-        if not entry.name.isdigit():
-            continue
+    for pid in _pids(proc):
+        directory = f"{proc}/{pid}/fd"
         try:
-            descriptors = list((entry / "fd").iterdir())
+            descriptors = os.listdir(directory)
         except OSError:
             continue  # another user's process, or it has ended
         for descriptor in descriptors:
             # A descriptor that was closed in the meantime is skipped. In our own process, there is always such a descriptor,
             # because listing the directory needs one.
             with contextlib.suppress(OSError):
-                link = os.readlink(descriptor)
+                link = os.readlink(f"{directory}/{descriptor}")
                 if link.startswith("socket:["):
-                    owners[link[8:-1]] = int(entry.name)
+                    owners[link[8:-1]] = pid
     return owners
 
 
@@ -192,6 +192,10 @@ def _uptime_seconds(proc: Path) -> float | None:
         return float((proc / "uptime").read_text(encoding="ascii").split()[0])
     except (OSError, ValueError, IndexError):
         return None
+
+
+def _pids(proc: Path) -> list[int]:
+    return sorted(int(name) for name in os.listdir(proc) if name.isdigit())
 
 
 def _name_state_and_start(entry: Path) -> tuple[str, str, float]:
