@@ -261,7 +261,8 @@ class Installation(UnitRunner):
         files = (str(pki / name) for name in ("ca.crt", "healthcheck-client.crt", "healthcheck-client.key"))
         with Client(ConnectionOptions.of([self.etcd.endpoint], Credentials(*files))) as etcd:
             before = etcd.maintenance.status().header.revision
-            for number in range(KEYS) if before == 1 else chance.sample(range(KEYS), 2):
+            # As in every real cluster, the first backup has an overwritten value too.
+            for number in (0, *range(KEYS)) if before == 1 else chance.sample(range(KEYS), 2):
                 etcd.kv.put(b"/data/%d" % number, chance.randbytes(VALUE_BYTES))
             etcd.kv.put(b"/written", self.history.written.encode())
             with contextlib.suppress(errors.RevisionCompacted):  # by a restore
