@@ -169,10 +169,11 @@ def missing(before: State, after: State, named: set[Name]) -> Iterator[Name]:
 
 def family(name: Name, each: Json) -> Name | None:
     """What a Pod or a slice of a controller has in common with its successor."""
-    owners = each["metadata"].get("ownerReferences")
-    if name[0] not in ("pods", "endpointslices.discovery.k8s.io") or not owners:
-        return None
-    return name[0], name[1], owners[0]["name"]
+    labels, owners = each["metadata"].get("labels", {}), each["metadata"].get("ownerReferences")
+    # A slice without endpoints keeps serving its Service after it has lost its owner.
+    if labels.get("endpointslice.kubernetes.io/managed-by", "").endswith("controller.k8s.io"):
+        return name[0], name[1], labels["kubernetes.io/service-name"]
+    return (name[0], name[1], owners[0]["name"]) if name[0] == "pods" and owners else None
 
 
 def compare(before: State, after: State) -> dict[Name, object]:
