@@ -68,13 +68,14 @@ RULES = (
     data.elsewhere,
     data.data_unmounted,
     data.log_elsewhere,
-    # No recovery can start an etcd without its certificates and ports.
+    # No recovery can start an etcd without its certificates, its ports and the lock of its database.
     tls.expired,
     tls.not_yet_valid,
     tls.wrong,
     process.suspended,
     network.port_taken,
     network.address_not_here,
+    process.locked,
     # The data
     data.behind,
     settings.cannot_begin,
@@ -100,7 +101,6 @@ RULES = (
     process.few_files,
     process.wrong_service_type,
     process.unsupported_processor,
-    process.locked,
     process.out_of_memory,
     # The cluster
     releases.release_apart,
@@ -155,7 +155,7 @@ SYMPTOMS = frozenset(
 )
 """The findings that follow from any cause."""
 
-_BLOCK_A_RECOVERY = ("image-missing", "kubelet-fails", "disk-full", "disk-read-only", "inodes-gone")
+_BLOCK_A_RECOVERY = ("image-missing", "kubelet-fails", "disk-full", "disk-read-only", "inodes-gone", "database-locked")
 _BLOCK_A_START = ("settings-wrong", "owner-wrong", "out-of-memory", "port-taken")
 
 

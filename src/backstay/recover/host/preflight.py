@@ -56,7 +56,7 @@ def refuse_obstacles(
     obstacles = [
         *(of_new_host(host, etcd) if is_new else _of_kubelet(host, components, clock)),
         *(_of_runtime(images) if images is not None else ()),
-        *_of_port(host, found, etcd, components),
+        *_of_other_programs(host, found, etcd, components),
         *(() if is_new else _of_certificates(found, etcd, _of_api_server(files, components), clock.now())),
     ]
     dangers = [*_of_flags(etcd), *_of_mounts(host, etcd)]
@@ -145,16 +145,20 @@ def _of_kubelet(host: Host, components: tuple[Component, ...], clock: Clock) -> 
         )
 
 
-def _of_port(
+def _of_other_programs(
     host: Host, found: EtcdHost, etcd: Installation, components: tuple[Component, ...]
 ) -> Iterator[tuple[str, str]]:
-    """Another program on the port of etcd. An etcd from a copy of the manifest is no obstacle: backstay moves the copy aside."""
+    """Other programs with the port or the database of etcd.
+
+    An etcd from a copy of the manifest is no obstacle: backstay moves the copy aside.
+    """
     if found.copies():
         return
     endpoint = Endpoint.parse(etcd.endpoint)
     listeners = [
         candidate for candidate in host.listeners() if candidate.port == endpoint.port and candidate.pid is not None
     ]
+    lock = host.lock_holder(etcd.data_dir / "member" / "snap" / "db") if etcd.data_dir is not None else None
     # List the processes after the listeners. Then a listener that is etcd is in `own`, or it has crashed and is not in `names`.
     own = {
         process.pid for component in components if component.name == ETCD for process in processes_of(host, component)
@@ -164,6 +168,8 @@ def _of_port(
         if listener.pid is not None and listener.pid not in own and listener.pid in names:
             who = f"process {listener.pid} ({names[listener.pid]})"
             yield f"{who} listens on etcd's port {endpoint.port}", f"end process {listener.pid}"
+    if lock is not None and lock.pid not in {*own, os.getpid()} and names.get(lock.pid, ETCD) != ETCD:
+        yield f"process {lock.pid} ({names[lock.pid]}) has locked etcd's database", f"end process {lock.pid}"
 
 
 def _of_mounts(host: Host, etcd: Installation) -> Iterator[tuple[str, str]]:
