@@ -122,7 +122,7 @@ def test_a_deleted_namespace_is_restored_with_its_dependencies(
     }  # fmt: skip
 
     assert restore(server, source, "-n", "shop", "-y") == 0
-    assert "9 objects restored, 9 as in the backup" in capsys.readouterr().out
+    assert "9 objects restored, 9 of them as in the backup" in capsys.readouterr().out
     order, password = server.find("orders", "first", "shop"), server.find("secret", "order-password", "shop")
     assert order is not None and password is not None
     assert order["status"] == {"invoice": "2026-0815"}

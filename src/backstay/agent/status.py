@@ -145,7 +145,7 @@ ARCHIVE_FAILING = declare(
 ARCHIVE_GAP = declare(
     "archive-gap",
     Severity.WARNING,
-    "A file of the archive is missing, damaged or forged. The changes after it cannot be restored until the next backup.",
+    "A file of the archive is missing, damaged or forged. You cannot restore a time between that file and the next backup.",
     "run `backstay backup REPO` on the host that keeps the archive: if it still has the changes, the new backup contains them",
 )
 ARCHIVE_PAUSE = timedelta(minutes=2)
@@ -269,7 +269,7 @@ def judge(
         wanted = missing_now(promised, copies)
         if wanted:
             is_safe = sum(_keeps_up(copy_status, promised, newest) for copy_status in copies) >= ENOUGH_COPIES
-            found.append(_graded(COPIES_MISSING.at(cluster, "; ".join(wanted)), is_advice=is_safe))
+            found.append(_graded(COPIES_MISSING.at(cluster, f"missing: {'; '.join(wanted)}"), is_advice=is_safe))
     return ClusterStatus(cluster, now, promised, tuple(copies), next_start, wanted, tuple(found))
 
 

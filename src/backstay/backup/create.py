@@ -54,8 +54,8 @@ from backstay.text.values import size_text
 SLOT_MISSING = declare(
     "slot-missing",
     Severity.WARNING,
-    "A key service did not answer during the backup, so its key cannot decrypt this backup. The other keys of "
-    "the repository can.",
+    "Vault or AWS KMS did not answer during the backup, so you cannot decrypt this backup with that service. The other keys of "
+    "the repository can decrypt it.",
     "restore the connection from this host to the key service; then run `backstay recipient rewrap REPO "
     "--identity FILE`, so that the key service can decrypt existing backups too",
 )

@@ -65,7 +65,7 @@ START_PREVENTED = declare(
     "start-prevented",
     ExitStatus.REFUSED,
     Side.YOU,
-    "The control plane of this host could not start again after a stop. So backstay has not stopped it.",
+    "The control plane of this host would be unable to start again, so backstay has not stopped it. Nothing was changed.",
     "correct the problem that the message names, then run the same command again",
 )
 COMPONENT_STUCK = declare(

@@ -14,14 +14,15 @@ from backstay.repository.repository import Repository
 ARCHIVE_DAMAGED = declare(
     "archive-damaged",
     Severity.ERROR,
-    "A file with archived changes is missing, damaged or replaced. The changes after it cannot be restored until the next backup.",
+    "A file of the archive is missing, damaged or replaced. You cannot restore a time between that file and the next backup.",
     "run `backstay backup REPO` on the host that keeps the archive: if it still has the changes, the new backup contains them",
 )
 ARCHIVE_UNREAD = declare(
     "archive-unread",
     Severity.WARNING,
     "None of the given identities can decrypt a part of the archive, so this part was not verified.",
-    "add --identity FILE with a key that opens it; if no key does, look for a missing file under `keys/` in another copy",
+    "add --identity FILE with a key that decrypts it. If no key does, the repository may have lost a file in its folder `keys/`: "
+    "get that file from another copy of the repository",
 )
 
 

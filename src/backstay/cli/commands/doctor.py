@@ -180,7 +180,7 @@ def _refuse_wrong_usage(before_upgrade: str, *, fix: bool, cause: str, undo: boo
         raise errors.USAGE.error("--cause needs --fix", next_step="add --fix")
     if cause and cause not in CAUSES:
         raise errors.USAGE.error(
-            f"doctor knows no cause {cause!r}", next_step=f"the causes are {', '.join(sorted(CAUSES))}"
+            f"{cause!r} is not a valid value of --cause", next_step=f"the causes are {', '.join(sorted(CAUSES))}"
         )
 
 

@@ -192,11 +192,12 @@ def as_text(report: DrillReport) -> str:
         )
     elif report.level == DRILLED:
         verdict = f"passed: a real etcd started on {report.source} and has all data"
+    raised = " (a restore raises the revision of Kubernetes' data by 1,000,000,000)" if report.resources else ""
     head = pairs(
         [
             ("Drill", verdict),
             ("Server", report.server or "none"),
-            ("Revision", report.revision),
+            ("Revision", f"{report.revision}{raised}"),
             ("Keys", report.keys),
             ("Seconds", f"{report.seconds:.1f}"),
         ]

@@ -194,7 +194,7 @@ def as_text(cluster: ClusterStatus) -> str:
     )
     rows: list[tuple[str, object]] = [
         ("Cluster", cluster.cluster),
-        ("Lost now", _against(lost, None if promise is None else promise.rpo, "unknown, because no backup was found")),
+        ("At risk", _against(lost, None if promise is None else promise.rpo, "unknown, because no backup was found")),
         ("Back within", _measured(rebuilt, promise)),
         ("Last backup", "none" if cluster.newest is None else time_plain(cluster.newest)),
         ("Last verified", "none" if verified is None else f"{verified.point}: {verified_text(verified)}"),
@@ -232,17 +232,17 @@ def _against(is_now: timedelta | None, wanted: timedelta | None, nothing: str) -
     if is_now is None:
         return nothing
     if wanted is None:
-        return span_text(is_now)
+        return f"the changes of the last {span_text(is_now)}"
     breach = ", BREACHED" if is_now > wanted else ""
-    return f"{span_text(is_now)} of {span_text(wanted)} promised (RPO){breach}"
+    return f"the changes of the last {span_text(is_now)}; the tier allows {span_text(wanted)} (RPO){breach}"
 
 
 def _measured(rebuilt: Verified | None, promise: Promised | None) -> str:
     if rebuilt is None or rebuilt.seconds is None:
-        wanted = f", {span_text(promise.rto)} promised (RTO)" if promise is not None else ""
+        wanted = f"; the tier allows {span_text(promise.rto)} (RTO)" if promise is not None else ""
         return f"never measured{wanted}"
     took = timedelta(seconds=rebuilt.seconds)
     if promise is None:
         return f"{span_text(took)}; {verified_text(rebuilt)}"
     breach = ", BREACHED" if took > promise.rto else ""
-    return f"{span_text(took)} of {span_text(promise.rto)} promised (RTO){breach}; {verified_text(rebuilt)}"
+    return f"{span_text(took)}; the tier allows {span_text(promise.rto)} (RTO){breach}; {verified_text(rebuilt)}"

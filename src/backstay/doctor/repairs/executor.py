@@ -96,7 +96,8 @@ class Executor:
             raise errors.REPAIR_REFUSED.error(
                 "this host has no repair to undo",
                 where=str(self.machine.host.path(journals.DIRECTORY)),
-                next_step="only root can read the journals; to undo a recovery, run `sudo backstay recover --rollback`",
+                next_step="if you did not use sudo, try again with it. To undo `backstay recover` instead of `doctor --fix`, run "
+                "`sudo backstay recover --rollback`",
             )
         return journal
 

@@ -363,7 +363,7 @@ LOG_GAP = findings.declare(
 LOG_ENDS_EARLY = findings.declare(
     "log-ends-early",
     Severity.ERROR,
-    "The end of the log is missing, with entries that the cluster had committed. If etcd starts on this directory, it "
+    "The write-ahead log has lost its last entries, which the cluster had already committed. If etcd starts on this directory, it "
     "panics, never becomes ready, or accepts writes and loses them.",
     "do not start etcd on this directory; restore only its database: `backstay snapshot restore DIR/member/snap/db "
     "--skip-hash-check --data-dir NEW`",

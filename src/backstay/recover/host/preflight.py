@@ -70,7 +70,7 @@ def refuse_obstacles(
     if problems := dangers if skip else [*obstacles, *dangers]:
         anyway = "" if dangers else ". To recover in spite of this, add --skip-preflight"
         raise errors.START_PREVENTED.error(
-            "the control plane could not start again after a stop, so backstay does not stop it",
+            "the control plane would be unable to start again, so backstay has not stopped it",
             where=str(etcd.found_in),
             why="; ".join(why for why, _ in problems),
             next_step=f"{'; '.join(dict.fromkeys(step for _, step in problems))}; then run the same command again{anyway}",

@@ -144,6 +144,7 @@ def _refuse_stranger(options: JoinOptions, members: Sequence[Member], *, waits: 
             f"the cluster at this URL is not the recovered cluster: no member has the id {options.founder}",
             where=options.url,
             why=f"the names and ids of its members are: {known}",
+            next_step="check --join and --founder: copy the command from the report on the host that was recovered first",
         )
     if waits and not options.founder:
         raise errors.FOUNDER_UNKNOWN.error(

@@ -83,7 +83,7 @@ class PointReader:
         )
         if reader.footer.lineage != self.manifest.lineage:
             raise errors.CHAIN_BROKEN.error(
-                f"the backup {self.manifest.id} refers to `{reference.name}`, which belongs to another series of backups",
+                f"the backup {self.manifest.id} is damaged: its file `{reference.name}` belongs to another series of backups",
                 where=self.manifest.where,
             )
         return reader

@@ -343,6 +343,7 @@ def next_commands(file: Path, cluster: str) -> tuple[Command, ...]:
     """The command that makes all backups from now on: by systemd, or by itself on a host without systemd."""
     config = options("--config", [] if str(file) == NAME else [file])
     if systemd.running_systemd() is None:
-        return (suggest(OWN, "backstay run --cluster {}{}", cluster, config, note="makes backups as long as it runs"),)
+        note = "this host has no systemd, so keep this command running"
+        return (suggest(OWN, "backstay run --cluster {}{}", cluster, config, note=note),)
     note = "the first backup now, and all later ones by systemd"
     return (suggest(OWN, "sudo backstay deploy systemd --start{}", config, note=note),)

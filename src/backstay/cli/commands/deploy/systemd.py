@@ -100,6 +100,11 @@ def systemd(
         from backstay.cli.commands.deploy.systemd_start import start_units
 
         return start_units(call, deployment, units, directory, words, Path(config_path))
+    if start:
+        call.reporting.note(
+            "without --dry-run, this installs the units below, makes the first backup, and starts the timer. The timer only checks "
+            "whether a backup is due; backstay.toml has the times of the backups"
+        )
     if call.output is not Format.TABLE:
         call.show(units, str)
     elif directory is None or call.dry_run:

@@ -90,11 +90,11 @@ def diff(
     output: str,
     kube: KubeSettings,
 ) -> int | None:
-    """Show which objects were created, deleted, changed, or deleted and created again, and their fields that differ.
+    """Show which objects were created, deleted, changed or recreated between A and B, and which fields differ.
 
     A and B can be a snapshot file, a data directory, a repository or `live`. With --from or --to, one source is compared with
     itself at another revision. Values of Secrets are hidden unless you add --show-secrets, but differences are reported. The exit
-    status is 3 if neither source has such objects.
+    status is 3 if no object in either source matches the types, names and namespace that you gave.
 
     To see only what you must restore after an accident, use `backstay kube lost`.
     """

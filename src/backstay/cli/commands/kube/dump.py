@@ -44,8 +44,8 @@ def command(
 ) -> None:
     """Print every key of SOURCE with its decoded object, one line of JSON each, in the order of keys.
 
-    `json` has the object like the API server prints it. It is null if the key has no object, or an encrypted one that cannot be
-    opened; `problem` has the reason. Values of Secrets are hidden unless you add --show-secrets.
+    The field `json` of each line has the object as the API server returns it. It is null if the value is not an object, or cannot
+    be decrypted; the field `problem` has the reason. Values of Secrets are hidden unless you add --show-secrets.
     """
     from backstay.kube.objects import Choice
     from backstay.kube.redaction import redact

@@ -29,7 +29,7 @@ _COLOURS = {"created": "green", "changed": "yellow", "deleted": "red"}
     examples="""
     backstay kube history backup.db deployment web -n production
     backstay kube history /var/lib/etcd configmap/app-config
-    backstay kube history live /registry/services/default/web -o json
+    backstay kube history live /registry/services/specs/default/web -o json
     """
 )
 @kube_options

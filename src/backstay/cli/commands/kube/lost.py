@@ -62,7 +62,8 @@ def lost(
 
     An object that is being deleted counts as deleted. A repository is compared from its last state before a deletion, unless you
     add --at. The exit status is 3 if objects were deleted or changed, also if they were created again with other content. New
-    objects do not count. The exit status is 2 if neither source has such objects. `backstay kube restore` brings objects back.
+    objects do not count. The exit status is 2 if no object in either source matches the types and namespace that you gave.
+    `backstay kube restore` brings objects back.
 
     To see every difference, also in objects that controllers create, use `backstay kube diff`.
     """

@@ -46,7 +46,7 @@ def plan_text(plan: Plan) -> str:
     if awaited := [step for step in plan.steps if step.is_awaited and step.is_expected and step.was_missing]:
         kinds = Counter((step.identity.kind.lower(), step.identity.resource) for step in awaited)
         named = ", ".join(counted(count, *words) for words, count in kinds.items())
-        lines.append(f"EXPECT  {named}: controllers create them, and the restore checks that")
+        lines.append(f"EXPECT  {named}: controllers create them, and the restore waits for them")
     if held := [step for step in create if step.held]:
         lines += [
             "",
@@ -94,7 +94,7 @@ def result_text(plan: Plan, whole: int) -> str:
     if not plan.writing and not outcomes[Outcome.FAILED] and not outcomes[Outcome.DIFFERENT]:
         return "Nothing to restore."
     done = [written for written in plan.writing if written.is_done]
-    lines = [f"{counted(len(done), 'object')} restored, {whole} as in the backup"]
+    lines = [f"{counted(len(done), 'object')} restored, {whole} of them as in the backup"]
     if outcomes[Outcome.BY_CONTROLLER]:
         lines[0] += f"; controllers created {outcomes[Outcome.BY_CONTROLLER]} more"
     if unneeded := [step for step in plan.steps if step.outcome is Outcome.NOT_NEEDED]:

@@ -71,10 +71,10 @@ def command(
     limit: int,
     kube: KubeSettings,
 ) -> int | None:
-    """Find objects of SOURCE that contain TEXT and match --label, --field and --jsonpath, as far as you give them.
+    """Find objects of SOURCE that contain TEXT. --label, --field and --jsonpath add further conditions.
 
-    One word is the TEXT; with two words, the first is TYPE. With --label, --field or --jsonpath, one word is the TYPE. The exit
-    status is 1 if nothing was found. Values of Secrets are neither searched nor shown without --show-secrets.
+    After SOURCE, write TEXT, or TYPE and TEXT. With --label, --field or --jsonpath, a single argument after SOURCE is the TYPE.
+    The exit status is 1 if nothing was found. Values of Secrets are searched and shown only with --show-secrets.
     """
     types, text = _words(words, has_others=bool(label or field or jsonpath))
     searches = _searches(text, label, field, jsonpath, ignore_case=ignore_case)

@@ -28,11 +28,11 @@ _REMEDY = "To shrink it, delete LIVE objects that nobody needs. `backstay defrag
 def top(call: Call, *, source: str, limit: int, kube: KubeSettings) -> None:
     """Show what fills SOURCE: kinds, namespaces, the largest objects, the most written ones, leases and events.
 
-    LIVE are existing objects. HISTORY are older revisions and deleted objects that compaction has not removed yet. The bytes are
-    those of keys and values; etcd's file is larger, because it also has free pages. SOURCE is `live` for the running etcd.
+    SOURCE is a backup, or the word `live` for the running etcd.
 
-    If LIVE is large, delete the objects that nobody needs. If HISTORY is large, etcd is not compacted: `backstay doctor` checks
-    that. If the file is much larger than both, `backstay defragment` returns the free pages to the disk.
+    The column LIVE counts existing objects: delete those that nobody needs. The column HISTORY counts older revisions and deleted
+    objects, which the next compaction removes. etcd's file is larger than both together, because it also has free pages;
+    `backstay defragment` returns them to the disk.
     """
     from backstay.kube.objects.usage import usage_of
     from backstay.resolve.quota import quota_of

@@ -40,9 +40,10 @@ _PATH = click.Path(path_type=Path, readable=False)
     sudo backstay recover --plan
     sudo backstay recover
     # exactly this state
-    sudo backstay recover --at yesterday
     sudo backstay recover --from /backup/etcd.db
     sudo backstay recover --from near --at 2026-11-27T18:00
+    # the whole cluster as it was yesterday; if it is healthy, you confirm with the name of this host's member
+    sudo backstay recover --at yesterday --cluster-name control-plane-1
     # a new host: certificates, manifests and data
     sudo backstay recover --from s3://bucket/etcd --identity recovery-kit.txt
     # after a power cut in the middle of it

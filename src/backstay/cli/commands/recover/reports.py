@@ -34,6 +34,7 @@ def plan_text(plan: RecoverPlan) -> str:
         [
             ("Cluster", f"{plan.cluster_name} at {plan.client_url}"),
             ("Source", plan.source),
+            *([("Time", _time(plan.sources[0]))] if plan.why_incomplete else []),
             ("Loses", _loss_in_plan(plan)),
             ("Revision", f"{plan.revision_before}, raised to {plan.revision_after}"),
             ("Data", f"{plan.data_directory}, owner {plan.owner.uid}:{plan.owner.gid}, mode {plan.owner.mode:04o}"),
@@ -85,7 +86,7 @@ def _amounts(seconds: int | None, revisions: int | None) -> str:
     if seconds is None and revisions is None:
         return ""
     time = "an unknown time" if seconds is None else span_text(timedelta(seconds=seconds))
-    return f"{time}, {'unknown revisions' if revisions is None else counted(revisions, 'revision')}"
+    return f"{time}, {'an unknown number of revisions' if revisions is None else counted(revisions, 'revision')}"
 
 
 def _time(row: SourceRow) -> str:
@@ -211,7 +212,9 @@ def loss_text(loss: Loss) -> str:
     """The lost changes, for people."""
     if loss.why_unknown:
         where = f"\n  the old data is {loss.old_directory}" if loss.old_directory else ""
-        return f"Lost: unknown, because {printable(loss.why_unknown)}{where}"
+        return (
+            f"Lost: unknown. The old data could not be compared with the backup: {printable(loss.why_unknown)}{where}"
+        )
     lines = [f"Lost: revisions written after the snapshot: {loss.revisions} ({loss.old_directory})"]
     kinds = (
         ("created, now gone", loss.created),
