@@ -145,7 +145,7 @@ class AgeIdentity:
             return pyrage.x25519.Identity.from_str(self.secret)
         except pyrage.IdentityError:
             raise errors.IDENTITY_INVALID.error(
-                "the text is not a valid identity of age (AGE-SECRET-KEY-1...)"
+                "the secret key (AGE-SECRET-KEY-1...) is mistyped or incomplete"
             ) from None
 
 

@@ -104,7 +104,7 @@ def sign_document(fields: Mapping[str, Any], key: SigningKey) -> bytes:
     document = body + b"\n" + _signature_line(key.public, key.sign(_DOMAIN + body)) + b"\n"
     if len(document) > LARGEST_DOCUMENT:
         raise errors.DOCUMENT_TOO_LARGE.error(
-            "the file that describes this change in the repository would be too large",
+            "the command would change too many backups at once",
             why=f"it would have {len(document)} bytes; the limit is {LARGEST_DOCUMENT} bytes",
         )
     return document

@@ -129,7 +129,9 @@ def _of_upgrade(findings: tuple[Finding, ...], facts: Facts) -> Diagnosis:
 def _advised(diagnosis: Diagnosis, advice: Advice, explained: set[str]) -> Diagnosis:
     """Add the advice. It replaces the general remedies of the findings that it explains, which might contradict it."""
     if isinstance(advice, Unknown):
-        advice = Decision(f"find out {advice.what}, then run doctor again; change nothing before", advice.look, advice)
+        advice = Decision(
+            f"find out {advice.what}, then run doctor again before you change anything", advice.look, advice
+        )
     if isinstance(advice, Repair):
         fix = suggest(
             OWN, "sudo backstay doctor --fix{}", options("--cause", [] if advice.is_safe else [diagnosis.cause])

@@ -41,8 +41,8 @@ def check_directory(directory: Path, now: datetime) -> tuple[list[ShownCertifica
         raise errors.SOURCE_NOT_FOUND.error(
             f"the directory `{directory}` has no certificates for etcd",
             where=str(AUTHORITY.certificate_in(directory)),
-            next_step="create them with `backstay pki init DIR --hosts LIST`; "
-            "with kubeadm, specify the directory /etc/kubernetes/pki",
+            next_step="specify the directory that has the certificates (kubeadm: /etc/kubernetes/pki); "
+            "for a new cluster, create them with `backstay pki init DIR --hosts LIST`",
         )
     certificates = [(kind, read(_certificate_paths(kind, directory))) for kind in present]
     shown = [_shown(kind, certificate, directory, now) for kind, certificate in certificates]

@@ -58,7 +58,7 @@ RECOVERY_UNPROVEN = declare(
     "recovery-unproven",
     ExitStatus.VERIFICATION_FAILED,
     Side.BACKSTAY,
-    "etcd was started with the restored data, but returns other data than the snapshot contains.",
+    "etcd was started with the restored data, but its data differs from the snapshot.",
     "restore the old state with `backstay recover --rollback`; keep the snapshot, and report this as a bug in backstay",
 )
 START_PREVENTED = declare(

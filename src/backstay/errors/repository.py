@@ -70,7 +70,7 @@ DOCUMENT_TOO_LARGE = declare(
     "document-too-large",
     ExitStatus.REFUSED,
     Side.YOU,
-    "The file that describes this change in the repository would be larger than the limit of 16 MiB. Nothing was changed.",
+    "The command would change too many backups at once: the list of changes would be larger than 16 MiB. Nothing was changed.",
     "run the command several times, each time for fewer backups",
 )
 SIGNATURE_WRONG = declare(

@@ -356,8 +356,8 @@ REVISION_GAP = findings.declare(
 RECORD_UNUSUAL = findings.declare(
     "record-unusual",
     Severity.WARNING,
-    "A record can be read, but etcd would not write it like this: it has unknown or repeated fields, or numbers that are "
-    "longer than needed.",
+    "A record can be read, but etcd would have encoded it differently. It may be damaged, or another program "
+    "may have written it.",
     "restore this file only if `backstay hashkv FILE` prints the same hash as `etcdctl endpoint hashkv` on a healthy member, "
     "at the same revision",
 )

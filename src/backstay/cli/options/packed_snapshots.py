@@ -30,7 +30,7 @@ SOURCE = "Source"
 
 def adopt_log_parameter() -> Option:
     """The option --adopt-log."""
-    help_text = "For a data directory: use every entry of its log, also those that may not be committed."
+    help_text = "For a data directory: also use log entries that are not marked as committed, as `recover` always does."
     return SwitchOption(["--adopt-log"], default=False, section=SOURCE, help=help_text)
 
 

@@ -25,7 +25,7 @@ def require_address(address: str, what: str) -> str:
         parts.port  # noqa: B018  # raises for an invalid port
     except ValueError as problem:
         raise errors.RECIPIENT_INVALID.error(
-            f"cannot send keys to the key service `{what[:100]}`", why=str(problem), next_step=_NEXT_STEP
+            f"cannot use the address of the key service `{what[:100]}`", why=str(problem), next_step=_NEXT_STEP
         ) from problem
     why = ""
     if parts.scheme not in ("http", "https") or not parts.hostname or parts.username is not None or parts.query:
@@ -34,7 +34,7 @@ def require_address(address: str, what: str) -> str:
         why = "its address is plain http: keys would cross the network in clear text"
     if why:
         raise errors.RECIPIENT_INVALID.error(
-            f"cannot send keys to the key service `{what[:100]}`", why=why, next_step=_NEXT_STEP
+            f"cannot use the address of the key service `{what[:100]}`", why=why, next_step=_NEXT_STEP
         )
     return address.rstrip("/")
 

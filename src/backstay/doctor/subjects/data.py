@@ -65,7 +65,7 @@ LOG_ELSEWHERE = declare(
     Severity.ERROR,
     "etcd does not answer clients, because its settings name an old write-ahead log. The newest log of this member is in "
     "another directory.",
-    "set --wal-dir to the directory with the newest log in etcd's manifest or unit; do not restore a backup, because "
+    "in etcd's manifest or unit, set --wal-dir to the directory that has the newest log; do not restore a backup, because "
     "nothing is lost",
 )
 

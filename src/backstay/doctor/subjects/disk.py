@@ -46,7 +46,7 @@ CHECKS_UNFINISHED = declare(
     Severity.WARNING,
     "doctor could not finish its checks in time, so it does not know whether something is broken. The host may be overloaded, "
     "or a disk may not answer.",
-    "run doctor again; change nothing before",
+    "run doctor again before you change anything",
 )
 DISK_FULL = declare(
     "disk-full",
@@ -109,7 +109,7 @@ FILE_SYSTEM_UNSUITABLE = declare(
 SPACE_REFUSED = declare(
     "space-refused",
     Severity.ERROR,
-    "The file system with etcd's data has free space, but refuses it to etcd: a quota is used up, or btrfs has no space for its "
+    "The file system with etcd's data has free space, but etcd cannot use it: a quota is used up, or btrfs has no space for its "
     "metadata.",
     "raise the quota of the file system, or balance btrfs so that it has unallocated space; then start etcd",
 )
@@ -138,8 +138,8 @@ DISK_UNMOUNTED = declare(
 LOG_DIRECTORY_MOUNTED = declare(
     "log-directory-mounted",
     Severity.ERROR,
-    "etcd cannot create its write-ahead log. It creates the log beside --wal-dir and then renames it, which fails if a disk or "
-    "volume is mounted exactly at --wal-dir, or if etcd may not write to the directory above.",
+    "etcd cannot create its write-ahead log. Either --wal-dir is the mount point of a disk or volume, or etcd "
+    "has no permission to write to the parent directory of --wal-dir.",
     "set --wal-dir to a new directory inside the present one",
 )
 SYNC_SLOW = declare(

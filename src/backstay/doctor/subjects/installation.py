@@ -33,7 +33,7 @@ MANAGER_WAITS = declare(
     "manager-waits",
     Severity.ERROR,
     "The etcd-manager of kops has not started etcd yet.",
-    "read the end of /var/log/etcd.log: etcd-manager may wait for its volume, for the other hosts, or for a command to "
+    "read the end of /var/log/etcd.log: etcd-manager may be waiting for its volume, for the other hosts, or for a command to "
     "restore a backup",
 )
 NOTHING_STARTS_ETCD = declare(
@@ -80,7 +80,7 @@ UNIT_MASKED = declare(
     "unit-masked",
     Severity.ERROR,
     "systemd does not start etcd, because somebody has masked etcd's unit. Its data still exists.",
-    "if no other unit or pod shall run etcd, let `sudo backstay doctor --fix` remove the mask",
+    "if this unit should run etcd, remove the mask with `sudo backstay doctor --fix`",
 )
 RECOVERY_OPEN = declare(
     "recovery-open",

@@ -24,8 +24,8 @@ from backstay.host.service_commands import control
 MANIFEST_COPY = declare(
     "manifest-copy",
     Severity.WARNING,
-    "The kubelet's manifest directory contains a copy of a manifest. The kubelet runs every file in this directory, even "
-    "one that ends in `.bak`, so it may start the pod with the old settings of the copy.",
+    "The kubelet's manifest directory contains a copy of a manifest. The kubelet also reads files that end "
+    "in `.bak`, so it may start the pod with the old settings of the copy.",
     "move the copy out of the kubelet's manifest directory",
 )
 MANIFEST_MISSING = declare(

@@ -128,7 +128,7 @@ LEARNER_NOT_STARTED = declare(
 MEMBERS_DIFFER_FROM_MANIFEST = declare(
     "members-differ-from-manifest",
     Severity.WARNING,
-    "--initial-cluster in etcd's manifest or unit lists other members than the cluster has. etcd uses this list only if "
+    "--initial-cluster in etcd's manifest or unit does not list the same members as the cluster. etcd uses this list only if "
     "it has lost its data.",
     "correct --initial-cluster in etcd's manifest or unit; this is not urgent",
 )

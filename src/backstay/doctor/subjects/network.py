@@ -95,7 +95,7 @@ OTHER_CLIENTS = declare(
     "other-clients",
     Severity.NOTE,
     "Programs other than the API server and etcd are connected to etcd's client port.",
-    "check that each of these programs needs etcd: network plugins and monitoring may connect, applications must not",
+    "check that each of these programs needs etcd: network plugins and monitoring are allowed to connect, but applications are not",
 )
 
 _LISTEN = "listen-peer-urls"

@@ -33,7 +33,7 @@ ETCD_NOT_RUNNING = declare(
     "etcd-not-running",
     Severity.ERROR,
     "etcd is installed on this host, but does not run.",
-    "first repair what the other findings report; then start etcd (static pod: `sudo systemctl restart kubelet`; "
+    "if doctor reports other errors, repair them first; then start etcd (static pod: `sudo systemctl restart kubelet`; "
     "systemd: `sudo systemctl start etcd`)",
 )
 ETCD_NOT_LISTENING = declare(

@@ -48,7 +48,7 @@ MEMBER_LAGS = declare(
     "member-lags",
     Severity.WARNING,
     "A member applies writes much later than the others. Usually its disk or its network is slow.",
-    "run `sudo backstay doctor --probe` on the host of this member, which measures its disk",
+    "measure the disk of this member: run `sudo backstay doctor --probe` on its host",
 )
 MEMBER_SLOW = declare(
     "member-slow",

@@ -83,7 +83,7 @@ ALARM_UNKNOWN = declare(
 KEY_LARGE = declare(
     "key-large",
     Severity.WARNING,
-    "A value in etcd is larger than 512 KiB. It slows down every request that lists objects of the same type, and "
+    "A value in etcd is larger than 512 KiB. It slows down every request that lists objects of the same type, and by default "
     "etcd refuses writes of more than 1.5 MiB.",
     "look at the value with `backstay get FILE KEY`, where FILE is a backup; then split the object, or store its data "
     "outside etcd",

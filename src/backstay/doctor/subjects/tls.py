@@ -82,8 +82,8 @@ CERTIFICATE_UNREADABLE = declare(
 CERTIFICATE_USAGE = declare(
     "certificate-usage",
     Severity.ERROR,
-    "The members of etcd refuse each other, because a peer certificate may be used only by servers. A member is a client of the "
-    "other members too (`certificate specifies an incompatible key usage`).",
+    "The members of etcd refuse each other, because a peer certificate is valid only for servers, but each "
+    "member is also a client of the others (`certificate specifies an incompatible key usage`).",
     "create the peer certificate again, with both extended key usages: serverAuth and clientAuth",
 )
 CERTIFICATE_REFUSED = declare(

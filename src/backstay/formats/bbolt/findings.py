@@ -28,8 +28,7 @@ PAGE_DAMAGED = findings.declare(
 PAGE_UNPACKED = findings.declare(
     "bbolt-page-unpacked",
     Severity.WARNING,
-    "A page of the database has gaps between its entries. It can be read, but etcd never writes such pages: entries may be "
-    "missing.",
+    "A page of the database is probably damaged: it has gaps between its entries. Some entries may be missing.",
     _OTHER_COPY,
 )
 PAGE_SHARED = findings.declare(

@@ -95,7 +95,7 @@ def compare(options: ConnectionOptions, prediction: Prediction, clock: Clock) ->
     differing = [answer for answer in compared if not answer.agrees]
     if differing:
         raise errors.RECOVERY_UNPROVEN.error(
-            "etcd returns other data than the snapshot contains",
+            "the data in etcd differs from the snapshot",
             where=str(options.endpoints[0]),
             why="; ".join(
                 f"{answer.what}: {answer.answered} instead of {answer.predicted}" for answer in differing[:5]

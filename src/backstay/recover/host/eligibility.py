@@ -153,7 +153,7 @@ def _nothing_recoverable(found: EtcdHost) -> BackstayError:
         )
     if found.server is not None and not found.server.has_etcd:
         return errors.NO_ETCD_FOUND.error(
-            "etcd does not run on this host",
+            "this host does not use etcd",
             where=str(found.server.directory),
             why=f"{found.server.program} stores the Kubernetes objects in another database: {found.server.datastore}",
             next_step="restore that database from its own backup, with its own tools",
