@@ -115,6 +115,19 @@ def test_everything_is_back_or_is_named(
         assert {name for _, _, name in wrong} <= {"data-db-0"}, wrong
 
 
+def test_an_aggregated_role_that_its_controller_created_again_is_completed(site: Site, tmp_path: Path) -> None:
+    """If the role is deleted while its controller writes its rules, the controller creates it again, with rules only."""
+    cluster, backup, roles = site.cluster, tmp_path / "backup.db", "/apis/rbac.authorization.k8s.io/v1/clusterroles"
+    before = cluster.wait_until_quiet()
+    assert run(["snapshot", "save", str(backup), *site.connection], {"HOME": str(tmp_path)}) == 0
+    rules = cluster.api.read(f"{roles}/edit")["rules"]
+    cluster.api.delete(f"{roles}/edit")
+    cluster.api.create(roles, {"metadata": {"name": "edit"}, "rules": rules})
+    cluster.wait_until_quiet()
+    assert run(["kube", "restore", str(backup), "clusterroles", "--kubeconfig", str(site.kubeconfig), "-y"], {}) == 0
+    assert not compare(before, cluster.wait_until_quiet())
+
+
 def accident(chance: random.Random, state: State) -> Accident:
     names = sorted(name for name in state if name[0].partition(".")[0] not in SPARED)
     uids = {owner["uid"] for each in state.values() for owner in each["metadata"].get("ownerReferences", ())}
@@ -206,7 +219,7 @@ def lasting(name: Name, each: Json) -> Json:
     each = copy.deepcopy(each)
     metadata, status = each["metadata"], each.pop("status", {})
     generation = metadata.get("generation")
-    for field in ("uid", "resourceVersion", "creationTimestamp", "generation", "managedFields"):
+    for field in ("uid", "resourceVersion", "creationTimestamp", "generation", "managedFields", "generateName"):
         metadata.pop(field, None)
     if name[0].startswith("persistentvolume"):
         each["status"] = status["phase"]

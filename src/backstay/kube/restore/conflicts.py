@@ -54,7 +54,7 @@ def judge(identity: Identity, stored: JsonObject, living: JsonObject | None, con
     fields = differences(identity, stored, living, context)
     if not fields:
         return Verdict(Action.KEEP)
-    if not is_same and _is_made_by_others(identity):
+    if not is_same and (_is_made_by_others(identity) or has_lost_aggregation(stored, living)):
         lacks = tuple(field for field in fields if field.before is not MISSING)
         if not lacks:
             return Verdict(Action.KEEP)
@@ -99,6 +99,15 @@ def status_for(stored: JsonObject, living: JsonObject) -> Any:
 def is_unfinished(living: JsonObject) -> bool:
     """Whether an earlier run created the object and did not finish it."""
     return any(text(entry, "manager") == UNFINISHED for entry in mappings(living, "metadata", "managedFields"))
+
+
+def has_lost_aggregation(stored: JsonObject, living: JsonObject) -> bool:
+    """Whether an aggregated ClusterRole was created again without its `aggregationRule`.
+
+    The aggregation controller writes with server-side apply. If the role has just been deleted, that creates it, with rules only.
+    """
+    is_same = text(living, "metadata", "uid") == text(stored, "metadata", "uid")
+    return bool(living) and not is_same and "aggregationRule" in stored and "aggregationRule" not in living
 
 
 def _is_made_by_others(identity: Identity) -> bool:

@@ -22,7 +22,7 @@ from backstay.kube.finalizers import is_terminating, pending_deletion
 from backstay.kube.objects.cluster import Choice, Objects
 from backstay.kube.objects.existence import Names
 from backstay.kube.resources import is_of_kubernetes
-from backstay.kube.restore.conflicts import Verdict, differences, is_unfinished, judge, status_for
+from backstay.kube.restore.conflicts import Verdict, differences, has_lost_aggregation, is_unfinished, judge, status_for
 from backstay.kube.restore.links import claim_of, link_patch
 from backstay.kube.restore.live_objects import Living
 from backstay.kube.restore.order import rank
@@ -106,7 +106,7 @@ class Planner:
 
     def judge(self, step: Step, living: JsonObject) -> Verdict:
         """What to do about an object that somebody created since the plan was made."""
-        if step.creator is not Creator.NOBODY:
+        if step.creator is not Creator.NOBODY and not has_lost_aggregation(step.stored, living):
             return Verdict(Action.KEEP)
         return judge(step.identity, step.stored, living, self._compared)
 
@@ -238,7 +238,7 @@ class Planner:
                 )
                 step.problem = f"{comes}; to restore it, specify it as TYPE/NAME"
         elif creator in (Creator.STARTING_SERVER, Creator.HISTORY):
-            if step.was_missing or is_unfinished(living or {}):
+            if step.was_missing or is_unfinished(living or {}) or has_lost_aggregation(step.stored, living or {}):
                 self._compare(step)
         else:
             if self.is_other_cluster:
