@@ -424,10 +424,13 @@ def test_a_client_that_asks_on_and_reads_no_answer_is_not_listened_to_for_ever(w
                 assert await _settled(served, lambda: asked) < 100
                 writer.transport.abort()
             else:
-                async with grpc.aio.insecure_channel(served.address) as channel:
+                async with grpc.aio.insecure_channel(served.address, [("grpc.http2.bdp_probe", 0)]) as channel:
                     asking = channel.stream_stream(PATHS[Op.WATCH])()
-                    for _ in range(400):
+                    is_heard = True
+                    for sent in range(1, 401):
                         await asking.write(rpc.WatchRequest(progress_request={}).SerializeToString())
+                        # One by one, until the server stops listening: a slow server would read many before its first answer.
+                        is_heard = is_heard and sent <= 100 and await _settled(served, lambda: asked) == sent
                     assert await _settled(served, lambda: asked) < 100
                     asking.cancel()
 
