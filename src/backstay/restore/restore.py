@@ -8,7 +8,7 @@ snapshot, from a file without a name.
 from __future__ import annotations
 
 from contextlib import ExitStack
-from dataclasses import field
+from dataclasses import field, replace
 from pathlib import Path
 
 from backstay import errors
@@ -24,6 +24,7 @@ from backstay.runtime import native
 from backstay.runtime.clock import Clock
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot import restore as snapshot_restore
+from backstay.snapshot.inspect import Trailer
 from backstay.snapshot.restore import Changes, NewCluster, RestorePlan, RestoreResult, Target
 from backstay.snapshot.restore.directories import is_volume, refuse_occupied_targets
 from backstay.telemetry import Progress
@@ -129,6 +130,7 @@ def restore(
             opened_unproven(point, beside, entropy=entropy, progress=progress, revision=plan.revision)
         )
         facts = snapshot_restore.examine(store, skip_hash_check=False, progress=progress, digest=read_back)
+        facts = replace(facts, trailer=Trailer.RIGHT)  # the file has no trailer: the backup has its SHA-256
         directory_plan = snapshot_restore.make_plan(facts, options.changes, options.cluster, options.targets)
         result = snapshot_restore.restore(
             store, directory_plan, options.cluster, options.targets,

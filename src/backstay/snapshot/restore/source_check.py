@@ -162,7 +162,7 @@ def examine(
     if inspection.trailer is Trailer.WRONG:
         with SourceDigest(store) as second:
             second.require()  # computes the SHA-256 again, to raise the error with both values
-    if digest is not None:
+    if digest is not None and inspection.trailer is Trailer.NOT_COMPARED:
         inspection = replace(inspection, trailer=Trailer.RIGHT)
     checks = judge(inspection, Level.COHERENT, opening=store.findings)
     found = tuple(finding for check in checks if check.level != Level.AUTHENTIC for finding in check.findings)
