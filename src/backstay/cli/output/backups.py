@@ -187,12 +187,14 @@ def say_other_clusters(catalogue: Catalogue, cluster: str, reporting: Reporting)
 
 
 def _source_text(source: Mapping[str, str]) -> str:
-    """What a backup was made of."""
+    """What a backup was made of. Every further fact follows with its name, such as the encryption keys that the backup needs."""
     match source:
-        case {"kind": "etcd", "version": version, "endpoint": endpoint, "member": member, "cluster": cluster}:
-            return f"etcd {version} at {endpoint}, member {member} of cluster {cluster}"
-        case {"kind": "import", "name": name, "time": origin}:
-            return f"the imported file {name}, dated by the {origin}"
-        case {"kind": "file" | "directory" as kind, "name": name}:
-            return f"the {kind} {name}"
-    return ", ".join(f"{name} {value}" for name, value in source.items())
+        case {"kind": "etcd", "version": version, "endpoint": endpoint, "member": member, "cluster": cluster, **more}:
+            parts = [f"etcd {version} at {endpoint}, member {member} of cluster {cluster}"]
+        case {"kind": "import", "name": name, "time": origin, **more}:
+            parts = [f"the imported file {name}, dated by the {origin}"]
+        case {"kind": "file" | "directory" as kind, "name": name, **more}:
+            parts = [f"the {kind} {name}"]
+        case _:
+            parts, more = [], dict(source)
+    return ", ".join([*parts, *(f"{name} {value}" for name, value in more.items())])
