@@ -16,7 +16,7 @@ COMPANIONS_NOT_CONFIGURED = declare(
     "companions-not-configured",
     Severity.WARNING,
     "This host has keys or tokens that a restore of the cluster needs, but backstay.toml does not store them with the backups.",
-    "add the layout that the finding names to `companions` of the cluster in backstay.toml",
+    "in backstay.toml, add the kind of installation, such as kubeadm, to the cluster's `companions` list",
 )
 AUTHORITY_KEY_ELSEWHERE = declare(
     "authority-key-elsewhere",

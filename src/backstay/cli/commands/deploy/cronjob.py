@@ -190,8 +190,8 @@ def _tell_schedule(schedule: str, deployment: Deployment, reporting: Reporting) 
     """Say what a schedule means: many read `*/35` as every 35 minutes, or expect a backup at every start."""
     if deployment.schedule:
         reporting.warn(
-            f"the tier starts backups {deployment.schedule}, and --schedule only says when the CronJob checks whether a backup "
-            "is due: backups can be late, and a failed one is repeated only at the next check; without --schedule, neither happens"
+            f"the tier starts backups {deployment.schedule}. --schedule only sets when the CronJob checks for a due backup, so "
+            "backups and retries can be late. To avoid this, leave --schedule out"
         )
         return
     if times := first_times(schedule):

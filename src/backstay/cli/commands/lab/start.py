@@ -64,7 +64,8 @@ def start(call: Call, *, name: str | None, etcd: Path | None, length: str, no_sh
     """Create the broken state of NAME, start the clock, and open a shell in it.
 
     Without a name, it starts the next unsolved lab. Everything runs in one directory and on loopback, and stops by itself. The
-    shell has no access to your own clusters. Without a real etcd, the lab uses backstay's own store.
+    shell is cut off from your own clusters, if the kernel allows network namespaces. Without a real etcd, the lab uses
+    backstay's own store.
     """
     practice = output.practice()
     lab = load(name or _chosen(practice, blind))

@@ -73,7 +73,7 @@ _log = logging.getLogger(__name__)
     "--encryption-config",
     type=click.Path(path_type=Path, dir_okay=False),
     metavar="FILE",
-    help="Encrypt all values with the keys in FILE; `backstay encryption new-key FILE` creates this file.",
+    help="Encrypt values with the keys in FILE; `backstay encryption new-key FILE` creates this file.",
 )
 @click.option(
     "--without-key",
@@ -111,7 +111,7 @@ def command(
     With --from, the server is read-only. A backup of a repository is first rebuilt and verified, in an unnamed file that
     disappears with the process.
 
-    With --encryption-config, every value is encrypted on disk, in backups and in snapshots; clients notice nothing.
+    With --encryption-config, values are encrypted on disk, in backups and in snapshots; clients notice nothing.
 
     SIGTERM and SIGINT finish running calls and stop; SIGHUP reads the certificates and keys again. -o is the format of --dry-run.
 
