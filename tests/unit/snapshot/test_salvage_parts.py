@@ -87,6 +87,12 @@ def test_strange_blocks_in_a_row_do_not_hide_each_other(strange: bytes, behind: 
     assert is_overwritten(data, PAGE, 100, len(data))
 
 
+@pytest.mark.parametrize("text", [1, 7, 30, 63, 64, PAGE])
+@pytest.mark.parametrize("zeros", [1, 7, 35, 63, 64, PAGE])
+def test_a_page_of_zeros_is_noticed_wherever_it_cuts_a_text(text: int, zeros: int) -> None:
+    assert is_overwritten(TEXT[:PAGE] + bytes(PAGE), PAGE, PAGE - text, PAGE + zeros)
+
+
 @pytest.mark.parametrize("shown", [9, 30, 63, 100])
 def test_encrypted_values_are_not_damage_wherever_their_page_ends(shown: int) -> None:
     """Its value begins with text: where a page ended behind that, the record was called lost."""

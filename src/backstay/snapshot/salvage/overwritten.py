@@ -5,10 +5,10 @@ another page, zeros or noise), the foreign block looks like the middle of the va
 
     it begins with a page header, although pages inside a value have none
     it repeats one byte, and its neighbours do not
-    it is noise between text
+    it is noise between text, or zeros of any length next to plain text
 
 Similar neighbours are examined together, because damage often affects several pages. Damage cannot be detected if it covers the
-whole value, or only a few bytes at its end.
+whole value, or, except for those zeros, only a few bytes at its end.
 """
 
 from __future__ import annotations
@@ -59,6 +59,8 @@ def _kind(block: bytes) -> bytes | str:
 
 def _is_strange(block: bytes, before: bytes, after: bytes, *, is_encrypted: bool) -> bool:
     around = before + after
+    if around and not _noise(around) and not any(block):
+        return True
     if len(block) >= _LEAST_BYTES and len(around) >= _LEAST_BYTES and block.count(block[:1]) == len(block):
         return before[-1:] != block[:1] and after[:1] != block[:1]
     if is_encrypted or len(around) < _LEAST_IN_TEXT or _is_text(block):
