@@ -37,9 +37,7 @@ def write_joining_directory(
         log = temporary / (log_directory.relative_to(directory) if log_directory and inside else Path(MEMBER, WAL))
         wanted = [temporary / MEMBER, temporary / MEMBER / SNAP]
         if inside:
-            wanted += [
-                ancestor for ancestor in (*reversed(log.parents), log) if ancestor.is_relative_to(temporary / MEMBER)
-            ]
+            wanted += [ancestor for ancestor in (*reversed(log.parents), log) if temporary in ancestor.parents]
         for path in dict.fromkeys(wanted):
             disk.make_directory(path, DIRECTORY_MODE)
         if inside:
