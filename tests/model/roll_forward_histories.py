@@ -130,11 +130,12 @@ STRANGERS = (
 )
 
 
-def strangers(peer: Peer, place: Path, seed: int, kind: str) -> Counter[str]:
+def strangers(peer: Peer, place: Path, seed: int, kind: str, *, is_unwitnessed: bool = False) -> Counter[str]:
     """Two clusters with equal ids. Every backup of each is paired with wrecks of the other's data directory.
 
     Two histories cannot be told apart if they differ only in a part of which nothing is left. So a wreck keeps either its
     database, or the entry at which the scripts begin to differ; except for periodic writes, which must never count as a proof.
+    With `is_unwitnessed`, every wreck has its whole log and no database.
     """
     chosen = random.Random(seed)
     with tempfile.TemporaryDirectory(dir=place) as folder:
@@ -144,7 +145,9 @@ def strangers(peer: Peer, place: Path, seed: int, kind: str) -> Counter[str]:
             original = Original(theirs.directory)
             for path, _ in product(ours.backups, range(3)):
                 wreck = Wreck.random(chosen)
-                if kind in ("similar", "restored and repeated") and (wreck.is_purged or wreck.log != "none"):
+                if is_unwitnessed:
+                    wreck = Wreck("none", "missing", is_purged=False)
+                elif kind in ("similar", "restored and repeated") and (wreck.is_purged or wreck.log != "none"):
                     wreck = replace(wreck, database="none")
                 elif kind == "similar and plain":
                     wreck = Wreck(chosen.choice(("none", "cut", "torn")), "missing", is_purged=True)

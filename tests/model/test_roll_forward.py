@@ -48,3 +48,9 @@ def test_one_short_value_that_two_clusters_share_by_chance_proves_nothing(tmp_pa
     """The log has changes of users, so that each of its other writes might have been refused."""
     endings = strangers(peers.peer("3.5.1"), tmp_path, 91, "other")
     assert all(ending.startswith("refused") for ending in endings), endings
+
+
+def test_a_change_of_users_does_not_excuse_a_write_with_the_present_auth_revision(tmp_path: Path) -> None:
+    """A restored cluster ran the same script. Three writes that the backup lacked were taken for refused ones."""
+    endings = strangers(peers.peer("3.4.23"), tmp_path, 60, "restored and continued", is_unwitnessed=True)
+    assert all(ending.startswith("refused") for ending in endings), endings

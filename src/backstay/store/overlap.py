@@ -278,7 +278,8 @@ class _Rules:
             self._has_changed = True
         elif isinstance(body, _CHANGES_ACCESS):
             self._may_need_permission |= isinstance(body, requests.AuthDisable)
-            self._has_changed |= self._may_need_permission
+            # With authentication on, a request from before a real change has an old auth revision, and counts as refused.
+            self._has_changed |= self._may_need_permission and not self._probable.access.enabled
 
 
 # --- above the compact revision ---
