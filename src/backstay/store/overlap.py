@@ -64,6 +64,8 @@ class Overlap:
     """Why database and log cannot have the same history; empty if they may."""
     unexplained: int = 0
     """How many writes at the beginning of the overlap have no record, although they were probably not refused."""
+    is_excused: bool = False
+    """Whether the two fit only if a write was refused under access rules that have changed since, and are not known any more."""
     missing: int = 0
     """How many puts below the compact revision have left no record, although they were probably not refused."""
     confirmed: int = 0
@@ -122,11 +124,11 @@ def compare(state: StoreState, backwards: Iterable[tuple[int, bytes]], later: It
     writes = rules.writes(backwards)
     history = _History(state, overlap)
     for index, write, outcome in writes:
-        if not history.step_back(index, write, outcome):
+        if not history.step_back(index, write, outcome, rules.has_access_changed):
             break
         if history.is_left:
             survivors = _Survivors(state, overlap, history.highest, write)
-            if all(survivors.step_back(*earlier) for earlier in writes):
+            if all(survivors.step_back(*earlier, rules.has_access_changed) for earlier in writes):
                 survivors.check_others()
             break
     return overlap
@@ -215,7 +217,8 @@ class _Rules:
         self._compact_revision = state.compact_revision
         self._may_need_permission = state.access.enabled
         self._has_changed = False
-        """Whether access rules or alarms have changed since the current entry."""
+        """Whether access rules or alarms have changed since the current entry, so that it may have been refused."""
+        self.has_access_changed = False
 
     def undo_later(self, later: Iterable[bytes]) -> None:
         """Allow for later entries that the database may contain already: they may have granted leases, and lowered alarms."""
@@ -278,6 +281,7 @@ class _Rules:
             self._has_changed = True
         elif isinstance(body, _CHANGES_ACCESS):
             self._may_need_permission |= isinstance(body, requests.AuthDisable)
+            self.has_access_changed |= self._may_need_permission
             # With authentication on, a request from before a real change has an old auth revision, and counts as refused.
             self._has_changed |= self._may_need_permission and not self._probable.access.enabled
 
@@ -326,6 +330,8 @@ class _History:
         self._newest, self._oldest = state.revision, max(state.compact_revision, EMPTY_STORE)
         self._positions: dict[int, int] = {state.revision: 0}
         """Each possible revision, and how many writes since its last match have no record."""
+        self._unexcused = {state.revision}
+        """The possible revisions that need no excuse; see `Overlap.is_excused`."""
         self._is_pruned = False
         self._revisions = _revisions_backwards(state)
         self._records: dict[int, list[_Change]] = {}
@@ -342,16 +348,20 @@ class _History:
         """The highest possible revision before the last entry."""
         return self._newest if self._is_pruned else max(self._positions)
 
-    def step_back(self, index: int, write: _Write, outcome: _Outcome) -> bool:
+    def step_back(self, index: int, write: _Write, outcome: _Outcome, has_access_changed: bool) -> bool:
         """Go to the state before an entry. False if there is none."""
-        overlap, before = self._overlap, dict[int, int]()
+        overlap, before, unexcused = self._overlap, dict[int, int](), set[int]()
         for revision, unexplained in self._positions.items():  # in ascending order
+            reached = []
             if self._has_written(write, revision):
                 before[revision - 1] = 0
-            if write.revoked_lease or outcome is _Outcome.PROBABLY_REFUSED or not self._past.changes(write, revision):
-                before[revision] = unexplained
-            elif outcome is _Outcome.PROBABLY_ALLOWED:
-                before[revision] = unexplained + 1
+                reached.append(revision - 1)
+            is_idle = write.revoked_lease or not self._past.changes(write, revision)
+            if is_idle or outcome is not _Outcome.ALLOWED:
+                before[revision] = unexplained + (not is_idle and outcome is _Outcome.PROBABLY_ALLOWED)
+                reached += [revision] if is_idle or not has_access_changed else []
+            if revision in self._unexcused:
+                unexcused.update(reached)
         if not before:
             if self._is_pruned:
                 overlap.unexplained += 1
@@ -368,6 +378,8 @@ class _History:
             if revision > max(before):
                 self._records.pop(revision, None)
         self._positions, overlap.lowest_start, overlap.unexplained = before, lowest, min(before.values())
+        self._unexcused = unexcused & before.keys()
+        overlap.is_excused = not self._unexcused
         return True
 
     def _has_written(self, write: _Write, revision: int) -> bool:
@@ -447,7 +459,7 @@ class _Survivors:
         self._deleted: set[KeyRange] = set()
         self._note_deletions(later)
 
-    def step_back(self, index: int, write: _Write, outcome: _Outcome) -> bool:
+    def step_back(self, index: int, write: _Write, outcome: _Outcome, has_access_changed: bool) -> bool:
         """Go to the state before an entry. False if the database contradicts the entry."""
         overlap, state = self._overlap, self._state
         is_sure = write.is_unconditional and outcome is _Outcome.ALLOWED
@@ -468,6 +480,7 @@ class _Survivors:
             if is_sure and not fits:
                 overlap.contradiction = f"entry {index} of the log does not fit the last record of its key"
                 return False
+            overlap.is_excused |= has_access_changed and write.is_unconditional and not fits
             overlap.missing += not fits and write.is_unconditional and outcome is _Outcome.PROBABLY_ALLOWED
         self._note_deletions(write)
         overlap.lowest_start -= 1

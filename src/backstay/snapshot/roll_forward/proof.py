@@ -146,7 +146,7 @@ def _prove_at(
 def _why_not_enough(overlap: Overlap, stretch: Stretch, index: int, *, is_restored: bool) -> str:
     if overlap.contradiction:
         return f"the log has another history than the backup: {overlap.contradiction}"
-    if overlap.unexplained or overlap.missing > overlap.confirmed:
+    if overlap.unexplained or overlap.is_excused or overlap.missing > overlap.confirmed:
         return "the log has writes from before the backup that the backup does not have"
     if not overlap.confirmed:
         return "the log has no write from before the backup, by which the two could be compared"
