@@ -277,3 +277,15 @@ def test_new_data_belongs_to_whom_the_unit_runs_etcd_as(tmp_path: Path, made: bo
         (tmp_path / "var/lib/etcd").mkdir(mode=0o750)
     owner = gather_host(None, LocalHost(tmp_path), SystemClock(), shall_start=False).owner
     assert (owner.uid, owner.gid, owner.mode) == (998, 997, 0o750 if made else 0o700)
+
+
+def test_a_unit_that_systemd_does_not_report_prevents_the_recovery(tmp_path: Path) -> None:
+    """While `systemctl` failed, a join exchanged the data, and then waited for an etcd that nobody started."""
+    (tmp_path / "var/lib/etcd").mkdir(parents=True)
+    (tmp_path / "etc/systemd/system").mkdir(parents=True)
+    (tmp_path / "etc/systemd/system/etcd.service").write_text(
+        "[Service]\nExecStart=/usr/bin/etcd --data-dir=/var/lib/etcd\n"
+    )
+    with pytest.raises(BackstayError) as refused:
+        gather_host(None, LocalHost(tmp_path, units=Units(UnitState.ACTIVE)), SystemClock())
+    assert refused.value.kind is errors.START_PREVENTED and "etcd.service" in refused.value.why

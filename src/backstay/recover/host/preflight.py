@@ -55,6 +55,7 @@ def refuse_obstacles(
     images = check_images(host, map(files.readable_path, pods)) if pods else None
     obstacles = [
         *(of_new_host(host, etcd) if is_new else _of_kubelet(host, components, clock)),
+        *_of_unit(host, etcd, components),
         *(_of_runtime(images) if images is not None else ()),
         *_of_other_programs(host, found, etcd, components),
         *(() if is_new else _of_certificates(found, etcd, _of_api_server(files, components), clock.now())),
@@ -130,6 +131,14 @@ def _of_other_pods(host: Host, found: EtcdHost) -> Iterator[str]:
                     f"this host does not have {image}, so {' and '.join(image.needed_by)} cannot start again if it ends: "
                     f"download it with `{state.pull_command(image)}`"
                 )
+
+
+def _of_unit(host: Host, etcd: Installation, components: tuple[Component, ...]) -> Iterator[tuple[str, str]]:
+    if host.units is not None and etcd.unit and all(component.name != ETCD for component in components):
+        yield (
+            f"systemd does not report the unit {etcd.unit}, so backstay can neither stop nor start etcd",
+            "find the reason with `systemctl status`: the unit may be masked or not loaded, or systemd may not answer",
+        )
 
 
 def _of_kubelet(host: Host, components: tuple[Component, ...], clock: Clock) -> Iterator[tuple[str, str]]:
