@@ -120,12 +120,16 @@ def test_an_aggregated_role_that_its_controller_created_again_is_completed(site:
     cluster, backup, roles = site.cluster, tmp_path / "backup.db", "/apis/rbac.authorization.k8s.io/v1/clusterroles"
     before = cluster.wait_until_quiet()
     assert run(["snapshot", "save", str(backup), *site.connection], {"HOME": str(tmp_path)}) == 0
-    rules = cluster.api.read(f"{roles}/edit")["rules"]
-    cluster.api.delete(f"{roles}/edit")
-    cluster.api.create(roles, {"metadata": {"name": "edit"}, "rules": rules})
-    cluster.wait_until_quiet()
-    assert run(["kube", "restore", str(backup), "clusterroles", "--kubeconfig", str(site.kubeconfig), "-y"], {}) == 0
-    assert not compare(before, cluster.wait_until_quiet())
+    restore = ["kube", "restore", str(backup), "clusterroles", "--kubeconfig", str(site.kubeconfig), "-y"]
+    role = cluster.api.read(f"{roles}/edit")
+    (controller,) = (each["manager"] for each in role["metadata"]["managedFields"] if each["operation"] == "Apply")
+    for manager in ("a-person", controller):
+        cluster.api.delete(f"{roles}/edit")
+        cluster.api.create(f"{roles}?fieldManager={manager}", {"metadata": {"name": "edit"}, "rules": role["rules"]})
+        cluster.wait_until_quiet()
+        status = run(restore, {})
+        assert ("aggregationRule" in cluster.api.read(f"{roles}/edit")) is (manager == controller)
+    assert status == 0 and not compare(before, cluster.wait_until_quiet())
 
 
 def accident(chance: random.Random, state: State) -> Accident:

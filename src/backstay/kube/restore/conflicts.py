@@ -21,6 +21,7 @@ from backstay.kube.values import Identity, JsonObject
 UNFINISHED = "backstay-unfinished"
 """The field manager of an object that does not have its status and its former field managers back yet."""
 
+_AGGREGATION_CONTROLLER = "clusterrole-aggregation-controller"
 _FREE_KEYS = re.compile(r"(?:^|\.)(?:data|stringData|binaryData|labels|annotations|matchLabels|parameters)\b")
 _LEAF = re.compile(r"(\w+)$")
 _BY_FEATURE_GATES: Mapping[str, Any] = {
@@ -105,9 +106,11 @@ def has_lost_aggregation(stored: JsonObject, living: JsonObject) -> bool:
     """Whether an aggregated ClusterRole was created again without its `aggregationRule`.
 
     The aggregation controller writes with server-side apply. If the role has just been deleted, that creates it, with rules only.
+    A role that anybody else has written does not count: with the `aggregationRule`, the controller would replace its rules.
     """
+    writers = {text(entry, "manager") for entry in mappings(living, "metadata", "managedFields")}
     is_same = text(living, "metadata", "uid") == text(stored, "metadata", "uid")
-    return bool(living) and not is_same and "aggregationRule" in stored and "aggregationRule" not in living
+    return writers == {_AGGREGATION_CONTROLLER} and not is_same and "aggregationRule" in stored
 
 
 def _is_made_by_others(identity: Identity) -> bool:
