@@ -85,7 +85,8 @@ def _own_case(life: Life, backup: OpenedStore, directory: Path, wreck: Wreck, ca
         # A backup of 3.4 may have the leases and alarms of later entries, and only these entries can show that.
         is_weak |= life.version.startswith("3.4") and wreck.log != "none" and "does not fit" in problem.why
         # A restore stores a term, which 3.4 never updates. In its first seconds, the cluster has no version that would show this.
-        is_weak |= life.version.startswith("3.4") and backup.item(schema.CLUSTER, schema.CLUSTER_VERSION) is None
+        has_no_version = backup.item(schema.CLUSTER, schema.CLUSTER_VERSION) is None
+        is_weak |= life.version.startswith("3.4") and has_no_version and "but term 1 in the backup" in problem.why
         assert is_weak or any(reason in problem.why for reason in _NOT_REACHED), f"{case}: {problem.why}"
         assert wreck.log != "none" or not consistent_index(backup.database) or is_weak, f"{case}: {problem.why}"
         return "refused: too little overlap" if is_weak else "refused: the log does not reach the backup"
