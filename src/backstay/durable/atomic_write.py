@@ -156,5 +156,5 @@ def _publish(disk: Disk, held: Held, final: Path) -> None:
         raise errors.TARGET_EXISTS.error(
             f"`{final}` was created by another program while this command was running",
             where=str(final),
-            why="backstay never overwrites existing files or directories",
+            why="this command does not overwrite existing files or directories",
         ) from problem

@@ -115,7 +115,7 @@ BLOB_EXISTS = declare(
     "blob-exists",
     ExitStatus.REFUSED,
     Side.YOU,
-    "The storage already has an object with this name, and backstay never overwrites objects.",
+    "The storage already has an object with this name, and this command does not overwrite it.",
     "choose another name",
 )
 BLOB_NAME_INVALID = declare(

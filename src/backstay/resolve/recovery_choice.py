@@ -35,7 +35,7 @@ from backstay.runtime.closeable import Closing
 from backstay.telemetry import Progress, Reporter
 
 _LARGEST_EMPTY_BYTES = 256 << 20
-"""If a healthy etcd has a larger database, it is no empty cluster, and nothing is searched."""
+"""If a healthy etcd has a larger database, it is not an empty cluster, so no other source is searched for."""
 
 
 @dataclass(frozen=True, slots=True)

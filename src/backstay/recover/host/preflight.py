@@ -137,7 +137,7 @@ def _of_unit(host: Host, etcd: Installation, components: tuple[Component, ...]) 
     if host.units is not None and etcd.unit and all(component.name != ETCD for component in components):
         yield (
             f"systemd does not report the unit {etcd.unit}, so backstay can neither stop nor start etcd",
-            "find the reason with `systemctl status`: the unit may be masked or not loaded, or systemd may not answer",
+            "ask `systemctl status` about this unit: it may be masked or not loaded, or systemd may not answer",
         )
 
 

@@ -39,7 +39,7 @@ _WARNINGS = 3
     backstay kube get backup.db deploy,svc -A -l app=web -o wide
     backstay kube get backup.db all -n production
     backstay kube get backup.db deployment web -o yaml
-    backstay kube get backup.db deployment web -o writers    # who wrote each line
+    backstay kube get backup.db deployment web -o writers    # the writer of each line
     backstay kube get /mnt/backups configmap/app-config --at before-upgrade --identity operator.key
     backstay kube get live pods -o jsonpath='{.items[*].metadata.name}'
     backstay kube get backup.db /registry/services/default/web

@@ -171,7 +171,7 @@ def command(
     The command stops the API server, the controllers and etcd, and restores the data beside the old one. If this host has an
     etcd program, the command verifies the restored data with it. Then the command moves the old data aside, starts everything
     again, and waits for the API server. With several hosts, do this on the first one. Its report ends with the --join command for
-    the others. --join also repairs one broken or emptied member of a running cluster. Nothing is deleted. After an interruption,
+    the others. --join also repairs one broken or emptied member of a running cluster. The old data is kept. After an interruption,
     --resume finishes the recovery and --rollback undoes it.
 
     If the cluster runs and only some objects are gone, use `backstay kube restore`: it keeps all later changes.
