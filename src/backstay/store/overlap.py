@@ -330,7 +330,7 @@ class _History:
         self._newest, self._oldest = state.revision, max(state.compact_revision, EMPTY_STORE)
         self._positions: dict[int, int] = {state.revision: 0}
         """Each possible revision, and how many writes since its last match have no record."""
-        self._unexcused = {state.revision}
+        self._unexcused: set[int] = {state.revision}
         """The possible revisions that need no excuse; see `Overlap.is_excused`."""
         self._is_pruned = False
         self._revisions = _revisions_backwards(state)

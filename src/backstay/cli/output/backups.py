@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from datetime import datetime
+from string import Formatter
 from typing import TYPE_CHECKING, TypeAlias
 
 from backstay.cli.output.json_yaml import Plain
@@ -186,15 +187,19 @@ def say_other_clusters(catalogue: Catalogue, cluster: str, reporting: Reporting)
         )
 
 
+_SOURCES = {
+    "etcd": "etcd {version} at {endpoint}, member {member} of cluster {cluster}",
+    "import": "the imported file {name}, dated by the {time}",
+    "file": "the file {name}",
+    "directory": "the directory {name}",
+}
+
+
 def _source_text(source: Mapping[str, str]) -> str:
     """What a backup was made of. Every further fact follows with its name, such as the encryption keys that the backup needs."""
-    match source:
-        case {"kind": "etcd", "version": version, "endpoint": endpoint, "member": member, "cluster": cluster, **more}:
-            parts = [f"etcd {version} at {endpoint}, member {member} of cluster {cluster}"]
-        case {"kind": "import", "name": name, "time": origin, **more}:
-            parts = [f"the imported file {name}, dated by the {origin}"]
-        case {"kind": "file" | "directory" as kind, "name": name, **more}:
-            parts = [f"the {kind} {name}"]
-        case _:
-            parts, more = [], dict(source)
-    return ", ".join([*parts, *(f"{name} {value}" for name, value in more.items())])
+    template = _SOURCES.get(source.get("kind", ""), "")
+    used = {"kind", *(name for _, name, _, _ in Formatter().parse(template) if name)}
+    if not template or not used <= source.keys():
+        template, used = "", set()
+    others = (f"{name} {value}" for name, value in source.items() if name not in used)
+    return ", ".join(filter(None, (template.format_map(source), *others)))
