@@ -44,6 +44,11 @@ class Member:
     client_urls: tuple[str, ...] = ()
     is_learner: bool = False
 
+    @property
+    def is_unstarted_learner(self) -> bool:
+        """Whether it is a learner that has never started. Such a member has neither data nor a vote."""
+        return self.is_learner and not self.name
+
 
 @dataclass(frozen=True, slots=True)
 class ConfState:

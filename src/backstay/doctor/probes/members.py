@@ -139,7 +139,7 @@ def _elsewhere(members: Iterable[Member], etcd: Installation, without: Iterable[
     own_peers = urls_of(etcd.flags, ADVERTISED) or [DEFAULT_PEER_URL]
     seen = {etcd.name, *own_peers, *(mark for member in without for mark in _marks(member, etcd))}
     found = []
-    for member in (member for member in members if member.name or not member.is_learner):
+    for member in (member for member in members if not member.is_unstarted_learner):
         marks = _marks(member, etcd)
         if seen.isdisjoint(marks) and (member.peer_urls or _client_url(member, etcd)):
             found.append(member)

@@ -92,8 +92,7 @@ def _refuse_unknown(facts: RecoverFacts, gone: tuple[str, ...]) -> None:
 
 def _refuse_second_founder(facts: RecoverFacts, gone: set[str]) -> None:
     refuse_bound(facts.voter, facts.votes, gone, facts.now)
-    # A learner that has never started has no name, no data and no vote. It cannot continue the old cluster.
-    rivals = (member for member in facts.old.others if member.name or not member.is_learner)
+    rivals = (member for member in facts.old.others if not member.is_unstarted_learner)
     members = [facts.voter.name, *map(name_of, rivals)]
     missing = missing_votes(facts.voter, members, facts.votes, gone, facts.now)
     if not missing:
