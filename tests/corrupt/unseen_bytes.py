@@ -23,8 +23,8 @@ from tests.corrupt.small_snapshot import content, map_of
 
 PAGE = Path(__file__).resolve().parents[2] / "docs" / "reference" / "what-verify-cannot-see.md"
 
-_NOTHING_COVERS = "content that no checksum of bbolt or etcd covers; any other content would be valid too"
-_UNUSED = "never read, neither by etcd nor by bbolt nor by backstay"
+_NOTHING_COVERS = "no checksum covers these bytes, and other content is valid too"
+_UNUSED = "etcd does not use these bytes"
 
 
 class UndetectedBytes(NamedTuple):
@@ -46,10 +46,10 @@ UNSEEN: tuple[UndetectedBytes, ...] = (
         "user key",
         560,
         453,
-        "a key that was written once could also have another name; other changes break its history",
+        "if a key has only one record, it could have any name; with several records, a changed name is noticed",
     ),
-    UndetectedBytes("version", 27, 1, "compaction removed the records before it, so that other versions are possible"),
-    UndetectedBytes("revision key", 513, 22, "the sub revision of a compacted record: compaction leaves gaps"),
+    UndetectedBytes("version", 27, 1, "a compaction has removed the key's earlier records, so the number is unknown"),
+    UndetectedBytes("revision key", 513, 22, "the position within a transaction; a compaction leaves gaps there"),
     UndetectedBytes("lease: a value", 13, 2, "the time to live; " + _NOTHING_COVERS),
     UndetectedBytes("members: a value", 120, 69, "names and URLs; " + _NOTHING_COVERS),
     UndetectedBytes("authUsers: a value", 34, 20, "password hash and names of roles; " + _NOTHING_COVERS),
@@ -97,24 +97,32 @@ def page() -> str:
     return f"""\
 # What verify cannot see
 
-With the SHA-256 at the end of a snapshot, `backstay snapshot verify` detects a change of any byte, and every truncation.
-A plain database file has no SHA-256, and someone who changes a file on purpose can compute a new one. Then changes of
-some bytes cannot be detected from the file alone. This is the complete list, measured by changing one bit in each of the
-{seen} bytes of a small snapshot with every kind of content (`tests/corrupt/unseen_bytes.py`):
+A snapshot ends with a SHA-256. With it, `backstay snapshot verify` detects a change of any byte. But a copy of etcd's
+database file has no SHA-256, and someone who changes a snapshot on purpose can compute a new one. In these two cases,
+`verify` can only check that the content is consistent, and some changes remain undetected.
+
+The table lists these changes. We took a small snapshot with every kind of content, and changed one bit in each of its
+{seen} bytes, one byte at a time (`tests/corrupt/unseen_bytes.py`). bbolt is the library that writes etcd's database, and
+a record is one version of one key.
 
 | kind of byte | bytes | undetected changes | reason |
 | --- | ---: | ---: | --- |
 {rows}
 
-A change of any other kind of byte is always detected: page headers, element tables, bucket names and roots,
-revision keys above the compaction, create and mod revisions, lease ids, compaction markers, alarms.
+In this test, `verify` detected every change of the other kinds of bytes: page headers, element tables, bucket names and roots,
+revisions after the last compaction, create and mod revisions, lease ids, compaction markers, alarms.
 
-Two comparisons detect such changes: the HASH of `snapshot status`, if you have recorded it earlier, and the HashKV of
-another member or another copy (`backstay hashkv`), which covers keys and values but not leases, users and members.
+Two comparisons can find changed content that `verify` misses:
 
-Two other problems cannot be detected from a single file. If records are missing at the end, the file looks like an older
-snapshot. And etcd 3.5.0 to 3.5.2 could lose writes of one member in a crash: `verify` warns if the file is, or may be,
-from such a release (`release-suspect`), but only a comparison with another member shows whether writes are missing.
+* Compare the HASH of `snapshot status` with the HASH that you noted when the file was saved.
+* Compare the HashKV (`backstay hashkv`) with that of another member or another copy, at the same revision and after the
+  same compaction. HashKV covers keys and values, but not leases, users and members.
+
+Two more problems cannot be detected from a single file:
+
+* If the newest records are missing, the file looks like an older snapshot.
+* A member with etcd 3.5.0 to 3.5.2 could lose writes in a crash. `verify` warns if the file may come from such a release
+  (`release-suspect`). Only a comparison with another member shows whether writes are missing.
 """
 
 
