@@ -74,7 +74,7 @@ def test_a_secret_key_among_the_arguments_is_not_repeated(capsys: pytest.Capture
     key = identity_of(bytes(32)).secret
     assert run(["restore", "near", "--identity", "#", "opens", "the", "repository", key], {}) == 2
     said = capsys.readouterr().err
-    assert key not in said and "name of its file" in said
+    assert key not in said and "name of the key file" in said
 
 
 def test_an_exported_key_of_gpg_is_answered_with_its_import(tmp_path: Path) -> None:

@@ -172,7 +172,7 @@ def test_marks_that_this_host_has_not_made_are_reported_and_delete_nothing(host:
     rules = ("--keep", "1d:1d", "--all-within", "1d", "--allow", "many-points")
     plan = host.run("retention", "plan", "near", *rules)["hash"]
     host.run("retention", "apply", "near", "--plan", plan, *rules, status=9)
-    assert "backstay.toml keeps 3 of the backups" in host.err
+    assert "the rules in backstay.toml keep 3 of the backups" in host.err
 
     elsewhere = host.root / "elsewhere"
     shutil.copytree(host.root / "state", elsewhere / "state")

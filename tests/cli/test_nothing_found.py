@@ -58,7 +58,7 @@ def kube(*words: object) -> int:
         ("lost --from STORE --to STORE -n shpo", 2, "the source has objects in the namespaces shop (7)"),
         ("lost --from STORE --to STORE", 0, ""),
         ("get STORE pods", 0, "the source has configmaps (4)"),
-        ("get STORE cm -n shop -l app=web", 3, "without --selector and --field-selector: 4"),
+        ("get STORE cm -n shop -l app=web", 3, "Without --selector and --field-selector, the command would find 4"),
         ("get STORE cm -n web", 0, "other namespaces have some: shop"),
         ("dump STORE pods", 0, "the source has configmaps (4)"),
         ("counts STORE -n shpo", 0, "the source has objects in the namespaces shop (7)"),

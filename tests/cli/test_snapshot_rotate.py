@@ -48,7 +48,7 @@ def test_a_length_that_can_be_a_minute_or_a_month_removes_nothing(
     assert "until you write `--keep 1min` or `--keep 1mo`" in capsys.readouterr().err
     assert run([*arguments, "0"], {}) == 0
     assert (tmp_path / OLD).exists()
-    assert "--keep 0 can mean all backups or none" in capsys.readouterr().err
+    assert "--keep 0 can mean `keep all` or `keep none`" in capsys.readouterr().err
     assert run([*arguments, "1min"], {}) == 0
     assert not (tmp_path / OLD).exists()
 

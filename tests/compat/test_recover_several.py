@@ -45,7 +45,7 @@ def everything_lost(hosts: Hosts, snapshot: Path) -> None:
     sys.stdout.write(f"everything lost -> API ready: {founded['seconds_to_ready']} s\n")
     assert founded["next_hosts"] == ["cp2", "cp3"]
     assert founded["keys"] == KEYS
-    assert "the id of a member of the recovered cluster is missing" in refused(hosts["cp2"], *joining(founded)[:2])
+    assert "--founder is missing: specify the id of a member" in refused(hosts["cp2"], *joining(founded)[:2])
     assert "the cluster at this URL is not the recovered cluster" in refused(
         hosts["cp2"], *joining(founded)[:3], "1234"
     )

@@ -27,9 +27,9 @@ POINTS_DISPUTED = declare(
     Severity.WARNING,
     "Backups are marked for deletion, or listed as deleted, although the retention rules keep them. These "
     "backups still exist, and scheduled runs do not delete them.",
-    "`backstay list REPO` shows which host marked the backups; keep them with `backstay retention undelete REPO "
-    "--all --reason TEXT`, or write the rules with which they were marked into backstay.toml; only if no administrator "
-    "marked them, revoke that host with `backstay revoke REPO HOST --root-key KIT`",
+    "`backstay list REPO` shows which host marked the backups. To keep them, run `backstay retention undelete REPO --all "
+    "--reason TEXT`. To delete them, shorten the retention in backstay.toml. If no administrator marked them, the key of that "
+    "host may be stolen: revoke it with `backstay revoke REPO HOST --root-key KIT`",
 )
 POINTS_VANISHED = declare(
     "points-vanished",

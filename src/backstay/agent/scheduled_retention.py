@@ -35,7 +35,7 @@ from backstay.telemetry import Progress
 RETENTION_WAITS = declare(
     "retention-waits",
     Severity.WARNING,
-    "backstay did not mark old backups for deletion, because a safety check wants a person to confirm the plan. That "
+    "backstay did not mark old backups for deletion, because a safety check failed, and a person must confirm the plan. That "
     "is expected once after you have shortened the retention.",
     "read the output of `backstay retention plan REPO`; if these backups may be deleted, run `backstay retention "
     "apply REPO --plan HASH` with the hash from that output, and with --allow CHECK for each safety check that failed",

@@ -47,20 +47,21 @@ RTO_BREACHED = declare(
 RTO_UNMEASURED = declare(
     "rto-unmeasured",
     Severity.WARNING,
-    "No restore of this cluster was ever tested, so nobody knows how long a restore takes. With a built-in tier, "
-    "this finding is only a note during the first three days.",
+    "No restore of this cluster was ever tested, so nobody knows how long a restore takes. With a built-in tier, this finding "
+    "is a note for the first three days, and then becomes a warning.",
     _LET_MAINTAIN,
 )
 DRILL_OVERDUE = declare(
     "drill-overdue",
     Severity.WARNING,
-    "Backups are made, but none was restored as a test for days.",
+    "Backups are being made, but no restore has been tested for days.",
     _LET_MAINTAIN,
 )
 DRILL_FAILED = declare(
     "drill-failed",
     Severity.ERROR,
-    "The last test restore from one storage has failed. Until one passes, a host with `maintain = true` deletes nothing there.",
+    "The last test restore from one storage has failed. Until a test passes, a host with `maintain = true` deletes no backups "
+    "in this storage.",
     "run `backstay run --now` on the host that makes the backups, or `backstay verify REPO --level drilled --identity FILE`: "
     "both repeat the test, and print what is wrong",
 )
@@ -73,7 +74,7 @@ DELETION_OVERDUE = declare(
 NOTHING_SAVED = declare(
     "nothing-saved",
     Severity.ERROR,
-    "No storage that could be read has a backup of this cluster.",
+    "backstay found no backup of this cluster in the storages that it could read.",
     "run `backstay run --once --cluster NAME` on a host that can connect to the cluster: the command makes a "
     "backup, or prints the error",
 )
@@ -100,8 +101,9 @@ COPY_TAMPERED = declare(
 COPIES_MISSING = declare(
     "copies-missing",
     Severity.WARNING,
-    "The up-to-date copies do not meet the 3-2-1 rule. If at least two copies are up to date, this finding is "
-    "only a note.",
+    "The up-to-date copies of the backups do not meet the 3-2-1 rule. It asks for three copies of the data (etcd itself is "
+    "one), on two storage systems, one at another site. backstay also asks for a copy in an object store, and for one that is "
+    "readable without backstay. This finding is a warning if fewer than two copies are up to date, and otherwise a note.",
     "add the missing copies to backstay.toml; if they are already in the file, run `backstay run --once --cluster NAME`, "
     "which brings them up to date or prints the error",
 )
@@ -122,8 +124,9 @@ VERIFICATION_FAILED = declare(
 ATTEMPT_FAILED = declare(
     "attempt-failed",
     Severity.NOTE,
-    "The last attempt of this host to make a backup failed. The exit status changes only when the newest backup becomes too old.",
-    "run `backstay run --once --cluster NAME`, which prints the error when the next attempt is due",
+    "The last attempt of this host to make a backup failed. `backstay status` reports this only as a note, until the newest "
+    "backup becomes too old.",
+    "run `backstay run --now --cluster NAME`, which tries again at once, and prints the error if it fails",
 )
 
 ARCHIVE_BEHIND = declare(
@@ -146,7 +149,8 @@ ARCHIVE_GAP = declare(
     "archive-gap",
     Severity.WARNING,
     "A file of the archive is missing, damaged or forged. You cannot restore a time between that file and the next backup.",
-    "run `backstay backup REPO` on the host that keeps the archive: if it still has the changes, the new backup contains them",
+    "run `backstay backup REPO` on the host that writes the archive; if this host still has the missing changes, the new "
+    "backup contains them",
 )
 ARCHIVE_PAUSE = timedelta(minutes=2)
 

@@ -282,7 +282,7 @@ class WriterState:
         roots = self.roots()
         if roots and not set(roots) & set(repository.description.root):
             raise errors.REPOSITORY_ROLLED_BACK.error(
-                "this location now contains another repository than before",
+                "the repository at this location was replaced by a different one",
                 where=repository.store.location,
                 why="the root key of the repository has changed",
             )

@@ -20,7 +20,7 @@ from backstay.runtime.clock import Clock
 STORE_OVERWRITES = declare(
     "store-overwrites",
     Severity.ERROR,
-    "The storage may overwrite an existing object when backstay asks it only to create a new one.",
+    "The storage may overwrite an existing object, even if backstay tells it not to.",
     "let only one host write backups to this storage, or use a storage that supports `If-None-Match: *`",
 )
 STORE_READS_WRONG = declare(
@@ -39,8 +39,8 @@ STORE_KEEPS_OBJECTS = declare(
     "store-keeps-objects",
     Severity.NOTE,
     "These credentials cannot delete objects. So the test object stays, and old backups must be deleted with other credentials.",
-    "to protect the backups from a thief of these credentials, change nothing; "
-    "otherwise, give the credentials the permission to delete objects",
+    "nothing to do if this is intended: a thief with these credentials cannot delete your backups. Otherwise, allow the "
+    "credentials to delete objects",
 )
 STORE_CLOCK_DIFFERS = declare(
     "store-clock-differs",
@@ -121,7 +121,7 @@ def _refuses(store: BlobStore, name: str, first: bytes, second: bytes, found: li
         found.append(
             STORE_OVERWRITES.at(
                 store.location,
-                "the storage does not support conditional writes: a second writer can overwrite the object of the first",
+                "the storage does not support conditional writes: one host can overwrite an object that another host wrote",
             )
         )
         return Answer.NO

@@ -168,7 +168,7 @@ _CERTIFICATES = {
 _DESPITE_AUTHORITY = {
     "UnknownIssuer": (
         "its certificate is not signed by a CA in the given file",
-        "give the file of the CA that signed it; if an intermediate CA did, the server must send that certificate too",
+        "give the file of the CA that signed it; if that is an intermediate CA, the server must send that certificate too",
     ),
     "CaUsedAsEndEntity": (
         "its certificate is self-signed, and no certificate in the given file has this host as a Subject Alternative Name",

@@ -118,6 +118,6 @@ def _bucket(options: GcsOptions, *, retries: int) -> GCSStore:
         return GCSStore(options.bucket, config=config, client_options=client, retry_config=retry_config(retries))
     except BaseError as problem:
         # The message does not repeat the text of obstore, which may contain secrets.
-        why = "the file is neither that of a service account nor that of `gcloud auth application-default login`"
+        why = "the file is neither a key of a service account nor a file from `gcloud auth application-default login`"
         what = "the credentials for Google cannot be used"
         raise errors.STORAGE_DENIED.error(what, where=options.credentials_file, why=why) from problem

@@ -82,7 +82,7 @@ class LocalStore:
                 raise exists(self, name)
             self._make_parents(final.parent)
             if not final.parent.is_dir():
-                raise exists(self, name, "the beginning of this name is the name of another object")
+                raise exists(self, name, "a folder in this name already exists as a file")
             self._sweep(final.parent)
             temporary, descriptor = hold_file(self._disk, final.parent, _MODE)
         try:

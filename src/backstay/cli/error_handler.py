@@ -173,9 +173,9 @@ def _usage(failure: click.ClickException) -> BackstayError:
     path = ctx.command_path if ctx is not None else "backstay"
     if _SECRET_KEY.search(message):  # as after `--identity $(cat operator.key)`
         return errors.USAGE.error(
-            "a private key is among the arguments",
+            "the command line contains a private key",
             where=path,
-            next_step="write only the name of its file, as in `--identity operator.key`",
+            next_step="write only the name of the key file, as in `--identity operator.key`",
         )
     example = _first_example(ctx.command) if ctx is not None and isinstance(failure, click.MissingParameter) else ""
     return errors.USAGE.error(

@@ -189,7 +189,7 @@ def _swallowed_command(ctx: click.Context, commands: Iterable[str]) -> str:
     for name, values in given_flags(ctx).items():
         if values[-1] in known:
             option = f"--{name.replace('_', '-')}"
-            return f"`{values[-1]}` was read as the value of {option}. Is a variable behind {option} not set?"
+            return f"`{values[-1]}` was read as the value of {option}. Is the shell variable after {option} empty?"
     return ""
 
 

@@ -35,7 +35,9 @@ def open_age(source: BinaryIO, target: BinaryIO, identities: Sequence[Any], wher
     except pyrage.DecryptError as problem:
         if noted.failure is not None:
             raise noted.failure from None
-        raise errors.DECRYPTION_FAILED.error("age cannot decrypt the file", where=where, why=str(problem)) from problem
+        raise errors.DECRYPTION_FAILED.error(
+            "the file is encrypted with `age`, and cannot be decrypted", where=where, why=str(problem)
+        ) from problem
 
 
 def open_gpg(source: BinaryIO, target: BinaryIO, environment: Mapping[str, str], where: str) -> None:

@@ -50,7 +50,7 @@ def mistyped(secret: str, where: str) -> errors.BackstayError:
     """The error for a key of age with a wrong letter, or with a wrong number of letters."""
     length, wanted = len(secret), len(AGE_IDENTITY) + AGE_LETTERS
     why = f"the key has {length} letters instead of {wanted}" if length != wanted else "one of its letters is wrong"
-    return errors.IDENTITY_INVALID.error("the secret key (an age identity) is mistyped", where=where, why=why)
+    return errors.IDENTITY_INVALID.error("the secret key (AGE-SECRET-KEY-1...) is mistyped", where=where, why=why)
 
 
 def no_identity(text: str, where: str) -> errors.BackstayError:
@@ -80,7 +80,9 @@ def no_identity(text: str, where: str) -> errors.BackstayError:
                 where=where,
                 next_step=f"specify the file with the secret key, which begins with {AGE_IDENTITY} or BEGIN OPENSSH PRIVATE KEY",
             )
-    return errors.IDENTITY_INVALID.error("the file has no identity: no secret key of age or SSH", where=where)
+    return errors.IDENTITY_INVALID.error(
+        "the file contains no identity (a secret key for the program `age`, or a private SSH key)", where=where
+    )
 
 
 def _lines(text: str) -> list[str]:

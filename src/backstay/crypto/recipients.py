@@ -249,8 +249,8 @@ def _fingerprint(program: str, text: str, environment: Mapping[str, str]) -> str
             f"cannot encrypt to `{_short(text)}`",
             why=f"it is not a public key of age or SSH, and gpg's keyring {keyring} has no such key"
             + (f" ({why[-1]})" if why else ""),
-            next_step="check the name with `gpg --list-keys`. Every user has a separate keyring: "
-            f"`{copy}` copies the key from yours to that of root",
+            next_step=f"check the name with `gpg --list-keys`. With sudo, gpg uses root's keyring: `{copy}` copies your key "
+            "there",
         )
     usable = [fingerprint for abilities, fingerprint in keys if "E" in abilities and "D" not in abilities]
     if not usable:

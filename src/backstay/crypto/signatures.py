@@ -105,7 +105,7 @@ def sign_document(fields: Mapping[str, Any], key: SigningKey) -> bytes:
     if len(document) > LARGEST_DOCUMENT:
         raise errors.DOCUMENT_TOO_LARGE.error(
             "the command would change too many backups at once",
-            why=f"it would have {len(document)} bytes; the limit is {LARGEST_DOCUMENT} bytes",
+            why=f"the list of changes would have {len(document)} bytes; the limit is {LARGEST_DOCUMENT} bytes",
         )
     return document
 

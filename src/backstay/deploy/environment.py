@@ -33,15 +33,21 @@ def save_variables(deployment: Deployment, environment: Mapping[str, str], file:
     if file.exists():
         _check_variables(file)
         if missing := lacking(decode_text(file.read_bytes()), variables):
-            reporter.warn(f"{file} lacks {', '.join(missing)} of this shell: add the variables that backups need")
+            reporter.warn(
+                f"this shell has variables that {file} lacks: {', '.join(missing)}. If the backups need them, add "
+                "them to the file"
+            )
         return
     if not variables:
         return
     file.parent.mkdir(parents=True, exist_ok=True)
     write_durable(LocalDisk(), file, environment_file(variables).encode(), mode=0o600)
-    reporter.note(f"{file} now has {', '.join(variables)} from this shell, and only root can read it")
+    reporter.note(f"backstay copied {', '.join(variables)} from this shell to {file}, which only root can read")
     if expiring := [name for name in TEMPORARY if name in variables]:
-        reporter.warn(f"{expiring[0]} expires, and then backups fail: write permanent credentials into {file}")
+        reporter.warn(
+            f"{expiring[0]} is temporary, and backups will fail when it expires: write permanent credentials into "
+            f"{file}"
+        )
 
 
 def _check_variables(file: Path) -> None:

@@ -37,10 +37,10 @@ def install(units: Mapping[str, str], directory: Path, disk: Disk) -> None:
     others = [directory / name for name, text in units.items() if _differs(directory / name, text)]
     if others:
         raise errors.TARGET_EXISTS.error(
-            f"{len(others)} of these units exist, with another text",
+            f"the directory already contains a different version of {len(others)} of the systemd units",
             where=", ".join(map(str, others)),
-            next_step="to replace them, move these files out of the directory, and run this command again; "
-            "the new units do not have the changes that somebody made in them",
+            next_step="to replace them, move these files out of the directory, and run this command again; if somebody has "
+            "edited the old units, repeat those edits in the new ones",
         )
     directory.mkdir(parents=True, exist_ok=True)
     for name, text in units.items():
@@ -64,8 +64,8 @@ def link_configuration(file: Path, link: Path, reporter: Reporter) -> None:
         link.symlink_to(file)
     except OSError as problem:
         reporter.note(
-            f"{link} cannot be a link to {file} ({problem.strerror}): in other directories, `status`, `doctor` and `recover` "
-            f"need `{fragment('--config {}', file)}`"
+            f"cannot create the link from {link} to {file} ({problem.strerror}). If you run `status`, `doctor` or `recover` in "
+            f"another directory, add `{fragment('--config {}', file)}`"
         )
     else:
         reporter.note(f"{link} is now a link to {file}, so that every command finds it")

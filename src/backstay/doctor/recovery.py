@@ -60,7 +60,9 @@ def join(facts: Facts, member: Answer) -> Advice:
             else steps
         )
         look = suggest(OWN, "sudo backstay ctl member list -w table --endpoints {}", member.url)
-        return Decision(f"the other members have all data, so restore no backup; replace this member: {how}", look)
+        return Decision(
+            f"the other members have all data, so do not restore a backup; replace this member: {how}", look
+        )
     # A replacement host has another name and address than the member that it replaces, which the cluster still lists.
     own = {
         facts.installation.name if facts.installation else "",
@@ -141,7 +143,14 @@ def ask_the_others(facts: Facts) -> Decision:
     silent = [peer for peer in facts.peers if isinstance(peer.answer, Unknown)] or list(facts.peers)
     first = min(silent, key=lambda peer: peer.listens)
     names = listed(peer.name for peer in silent)
-    lost = "`sudo backstay recover --stand-by` on each host that has its disk" if is_recoverable(facts) else "a restore"
+    lost = (
+        (
+            "`sudo backstay recover --stand-by --for NAME` on each host that has its disk (NAME: the member to recover "
+            "first)"
+        )
+        if is_recoverable(facts)
+        else "a restore"
+    )
     task = f"run doctor on {names}, and start etcd there; only if most members are lost for good, continue with {lost}"
     if first.listens:
         task = f"etcd runs on {names}, but does not answer this host: let this host reach the client port, or run doctor there"

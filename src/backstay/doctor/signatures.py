@@ -25,7 +25,7 @@ SERVER_REFUSES = declare(
     "server-refuses",
     Severity.ERROR,
     "k3s or RKE2 ends at each start. Its log names the reason: a setting, its token, its files, or the members of its cluster.",
-    "run `sudo backstay doctor` on this host, which says what to do about this reason",
+    "run `sudo backstay doctor` on this host, and follow its advice",
 )
 
 _QUOTES = re.compile(r"""\\[nt]|[\\"'`´“”‘’«»]""")
@@ -288,7 +288,8 @@ OF_KUBELET = (
     Signature(_FAILS, ("running with swap on is not supported",),
         "turn swap off, also in /etc/fstab; then restart the kubelet"),
     Signature(_FAILS, ("failed to load kubelet config file",), "`sudo kubeadm init phase kubelet-start` writes the file again"),
-    Signature(_FAILS, ("is different from docker cgroup driver",), "write docker's driver into `cgroupDriver:` of the kubelet"),
+    Signature(_FAILS, ("is different from docker cgroup driver",),
+        "in the kubelet's configuration, set `cgroupDriver:` to the driver that docker uses"),
     Signature(_FAILS, ("not run on a host using cgroup v1",),
         "boot with cgroup v2, or set `failCgroupV1: false` for the kubelet"),
     Signature(_FAILS, ("cgroup subsystem not mounted: [cpu",), "install kubelet 1.19 or later, which supports cgroup v2"),
@@ -303,7 +304,9 @@ OF_KUBELET = (
         "move the old kubelet.conf aside, and let `sudo kubeadm init phase kubeconfig kubelet` write a new one"),
     Signature(_FAILS, ("inotify_init ... too many open files", "fsnotify watcher: too many open",
         "inotify_add_watch ... no space"), "raise fs.inotify.max_user_instances and fs.inotify.max_user_watches with sysctl"),
-    Signature(_FAILS, ("invalid kernel flag:",), "set the kernel's value with sysctl, as protectKernelDefaults requires"),
+    Signature(_FAILS, ("invalid kernel flag:",),
+        "use sysctl to set the kernel parameter that the message names; the kubelet's protectKernelDefaults requires "
+        "that value"),
     Signature(_FAILS, ("listen tcp ... :102 ... address already in use",), "end the second kubelet that uses this port"),
     Signature(_FAILS, ("k8s_POD_etcd ... is already in use by", "failed to reserve sandbox name ... etcd"),
         "restart the container runtime, or delete etcd's old pod in it; etcd's data is on the host and stays"),
@@ -316,11 +319,12 @@ OF_KUBELET = (
 OF_SERVERS = (
     Signature(kubelet.CGROUPS_UNSUITABLE, _CGROUPS),
     Signature(SERVER_REFUSES, ("invalid kernel parameter value", "unknown user etcd"),
-        "create the user etcd, and set the values of the kernel that RKE2's CIS profile needs"),
+        "create the user etcd, and set the sysctl parameters that RKE2's CIS profile needs"),
     Signature(SERVER_REFUSES, ("remove the cluster-reset flag",),
         "delete --cluster-reset from the server's settings, and restart it"),
     Signature(SERVER_REFUSES, ("duplicate node name",),
-        "if another host has this name, set `node-name:` here; if it was this host, run `sudo backstay recover --join URL`"),
+        "if another host has the same node name, set a different `node-name:` here; if this host had the name before, run "
+        "`sudo backstay recover --join URL`"),
     Signature(SERVER_REFUSES, ("TOKEN is required to join a cluster",),
         "`sudo backstay recover --join URL` gives the server its token"),
     Signature(SERVER_REFUSES, ("different token", "token CA hash does not match", "failed to normalize ... token"),

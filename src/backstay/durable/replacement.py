@@ -36,7 +36,7 @@ def replaced_file(path: Path) -> Path:
             raise errors.TARGET_UNWRITABLE.error(
                 f"backstay does not write through the link `{file}`",
                 where=str(path),
-                why="it belongs to another user than the file that it leads to",
+                why="the link and its target have different owners",
                 next_step=f"if the link is correct, specify `{path.resolve()}` instead",
             )
         file = file.parent / file.readlink()

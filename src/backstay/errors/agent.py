@@ -20,13 +20,13 @@ FIRST_BACKUP_FAILED = declare(
     Side.YOU,
     "`backstay deploy systemd --start` has installed the units and started their timer, but the first backup failed. The timer "
     "tries again every few minutes.",
-    "correct what the message names; afterwards `backstay status` shows whether backups are made",
+    "correct the problem that the message names; afterwards `backstay status` shows whether backups are made",
 )
 COPY_LATE = declare(
     "copy-late",
     ExitStatus.STORAGE,
     Side.STORAGE,
-    "A storage was so slow that this run stopped waiting for it, so that the next run can start on time.",
+    "A storage was too slow. This run stopped waiting for it, so that the next run can start on time.",
     "find out why the storage or the network is slow; the next run tries again",
     retryable=True,
 )

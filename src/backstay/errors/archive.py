@@ -28,8 +28,8 @@ ARCHIVE_STOPPED = declare(
     "archive-stopped",
     ExitStatus.SOURCE_UNREACHABLE,
     Side.YOU,
-    "The archive of all changes in etcd has a gap, and continues after the next backup, which backstay makes itself. "
-    "You cannot restore etcd to a time within the gap.",
+    "The archive of changes has a gap. You cannot restore etcd to a time within the gap. The archive continues after the next "
+    "backup, which backstay makes automatically.",
     "wait a minute, because backstay tries to make this backup every minute; if the message repeats, run "
     "`backstay backup REPO` on this host to see the error",
     retryable=True,

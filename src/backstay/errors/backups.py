@@ -30,7 +30,7 @@ ENCRYPTION_FAILED = declare(
     "encryption-failed",
     ExitStatus.KEY_OR_PERMISSION,
     Side.YOU,
-    "The backup could not be encrypted, so it was not kept: nothing unencrypted is ever written to a target.",
+    "The backup could not be encrypted, so it was not kept. backstay does not store an unencrypted backup instead.",
     "correct the cause that the message shows; to test the recipient, use `gpg --encrypt --recipient` or `age -r`",
 )
 DECRYPTION_FAILED = declare(

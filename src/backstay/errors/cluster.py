@@ -117,8 +117,8 @@ MEMBERS_DISAGREE = declare(
     ExitStatus.VERIFICATION_FAILED,
     Side.CLUSTER,
     "Members of one cluster have different data at the same revision: their HashKV values differ.",
-    "do not compact etcd or restart members; save a snapshot of every member, and compare the snapshots with "
-    "`backstay kube diff A B`",
+    "do not compact etcd or restart members; save a snapshot of each member with `--endpoints MEMBER --skip-other-members`, "
+    "and compare the snapshots with `backstay kube diff A B`",
 )
 
 

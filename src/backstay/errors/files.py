@@ -188,8 +188,8 @@ MEMBERSHIP_INVALID = declare(
     ExitStatus.USAGE,
     Side.YOU,
     "The arguments do not describe a valid cluster: a name or a URL is missing, malformed or used twice.",
-    "--name must be a name from --initial-cluster, and --initial-advertise-peer-urls must have the URLs that belong to this "
-    "name there",
+    "check that --initial-cluster contains NAME=URL, where NAME is the value of --name and URL is the value of "
+    "--initial-advertise-peer-urls",
 )
 RESTORE_UNPROVEN = declare(
     "restore-unproven",

@@ -8,8 +8,9 @@ ENCRYPTION_CONFIG_INVALID = declare(
     "encryption-config-invalid",
     ExitStatus.USAGE,
     Side.YOU,
-    "The EncryptionConfiguration or the file of KMS keys is invalid. The API server would refuse such a configuration too.",
-    "correct the file, or give --encryption-config the file that the API server has as --encryption-provider-config",
+    "The EncryptionConfiguration, or another file with encryption keys, is invalid.",
+    "correct the file; for Kubernetes, --encryption-config needs the same file as the API server's "
+    "--encryption-provider-config",
 )
 ENCRYPTION_KEYS_LOST = declare(
     "encryption-keys-lost",
@@ -82,8 +83,9 @@ NAMESPACE_ENDING = declare(
     ExitStatus.TRANSIENT,
     Side.CLUSTER,
     "The namespace is still being deleted, and the API server refuses new objects in the namespace until the deletion ends.",
-    "decide about the finalizers, then run the same command again. If their controller runs, it deletes what these objects "
-    "stand for, such as the applications of Argo CD or the disks of a cloud. If you remove the finalizers, that cleanup is skipped",
+    "wait until the deletion ends, or remove the finalizers that delay it; then run the same command again. If you wait, the "
+    "controllers of these finalizers clean up: they may delete cloud disks or Argo CD applications. If you remove the "
+    "finalizers, that cleanup is skipped",
     retryable=True,
 )
 RESTORE_INCOMPLETE = declare(

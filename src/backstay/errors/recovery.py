@@ -96,8 +96,8 @@ MEMBERS_RUNNING = declare(
     Side.YOU,
     "Members of the old cluster still run on other hosts. If this host created a new cluster now, the newest writes to those "
     "members would be lost.",
-    "stop these members: on each of their hosts, run `sudo backstay recover --stand-by --for NAME`; or, to accept the loss, add "
-    "--cluster-name NAME here. NAME is the --name of the etcd on this host",
+    "on each of these hosts, stop the member with `sudo backstay recover --stand-by --for NAME`. NAME is the --name of the "
+    "etcd on the host that shows this message. Or, to accept the loss, repeat your command with --cluster-name NAME",
 )
 MEMBERS_UNACCOUNTED = declare(
     "members-unaccounted",
@@ -105,8 +105,8 @@ MEMBERS_UNACCOUNTED = declare(
     Side.YOU,
     "This host cannot create a new cluster yet: etcd on another host could start again and continue the old cluster. Then there "
     "would be two clusters with different data.",
-    "stop etcd on the other host with `sudo backstay recover --stand-by --for NAME`, where NAME is the --name of the etcd on this "
-    "host. That command prints a --seen option: start the recovery on this host again with this option. If the other host is "
+    "on the other host, stop etcd with `sudo backstay recover --stand-by --for NAME`. NAME is the --name of the etcd that you "
+    "are recovering. Then repeat your command here, and add the --seen option that was printed there. If the other host is "
     "lost for good, add --gone HOST instead",
 )
 HOST_BOUND = declare(
@@ -115,10 +115,10 @@ HOST_BOUND = declare(
     Side.YOU,
     "`backstay recover --stand-by --for` was run on this host, so that another host can create the new cluster. If etcd started "
     "here too, there could be two clusters with different data.",
-    "check whether the other host has created the cluster. If it has, this host must join it: the command is at the end of the "
-    "recovery report on the other host. If it has not, run `sudo backstay recover --stand-by --for NAME` on the other host, where "
-    "NAME is the --name of the etcd on this host. That command prints a --seen option: repeat the refused command on this host "
-    "with this option. Only if the other host is lost for good, add --gone HOST instead of --seen",
+    "finish the recovery on the other host; its report ends with the command to run here. If the other host has not created "
+    "the cluster yet, the two hosts can swap roles. (1) On the other host, run `sudo backstay recover --stand-by --for NAME`, "
+    "with the name of your etcd member as NAME. (2) Here, repeat your command, and add the --seen option that step 1 printed. "
+    "If the other host is lost for good, repeat your command with --gone HOST",
 )
 DIRECTORY_OUTDONE = declare(
     "directory-outdone",
@@ -134,8 +134,8 @@ FOUNDER_UNKNOWN = declare(
     ExitStatus.REFUSED,
     Side.YOU,
     "The members at the URL of --join may belong to the old cluster, but this host must join the recovered cluster.",
-    "on the host that was recovered first, copy the command at the end of the report: `backstay recover --join URL --founder ID`. "
-    "If no host was recovered, ID is the id of any member of the cluster that this host must join",
+    "run `backstay recover --join URL --founder ID`, where ID is the id of a member of the right cluster. After a recovery, "
+    "the report of the first host ends with this command",
 )
 JOIN_REFUSED = declare(
     "join-refused",
@@ -164,8 +164,8 @@ ROLLBACK_REFUSED = declare(
     "rollback-refused",
     ExitStatus.REFUSED,
     Side.YOU,
-    "The rollback would return only this host to its old data, while other hosts continue with the recovered cluster. Or this host "
-    "can return to two earlier states, and you have to choose one.",
+    "backstay refused the rollback, for one of two reasons. (1) Only this host would return to its old data, while other hosts "
+    "continue with the recovered cluster. (2) This host has two earlier states, and you have to choose one.",
     "to return to the old data on all hosts, run `sudo backstay recover --stand-by` on every host, and after that "
     "`sudo backstay recover --rollback` on every host",
 )
@@ -173,6 +173,7 @@ REPAIR_REFUSED = declare(
     "repair-refused",
     ExitStatus.REFUSED,
     Side.YOU,
-    "`backstay doctor` cannot make or undo a repair: there is none to undo, or somebody has changed one of its files since.",
+    "`backstay doctor` cannot make or undo a repair. Either there is no repair to undo, or somebody has changed a file that "
+    "the repair affects.",
     "run `sudo backstay doctor`, which examines the host as it is now",
 )

@@ -15,7 +15,8 @@ REPOSITORY_EXISTS = declare(
     "repository-exists",
     ExitStatus.REFUSED,
     Side.YOU,
-    "The location already has a repository, or other files with the same names, and backstay never overwrites them.",
+    "The location already has a repository, or files with the names that a repository uses. This command does not overwrite "
+    "them.",
     "use the existing repository, or choose an empty location for the new one",
 )
 REPOSITORY_UNSAFE = declare(
@@ -38,8 +39,9 @@ RECIPIENTS_TOO_FEW = declare(
     Side.YOU,
     "An encrypted repository needs two recipients (keys that open the backups), one of them kept offline. If "
     "the only key were lost, all backups would be lost too.",
-    "add a recipient: for a new repository with `backstay init REPO --recipient AGE1`, for an existing one "
-    "with `backstay recipient add REPO LABEL AGE1 --root-key KIT`, and with --offline if the offline recipient is missing",
+    "add a recipient. For a new repository, use `backstay init REPO --recipient AGE1`. For an existing one, use `backstay "
+    "recipient add REPO LABEL AGE1 --root-key KIT`; add --offline if you keep this key offline. AGE1 is the public key, and "
+    "KIT is the recovery kit",
 )
 OBJECT_DAMAGED = declare(
     "object-damaged",
@@ -95,8 +97,8 @@ REPOSITORY_ROLLED_BACK = declare(
     ExitStatus.TAMPERED,
     Side.STORAGE,
     "Somebody removed or replaced backups: the repository lacks backups that this host has seen earlier, or has another root key.",
-    "find out who changed the storage; if the change was intended, delete the directory of this repository in "
-    "this host's --state-dir, and then run `backstay admit REPO --root-key FILE`",
+    "find out who changed the storage. If the change was intended, let this host forget the repository: in its --state-dir, "
+    "delete the subdirectory for this repository. Then run `backstay admit REPO --root-key FILE`",
 )
 KEY_UNAVAILABLE = declare(
     "key-unavailable",
@@ -132,8 +134,8 @@ POINT_UNPROVEN = declare(
     "point-unproven",
     ExitStatus.VERIFICATION_FAILED,
     Side.BACKSTAY,
-    "The restored data does not match the hashes that the backup recorded, so nothing was written.",
-    "restore an earlier backup, and report a bug of backstay: every stored file is valid, but together they give wrong data",
+    "The restored data does not match the hashes that the backup recorded, so it was not kept.",
+    "restore an earlier backup, and report a bug in backstay: every stored file is valid, but together they give wrong data",
 )
 SOURCE_UNSOUND = declare(
     "source-unsound",
@@ -171,7 +173,7 @@ STATE_UNUSABLE = declare(
     "state-unusable",
     ExitStatus.ERROR,
     Side.YOU,
-    "This host cannot read or write the directory with its signing key and its memory of the last backup (--state-dir).",
+    "This host cannot read or write the directory with its signing key and its record of the last backup (--state-dir).",
     "check that the directory exists, that this user can read and write it, and that its disk is not full",
 )
 KEY_SERVICE_FAILED = declare(
@@ -226,8 +228,8 @@ COMPANION_UNREADABLE = declare(
     ExitStatus.USAGE,
     Side.YOU,
     "A file that --with-companions should store is missing, cannot be read, or is too large.",
-    "run the command on the host that has the files, as a user who may read them; with --with-companions, name a "
-    "layout (kubeadm, k3s, rke2) or paths that exist",
+    "run the command on the host that has the files, as a user who may read them; check that --with-companions names the right "
+    "kind of installation (such as kubeadm, k3s or rke2), or paths that exist",
 )
 RETENTION_REFUSED = declare(
     "retention-refused",
@@ -235,8 +237,8 @@ RETENTION_REFUSED = declare(
     Side.YOU,
     "The plan looks like a mistake or an attack: it would delete too many backups or very new ones, or the newest "
     "backup looks wrong.",
-    "check the plan with `backstay retention plan REPO`; if the plan is correct, add --allow NAME for "
-    "each name in parentheses",
+    "check the plan with `backstay retention plan REPO`; if the plan is correct, add --allow CHECK for each safety check that "
+    "the error names in parentheses",
 )
 RETENTION_CHANGED = declare(
     "retention-changed",
@@ -257,10 +259,10 @@ LEASE_HELD = declare(
     "lease-held",
     ExitStatus.LEASE_HELD,
     Side.YOU,
-    "Another host is deleting or merging old backups in this repository, or stopped less than a minute ago without "
-    "releasing its lock.",
-    "wait a minute and try again; if no other host is working, remove the lock with "
-    "`backstay retention break-lease REPO 12`, where 12 is the number of the lease in this message",
+    "Another host has locked this repository to delete or merge old backups. If that host has crashed, its lock expires after "
+    "a minute.",
+    "wait a minute and try again; if no other host is working, remove the lock with `backstay retention break-lease REPO 12`; "
+    "instead of 12, write the lease number that the error shows",
 )
 LEASE_LOST = declare(
     "lease-lost",
@@ -273,6 +275,6 @@ HOSTS_NOT_UPGRADED = declare(
     "hosts-not-upgraded",
     ExitStatus.REFUSED,
     Side.YOU,
-    "Hosts with an older release of backstay cannot use the repository after `backstay maintainers` has changed it.",
-    "upgrade backstay on these hosts, and on all hosts that copy the repository or restore from it; then add --hosts-upgraded",
+    "`backstay maintainers` changes the repository, and older releases of backstay cannot use it afterwards.",
+    "upgrade backstay on all hosts that write to the repository, copy it, or restore from it; then add --hosts-upgraded",
 )

@@ -61,7 +61,7 @@ STORE_DEFECT = declare(
     "store-defect",
     ExitStatus.ERROR,
     Side.BACKSTAY,
-    "The server stopped because of a bug in backstay. All acknowledged writes are on disk. Requests without an answer may have "
-    "been applied or not.",
+    "The server stopped because of a bug in backstay. All acknowledged writes are on disk. A request that got no answer may or "
+    "may not have been applied.",
     "start the server again, and report the bug with the server's log",
 )

@@ -40,8 +40,8 @@ STORAGE_ARCHIVED = declare(
     ExitStatus.STORAGE,
     Side.YOU,
     "The storage has moved files of the repository to an archive class, such as Glacier, in which they cannot be read.",
-    "exempt the prefix of the repository from the lifecycle rules of the bucket; then bring its objects back to a class that can "
-    "be read at once, with the tools of the storage: that can take hours",
+    "change the lifecycle rules of the bucket, so that they skip the repository. Then use the tools of the storage to move the "
+    "files back to a standard class; that can take hours",
 )
 STORAGE_HOST_UNKNOWN = declare(
     "storage-host-unknown",
@@ -122,16 +122,16 @@ BLOB_NAME_INVALID = declare(
     "blob-name-invalid",
     ExitStatus.USAGE,
     Side.YOU,
-    "Some storages do not support this name: it is absolute, too long, has a part that begins with a dot, or has "
-    "unusual characters.",
+    "Some storages do not support this object name. It is an absolute path, is too long, has unusual characters, or has a part "
+    "that begins with a dot.",
     "use letters, digits and `._+=@,-`, with `/` between the parts",
 )
 BLOB_TOO_LARGE = declare(
     "blob-too-large",
     ExitStatus.STORAGE,
     Side.BACKSTAY,
-    "The object is too large for backstay to read, or too large to be created in this storage without the risk of overwriting "
-    "an existing object.",
+    "The object is too large. Either backstay cannot read it, or the storage cannot write it and still guarantee that no "
+    "existing object is overwritten.",
     "in your own program, write smaller objects or allow overwriting; if a command of backstay fails with this error, "
     "report a defect",
 )

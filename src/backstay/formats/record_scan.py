@@ -343,8 +343,8 @@ RECORD_INVALID = findings.declare(
 RECORD_INCONSISTENT = findings.declare(
     "record-inconsistent",
     Severity.ERROR,
-    "A record was changed after etcd wrote it: its revisions or its version number contradict its place in the database, "
-    "or earlier records of the same key.",
+    "A record was changed after etcd wrote it. Its revisions or its version number do not match its place in the database, or "
+    "do not match earlier records of the same key.",
     _OTHER_SNAPSHOT,
 )
 REVISION_GAP = findings.declare(

@@ -145,7 +145,7 @@ class Recovery:
         """Raise `RECOVERY_UNFINISHED` if this host has begun to found a cluster: then it cannot vote for another host."""
         if self.is_founding():
             raise errors.RECOVERY_UNFINISHED.error(
-                "this host has already begun to create the new cluster, so it cannot wait for another host to do that",
+                "this host cannot stand by for another host, because it has already begun to create the new cluster",
                 where=str(self._tools.host.path(journals.DIRECTORY)),
                 next_step="finish the recovery with `backstay recover --resume`, or undo it with `backstay recover --rollback`",
             )
@@ -319,9 +319,8 @@ class Recovery:
             raise errors.RECOVERY_ABSENT.error(
                 "no recovery was interrupted: this host only waits until it can join the recovered cluster",
                 where=str(journal.path),
-                next_step="on the host that was recovered first, copy the command at the end of the report: "
-                "`sudo backstay recover --join URL --founder ID`; or start this host with its old data: "
-                "`backstay recover --rollback`",
+                next_step="run `sudo backstay recover --join URL --founder ID` here; the report of the first recovered host "
+                "ends with this command. Or start this host with its old data: `backstay recover --rollback`",
             )
         _refuse_rolling_back(before)
         work = self._work(journal, None)

@@ -58,7 +58,7 @@ def ambiguous_rollback(plan: HostPlan, *, has_ended: bool) -> BackstayError:
     return errors.ROLLBACK_REFUSED.error(
         f"`{plan.cluster_name}` can return to two different states, and you have to choose one",
         where=str(plan.data_directory),
-        why=f"its present data, or the data from before the recovery {plan.id}, which lacks everything written since",
+        why=f"one state is its present data; the other is the data from before the recovery {plan.id}, without any later writes",
         next_step=f"to {now}, run `backstay recover --resume`; to return to the older data, run "
         f"`{suggest(OWN, 'backstay recover --rollback --before {}', plan.id)}` here, and roll back all other hosts too",
     )

@@ -96,10 +96,10 @@ def refuse_bound(voter: Voter, votes: Collection[Vote], gone: Collection[str], n
         f"this host has to wait for {founder}, where the new cluster may already exist",
         where=voter.name,
         why=f"`{typed}` was run on this host at {datetime.fromtimestamp(voter.voted_at, UTC):%H:%M} UTC",
-        next_step=f"check whether {founder} has created the new cluster. If it has, this host must join it: the command is at the "
-        f"end of the recovery report on {founder}. If it has not, run `{answer}` on {founder}. That command prints a --seen "
-        f"option: repeat the refused command on this host with this option. Only if {founder} is lost for good, add "
-        f"`{fragment('--gone {}', founder)}` instead of --seen",
+        next_step=f"finish the recovery on {founder}; its report ends with the command to run here. If {founder} has not "
+        f"created the cluster yet, the two hosts can swap roles. (1) On {founder}, run `{answer}`. (2) Here, repeat your "
+        f"command, and add the --seen option that step 1 printed. If {founder} is lost for good, repeat your command with "
+        f"`{fragment('--gone {}', founder)}`",
     )
 
 

@@ -95,7 +95,10 @@ def _make_directory(location: str, access: Access, reporter: Reporter) -> None:
 
         why, step = not_mounted(point)
         raise errors.STORAGE_ABSENT.error(
-            f"the repository would be on the system disk, not on `{point}`", where=location, why=why, next_step=step
+            f"`{point}` is not mounted, so the repository would be created on the system disk",
+            where=location,
+            why=why,
+            next_step=step,
         )
     if parsed.scheme == "file" and not path.exists() and path.parent.is_dir():
         path.mkdir(mode=0o700)

@@ -193,7 +193,9 @@ class RecoverySources(Closing):
         fitting = [cluster for cluster in clusters if cluster.name == wanted] if wanted else at_urls or clusters
         if len(fitting) != 1:
             raise errors.USAGE.error(
-                f"it has no cluster `{wanted}`" if wanted else "it does not show which cluster runs on this host",
+                f"the configuration has no cluster `{wanted}`"
+                if wanted
+                else "the configuration does not show which cluster runs on this host",
                 why=f"choose one of these with --cluster: {', '.join(cluster.name for cluster in clusters)}",
             )
         return fitting[0]

@@ -15,7 +15,8 @@ ARCHIVE_DAMAGED = declare(
     "archive-damaged",
     Severity.ERROR,
     "A file of the archive is missing, damaged or replaced. You cannot restore a time between that file and the next backup.",
-    "run `backstay backup REPO` on the host that keeps the archive: if it still has the changes, the new backup contains them",
+    "run `backstay backup REPO` on the host that writes the archive; if this host still has the missing changes, the new "
+    "backup contains them",
 )
 ARCHIVE_UNREAD = declare(
     "archive-unread",

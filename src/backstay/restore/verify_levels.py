@@ -66,8 +66,8 @@ POINT_INCOHERENT = findings.declare(
 POINT_NOT_REBUILT = findings.declare(
     "point-not-rebuilt",
     Severity.ERROR,
-    "A test restore produced a file that differs from the original: its hashes are not those that were recorded "
-    "with the backup.",
+    "A test restore produced a file that differs from the original: its hashes do not match the hashes that the backup "
+    "recorded.",
     "restore another backup; the stored files of this one are undamaged, so please report this as a bug",
 )
 POINT_SEALED = findings.declare(

@@ -127,7 +127,7 @@ def _require_recipients(repository: Repository, run: RunReference, originals: Se
     lost = set.intersection(*(readers(original) for original in originals)) - readers(run)
     if lost:
         raise errors.POINT_UNPROVEN.error(
-            f"some recipients cannot decrypt the merged file; number of these recipients: {len(lost)}",
+            f"{len(lost)} of the recipients cannot decrypt the merged file",
             where=run.name,
             why="the same recipients can decrypt the original files",
         )

@@ -86,5 +86,6 @@ def outcome(job: Callable[[], Result]) -> Result | errors.BackstayError:
 
 def _late(name: str, seconds: float) -> errors.BackstayError:
     return errors.COPY_LATE.error(
-        f"storing or checking backups in the copy {name} took more than {seconds:.0f} seconds", where=name
+        f"the storage {name} is too slow: storing or checking its backups took more than {seconds:.0f} seconds",
+        where=name,
     )

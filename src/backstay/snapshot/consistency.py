@@ -147,10 +147,10 @@ RELEASE_SUSPECT = findings.declare(
 VALUES_SEALED = findings.declare(
     "values-sealed",
     Severity.NOTE,
-    "`backstay serve --encryption-config` encrypted the values. The file can be restored without the encryption keys, but "
-    "nobody can read the values.",
-    "keep the file with the encryption keys as long as this snapshot; to test it, read any key of etcd: `backstay get FILE KEY "
-    "--encryption-config KEYFILE`",
+    "`backstay serve --encryption-config` encrypted the values. You can restore the snapshot without the encryption keys, but "
+    "you need these keys to read the values.",
+    "do not delete the file with the encryption keys while you keep this snapshot; to test that file, read one value: "
+    "`backstay get FILE KEY --encryption-config KEYFILE`",
 )
 SALVAGED = findings.declare(
     "snapshot-salvaged",

@@ -17,5 +17,5 @@ def test_a_name_below_a_blob_is_refused_with_the_reason(tmp_path: Path) -> None:
         store.put("a/b", b"2")
     assert (refused.value.kind, refused.value.why) == (
         errors.BLOB_EXISTS,
-        "the beginning of this name is the name of another object",
+        "a folder in this name already exists as a file",
     )

@@ -61,7 +61,7 @@ ELLIPTIC = ec.generate_private_key(ec.SECP256R1()).private_bytes(Encoding.PEM, P
         ("age-encryption.org/v1\n-> scrypt", "is itself encrypted", "age -d"),
         ("AGE-SECRET-KEY-1QQQ", "mistyped", ""),
         ("age1qqq", "the file has a public key, which cannot decrypt", ""),
-        ("", "the file has no identity", ""),
+        ("", "the file contains no identity", ""),
         (f"# Root key\nBACKSTAY-SIGNING-KEY-{'0' * 64}", "a key that signs", "recipient list"),
         (LOCKED, "cannot be used", "remove the passphrase of the copy"),
         (ELLIPTIC.decode(), "cannot be used", "ed25519 and RSA"),

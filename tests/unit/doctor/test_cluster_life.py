@@ -177,7 +177,9 @@ def test_the_last_message_of_k0s_is_an_error_of_its_journal() -> None:
 )
 def test_no_backup_puts_a_whole_cluster_back_because_of_one_member(changes: dict[str, Any]) -> None:
     answer = found(down(peers=OTHERS, stored=StoredFacts(Path("db"), None, (DAMAGE,)), **changes))
-    assert answer.decision.startswith("the other members have all data, so restore no backup; replace this member")
+    assert answer.decision.startswith(
+        "the other members have all data, so do not restore a backup; replace this member"
+    )
     assert answer.next_command == "sudo backstay ctl member list -w table --endpoints https://10.0.0.2:2379"
 
 

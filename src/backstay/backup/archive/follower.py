@@ -172,7 +172,7 @@ class Follower:
         now = self._clock.monotonic()
         if now - self._backed_up_at < self._pace.back_up:
             raise errors.ARCHIVE_STOPPED.error(
-                "the archive of changes has stopped, and continues after the next backup, which backstay makes itself",
+                "the archive of changes has stopped; it continues after the next backup, which backstay makes automatically",
                 why=reason,
             )
         self._backed_up_at = now

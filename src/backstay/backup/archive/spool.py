@@ -133,7 +133,9 @@ class Spool:
             return EpochKey(epoch, bytes.fromhex(text.strip()))
         except (OSError, ValueError) as problem:
             raise errors.KEY_UNAVAILABLE.error(
-                "the state directory of this host has no key for archived changes that were not sent yet", where=where
+                "this host cannot read the changes that wait for their upload to the archive: their encryption key is missing "
+                "from the state directory",
+                where=where,
             ) from problem
 
     def is_outdated(self, entry: Entry) -> bool:

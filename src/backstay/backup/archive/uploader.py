@@ -189,7 +189,8 @@ class Sender(Closing):
             return
         if not self._spool.is_intact(entry):
             raise errors.OBJECT_DAMAGED.error(
-                "its copy in the state directory is missing or damaged too", where=str(self._spool.directory)
+                "the copy of this file in the state directory is missing or damaged too",
+                where=str(self._spool.directory),
             )
         content = partial(self._spool.content, entry)
         store_again(self._repository.store, entry.name, content, entry.size, replaces=size is not None)
@@ -208,7 +209,7 @@ def _sent_of(entries: Sequence[Entry], stored: set[str]) -> set[str]:
 
 def _loss(what: str, problem: errors.BackstayError) -> errors.BackstayError:
     return errors.ARCHIVE_STOPPED.error(
-        f"{what} is missing or damaged in the storage, and backstay cannot replace it, so later changes cannot be "
-        "restored until the next backup, which backstay makes itself",
+        f"{what} is missing or damaged in the storage, and backstay cannot replace it. You cannot restore a time between this "
+        "file and the next backup, which backstay makes automatically",
         why=str(problem),
     )

@@ -72,7 +72,7 @@ class Watch(Closing):
 
     def close(self) -> None:
         """End the watch. Idempotent."""
-        self.end(errors.STREAM_BROKEN.error("the watch of the archive is closed"))
+        self.end(errors.STREAM_BROKEN.error("the archive has stopped watching etcd for changes"))
 
     def _run(self) -> None:
         try:

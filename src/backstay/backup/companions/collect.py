@@ -25,15 +25,15 @@ COMPANION_LEFT_OUT = declare(
     "companion-left-out",
     Severity.WARNING,
     "A file that a restore of the control plane may need was not stored with the backup.",
-    "allow the user who runs the backup to read the file; for a pod, add its path to `companions` in backstay.toml, so that it is "
-    "mounted; if the file is too large, save a copy yourself",
+    "allow the user who runs the backup to read the file; if backstay runs in a pod, add the file's path to `companions` in "
+    "backstay.toml, so that the pod mounts the file; if the file is too large, save a copy yourself",
 )
 LAYOUT_INCOMPLETE = declare(
     "companions-incomplete",
     Severity.WARNING,
     "This host lacks files that a restore of the control plane needs, such as certificates, manifests or tokens.",
-    "run the backup on a control-plane node (in a container, mount the directories of the host); or name another "
-    f"layout with --with-companions, or in `companions` in backstay.toml: {', '.join(LAYOUTS)}",
+    "run the backup on a control-plane node (in a container, mount the directories of the host); or correct the kind of "
+    f"installation in --with-companions, or in `companions` in backstay.toml. The kinds are {', '.join(LAYOUTS)}",
 )
 LACKS = (COMPANION_LEFT_OUT.code, LAYOUT_INCOMPLETE.code)
 """The codes of all findings of this module."""

@@ -25,7 +25,7 @@ from backstay.telemetry import Progress
 KIT_UNPROVEN = declare(
     "kit-unproven",
     Severity.WARNING,
-    "Nobody has tested recently that the offline recovery key can decrypt the backups.",
+    "Nobody has recently tested whether the offline recovery key can decrypt the backups.",
     "copy the offline recovery key into a temporary file, run `backstay recipient test REPO --identity FILE`, and delete "
     "the temporary file",
 )
@@ -80,7 +80,9 @@ KIT_TOKEN_MISSING = declare(
 KIT_COPIES_FEW = declare(
     "kit-copies-few",
     Severity.WARNING,
-    "The configured copies do not meet the 3-2-1 rule.",
+    "The repositories in backstay.toml do not meet the 3-2-1 rule. It asks for three copies of the data (etcd itself is one), "
+    "on two storage systems, one at another site. backstay also asks for a copy in an object store, and for one that is "
+    "readable without backstay.",
     "add the missing copies to the `repositories` of the cluster in backstay.toml",
 )
 KIT_RELEASE_UNKNOWN = declare(

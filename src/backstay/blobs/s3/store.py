@@ -63,8 +63,8 @@ S3 = ServiceCodes(
     next_steps={
         "AccessDenied": "allow this key to list the bucket, and to get, put and delete objects in it",
         "InvalidAccessKeyId": "correct AWS_ACCESS_KEY_ID, or the endpoint in the location: this storage does not have the key",
-        "SignatureDoesNotMatch": "correct AWS_SECRET_ACCESS_KEY: it is not the secret of this access key; if it is, a proxy in "
-        "front of the storage changes the header `Host`",
+        "SignatureDoesNotMatch": "correct AWS_SECRET_ACCESS_KEY: it does not match the access key. If it does match, check "
+        "whether a proxy in front of the storage changes the header `Host`",
         "ExpiredToken": "get new credentials: these were temporary, and have expired",
         "RequestTimeTooSkewed": "set the clock of this host: it is more than 15 minutes off",
         "AuthorizationHeaderMalformed": "name the bucket's region in the location: `region=NAME`",

@@ -133,7 +133,7 @@ class SftpStore:
                     if not await client.lexists(str(directory)):  # otherwise another writer has just created it
                         raise
             if not await client.isdir(str(directory)):
-                raise exists(self, name, "the beginning of this name is the name of another object")
+                raise exists(self, name, "a folder in this name already exists as a file")
         return await client.open(temporary, "xb", asyncssh.SFTPAttrs(permissions=0o600), block_size=-1)
 
     async def _write(self, file: asyncssh.SFTPClientFile, data: bytes) -> None:

@@ -47,7 +47,7 @@ def admit(call: RepositoryCall, *, root_key: Path, writer: str, maintainer: bool
         plan = plan_admission(opened, state, label, may_number=not writer, is_maintainer=maintainer, entropy=os.urandom)
         if plan.writer.label != label:
             call.reporting.note(
-                f"the repository has another key with the name `{label}`; if it was lost: "
+                f"the repository already trusts another key with the name `{label}`; if that key is lost, revoke it: "
                 f"`{suggest(OWN, 'backstay revoke REPO {} --root-key KIT', label)}`"
             )
         if not call.dry_run:

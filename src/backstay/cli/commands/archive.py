@@ -67,15 +67,16 @@ from backstay.text.values import size_text
 def command(
     call: RepositoryCall, *, cluster: str, scratch: Path | None, scale: float, connection: ConnectionSettings
 ) -> None:
-    """Store every change of a running etcd in REPO within seconds, until the command is stopped. `restore --at` then accepts any
-    second since the first backup, except at most the last ten.
+    """Store every change of a running etcd in REPO within seconds, until the command is stopped. `restore --at` can then
+    restore any second since the first backup; only the last ten seconds or so may be missing.
 
     The command begins with a backup, unless this host has already made one. It only reads etcd. Keep making backups with
     `backstay run` or `backstay backup` on the same host: after each backup, a restore has less to read. After a crash or an
     outage, the command continues where it stopped, if etcd still has the revisions since then. Otherwise it makes a new backup.
 
-    Changes that REPO does not have yet are in --state-dir, up to 2 GiB. Without REPO, the command archives all clusters
-    in backstay.toml, or --cluster; `backstay run` does so too.
+    Changes that REPO does not have yet wait in --state-dir, up to 2 GiB. Without REPO, the command uses backstay.toml: it
+    archives every cluster whose tier has an archive, or only the one in --cluster. `backstay run` also writes the archive of
+    its cluster.
 
     If you can afford to lose the changes since the last backup, `backstay run` without an archive is enough.
     """

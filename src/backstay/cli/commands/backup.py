@@ -124,12 +124,12 @@ def command(
     """Add a backup of an etcd to REPO. Only what is new since the last backup is stored, but each backup restores
     everything.
 
-    The source is verified first, and a damaged one is refused. This host remembers its last backup in --state-dir;
-    without that directory it stores everything again. No identity is needed. The exit status is 3 when the backup was
-    made and there is a warning, for example a key service that did not answer.
+    The source is verified first, and refused if it is damaged. This host remembers its last backup in --state-dir; if that
+    record is lost, the next backup stores everything again. No identity is needed. The exit status is 3 if the backup was made
+    with a warning, for example because a key service did not answer.
 
     --with-companions also stores the files that a restore of the control plane needs: certificates, static manifests,
-    the EncryptionConfiguration, kubeconfigs and tokens. With --companion-recipient only that recipient can read them,
+    the EncryptionConfiguration, kubeconfigs and tokens. With --companion-recipient, only that recipient can read these files,
     so the person who restores the data does not get the keys of the cluster.
 
     For backups on a schedule, use `backstay run`; for a plain file, `backstay snapshot save`.

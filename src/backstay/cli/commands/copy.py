@@ -31,8 +31,8 @@ def command(call: RepositoryCall, *, target: str) -> int:
 
     Only missing objects are copied, and each one is verified on its way. Encrypted backups stay encrypted, and no
     identity is needed. An interrupted copy continues where it ended. A TARGET that holds anything else is refused.
-    Run retention at REPO: its result is copied too, and `backstay retention sweep TARGET --only-declared` then frees
-    the same space in TARGET. The exit status is 3 if a damaged file of the archive was left out.
+    Delete old backups in REPO, not in TARGET. After the next copy, `backstay retention sweep TARGET --only-declared` deletes
+    the same backups in TARGET. The exit status is 3 if a damaged file of the archive was left out.
     """
     found = look_up(target, call.access.config, call.access.environment, Path())
     with (
@@ -58,13 +58,13 @@ def command(call: RepositoryCall, *, target: str) -> int:
     call.show(_plain(plan, changed=bool(plan.missing)), lambda: _text(plan, "Copied"))
     if plan.absent:
         call.reporting.warn(
-            f"the source repository lacks files that its backups need (missing: {len(plan.absent)}), so the copy lacks them "
-            "too; run `backstay verify REPO --all` to see which backups are damaged"
+            f"the source repository lacks files that its backups need (number of missing files: {len(plan.absent)}), so the "
+            "copy lacks them too; run `backstay verify REPO --all` to see which backups are damaged"
         )
     if damaged := report.damaged_batches:
         call.reporting.warn(
-            f"the copy lacks intact files of the archive (damaged: {len(damaged)}, such as `{damaged[0]}`); to see whether "
-            "any changes are lost, run `backstay verify TARGET --all --identity FILE`"
+            f"damaged files of the archive were not copied ({len(damaged)} in all, such as `{damaged[0]}`); to see whether any "
+            "changes are lost, run `backstay verify TARGET --all --identity FILE`"
         )
     return ExitStatus.WARNINGS if damaged else ExitStatus.OK
 

@@ -35,9 +35,10 @@ from backstay.text.values import size_text
 def command(call: Call, *, directory: Path | None, compact: bool, connection: ConnectionSettings) -> None:
     """Return the space of deleted and overwritten keys to the disk.
 
-    A member does not serve while its database is rewritten, about a second for 100 MB. So all members must be healthy. Followers
-    come first and the leader last, each after the previous one serves again. Finally, the alarm NOSPACE is cleared. With DIR, the
-    command rewrites the database of a member that does not run. It refuses to start while another maintenance is running.
+    A member answers no requests while its database is rewritten, which takes about a second for 100 MB. So all members must be
+    healthy. Followers come first and the leader last, each after the previous one serves again. Finally, the alarm NOSPACE is
+    cleared. With DIR, the command rewrites the database of a member that does not run. It refuses to start while another
+    maintenance is running.
     """
     if directory is not None:
         _of_directory(directory, dry_run=call.dry_run, output=call.output)

@@ -78,7 +78,7 @@ NAMES = {check.name: check for check in ALL}
 )
 @click.option("--verbose", is_flag=True, help="Also list all findings, and the places that were searched.")
 @click.option("--fix", is_flag=True, help="Show the repair of the cause, and carry it out after you confirm.")
-@click.option("--cause", default="", help="With --fix: repair this cause, and nothing if the cause is another one.")
+@click.option("--cause", default="", help="With --fix: make the repair only if doctor finds this cause.")
 @click.option("--undo", is_flag=True, help="Take the last repair back.")
 @unpacking_options
 @downloading("snapshot")
@@ -104,9 +104,9 @@ def command(
 
     The command works even if the API server and etcd are down, and changes nothing without --fix or --undo.
 
-    --fix saves what it will change, carries out the repair, and compares etcd's keys with those from before. If etcd is in a
-    worse state, it undoes the repair. With --yes and without --cause, it only frees space after the alarm NOSPACE, and corrects
-    the modes of data and keys.
+    --fix saves what it will change, carries out the repair, and compares etcd's keys with those from before. If etcd is then in
+    a worse state, --fix undoes the repair. With --yes and without --cause, --fix only frees space after the alarm NOSPACE, and
+    corrects the modes of data and keys.
 
     The exit status is 0 when nothing is wrong, 3 with warnings, and 4 with errors; after --fix, it is that of a new diagnosis.
 
@@ -198,7 +198,10 @@ def _fix_plan(executor: Executor, facts: Facts, diagnosis: Diagnosis, cause: str
     if cause and cause != diagnosis.cause:
         call.reporting.warn(f"nothing was changed, because the cause is `{diagnosis.cause}`, and not `{cause}`")
     elif diagnosis.repair is not None:
-        call.reporting.warn("nothing was changed: with --yes, this repair needs --cause, as NEXT shows")
+        call.reporting.warn(
+            "nothing was changed: --yes alone does not allow this repair; add --cause, as in the line NEXT of the "
+            "report"
+        )
     else:
         call.reporting.note("--fix has nothing to repair here")
     return None

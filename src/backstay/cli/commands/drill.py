@@ -94,7 +94,7 @@ def command(
     """Restore a backup into a temporary directory, start a real etcd on it, and compare its data with that of the backup.
 
     With --members, the first member gets the data and the others join it, like after a real disaster, and all are compared. The
-    report names each failed check. The result is stored in the repository of the backup, signed by this host.
+    report names each failed check. If the backup is in a repository, the result is stored there, signed by this host.
 
     The exit status is 0 when the data is equal, 3 when no etcd was found, and 4 when the data differs.
 

@@ -62,8 +62,8 @@ def command(
     taken --every apart.
 
     Both are backed up into a temporary repository, so the bytes are measured. The total follows from a formula, which
-    is printed. The estimates for the built-in tiers use the same two snapshots: a key that changes again and again
-    counts once in a longer interval.
+    is printed. The estimates for the built-in tiers use the same two snapshots. A key that changes several times between two
+    backups is counted once.
     """
     apart, kept = _period("--every", every), _period("--keep", keep)
     environment = call.environment

@@ -77,8 +77,8 @@ def command(
     """Create a repository at REPO: a directory, s3://..., az://..., gs://..., or sftp://... The location must be empty.
     A missing directory is created; a bucket must exist.
 
-    Backups are encrypted to at least two recipients, one of them offline, so that one lost key does not lose the
-    backups. The text under "Recovery kit" is shown once: print it and lock it away.
+    At least two keys (recipients) can decrypt the backups, so you can lose one key and still restore. One key is kept offline.
+    The text under "Recovery kit" is shown once: print it and lock it away.
 
     For scheduled backups, use `backstay config init`, which also creates the repositories.
     """

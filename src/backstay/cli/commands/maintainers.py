@@ -41,11 +41,12 @@ def maintainers(call: RepositoryCall, *, writers: tuple[str, ...], root_key: Pat
     """Allow only these WRITERs, by label or key, to maintain REPO: to mark and delete old backups, and to end
     protections. All other hosts can only add backups.
 
-    After that, a stolen key of another host cannot delete anything. What was done before stays valid. Without a
-    WRITER, the command lists who may do what. While nobody is named, every host maintains.
+    After that, backstay does not let the key of any other host delete backups, even if the key is stolen. Earlier deletions
+    stay valid. Without a WRITER, the command lists the rights of each host. Until you name a maintainer, every host may
+    maintain REPO.
 
     Hosts with an older release of backstay cannot use REPO afterwards. The first time, the command names them and
-    changes nothing until you add --hosts-upgraded. Copies of REPO, and hosts that only restore, count too.
+    changes nothing until you add --hosts-upgraded. Also upgrade the hosts that copy REPO or only restore from it.
     """
     with call.opened() as opened:
         trusted = [writer for writer in opened.trust.writers if writer.revoked is None]

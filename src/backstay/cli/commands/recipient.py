@@ -37,8 +37,8 @@ from backstay.resolve.repositories import read_root_key, remember_trust
     """
 )
 def list_recipients(call: RepositoryCall) -> None:
-    """List the recipients who can read the backups of REPO, and when `recipient test` last proved each of them. Each
-    recipient can open every backup.
+    """List the recipients who can read the backups of REPO, and when each of them last passed `recipient test`. Each recipient
+    can open every backup.
     """
     with call.opened() as opened:
         recipients = opened.trust.recipients
@@ -109,8 +109,8 @@ def add(call: RepositoryCall, *, label: str, public: str, root_key: Path, offlin
     """Allow another recipient to read the backups of REPO, old ones too. No data is rewritten.
 
     A recipient is a key of age, of Vault's Transit engine (vault:https://HOST/MOUNT/KEY), or of AWS KMS
-    (aws-kms:ARN). A key service must answer before anything changes. The exit status is 3 when some older backups
-    could not be opened for it; `recipient rewrap` continues.
+    (aws-kms:ARN). If a key service does not answer, nothing is changed. The exit status is 3 if the new recipient did not get
+    access to all older backups; run `recipient rewrap` to finish.
     """
     recipient = new_recipient(label, public, offline=offline)
     root = read_root_key(root_key)
@@ -211,9 +211,9 @@ def rewrap_older(call: RepositoryCall, *, keep_old: bool) -> int:
     """Apply the present list of recipients of REPO to older backups: new recipients can open them, removed ones
     cannot.
 
-    This writes one small file for each day of backups and each recipient; no data is read or rewritten. A key is
-    deleted only where another recipient has one, and a locked one stays until its date. A removed recipient can
-    still open what it copied before. The exit status is 3 when something could not be done.
+    This writes one small file for each day of backups and each recipient; no data is read or rewritten. The file of a removed
+    recipient is deleted only if another recipient can still open these backups, and not while the storage locks the file. A
+    removed recipient can still open the backups that it copied earlier. The exit status is 3 when something could not be done.
     """
     with call.progress() as progress, call.opened() as opened:
         plan = plan_rewrap(opened, opened.trust.recipients, remove_stale=not keep_old)
@@ -277,8 +277,8 @@ def _rewrapped_text(plan: RewrapPlan, done: Rewrapped | None) -> str:
 def rotate(call: RepositoryCall, *, root_key: Path, writer_key: bool) -> None:
     """Change the encryption key of REPO with the next backup of each host. Otherwise it changes once a day.
 
-    A host keeps today's key in its state directory for a day. Somebody who has stolen that key cannot read later
-    backups. Older backups stay as they are. No identity is needed.
+    A host keeps today's key in its state directory for a day. After the change, a thief of that key cannot read new backups.
+    Older backups stay as they are. No identity is needed.
     """
     root = read_root_key(root_key)
     with call.opened() as opened:

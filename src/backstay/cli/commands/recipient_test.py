@@ -39,8 +39,8 @@ from backstay.resolve.repositories import Access, asked_identities, read_root_ke
 def command(call: RepositoryCall, *, root_key: Path | None) -> int:
     """Test that the given identities open the backups of REPO, for example that the paper in the safe still works.
 
-    One backup for each key is opened. The result is stored in REPO with its date, and `recipient list` and `kit` show
-    it; --dry-run stores nothing. The exit status is 7 when a key does not open.
+    The command opens one backup with each key. The result is stored in REPO with its date, and `recipient list` and `kit` show
+    it; --dry-run stores nothing. The exit status is 7 if a key cannot decrypt the backup.
     """
     tried: list[tuple[TrustedRecipient, list[EpochProof]]] = []
     with call.opened() as opened:

@@ -73,10 +73,10 @@ def command(
     encryption_config: tuple[Path, ...],
     sources: Sources,
 ) -> None:
-    """Put the keys of SOURCE that a running etcd lacks back into it. --endpoints and the other connection options choose that etcd.
+    """Restore deleted keys from SOURCE into a running etcd. --endpoints and the other connection options choose that etcd.
 
-    Keys that are different now stay as they are, unless you name them with --overwrite; the exit status is then 3. A key that
-    somebody writes in the meantime is never overwritten. Keys of Kubernetes are refused.
+    An existing key that differs from the backup is not changed, and the exit status is 3; to replace such a key, name it with
+    --overwrite. A key that somebody writes in the meantime is never overwritten. Keys of Kubernetes are refused.
 
     For Kubernetes objects, use `backstay kube restore`; for a whole etcd, `backstay recover`.
     """
@@ -121,7 +121,8 @@ def command(
         raise errors.RESTORE_REFUSED.error(
             f"{counted(len(left), 'key was', 'keys were')} not restored, because the lease has ended",
             why="not restored: " + ", ".join(left[:_MOST_NAMED]),
-            next_step="the program that held the lease writes such a key again; `backstay get SOURCE KEY` shows the old value",
+            next_step="the program that held the lease normally writes such a key again; `backstay get SOURCE KEY` shows the "
+            "old value",
         )
 
 

@@ -37,15 +37,15 @@ _POINT = re.compile(r"([0-9a-f]{16})-([1-9][0-9]{0,15})")
     "since",
     multiple=True,
     metavar="BACKUP",
-    help="The id of the first backup that is no longer trusted; may be repeated for ids that differ before the `-`.",
+    help="The id of the first backup that is no longer trusted. Repeat it for each series of backups (the part of the id "
+    "before `-`).",
 )
 @click.argument("writer")
 def revoke(call: RepositoryCall, *, writer: str, since: tuple[str, ...], root_key: Path) -> None:
     """Stop trusting WRITER, a host by its label or key. Its earlier backups and archived changes stay valid.
-    With --from, only the backups before the named one stay valid, and the archived changes that they include.
-
-    Backups that are not trusted any more are not listed and not restored; their objects stay as evidence. Backups of
-    other hosts stay. Run it with --dry-run first: that lists the backups and the times that would be lost.
+    With --from BACKUP, only its backups before BACKUP stay valid, together with the archived changes that they include. Its
+    later backups are no longer listed or restored, but their files stay as evidence. Backups of other hosts stay. Run it with
+    --dry-run first: that lists the backups and the times that would be lost.
     """
     root = read_root_key(root_key)
     with call.opened() as opened:

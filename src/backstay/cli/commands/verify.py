@@ -117,9 +117,9 @@ def verify_backups(
     includes the ones before.
 
     Levels up to `intact` need no identity. `rebuilt` restores the backup, compares every byte, and keeps nothing.
-    `drilled` also starts a real etcd on it. --all begins with the backups that were not verified for the longest
-    time. The exit status is 4 when a backup does not reach the level, and 3 when there was no identity or no etcd to
-    try it.
+    `drilled` also starts a real etcd on it. --all begins with the backups whose last verification is the oldest. The exit
+    status is 4 if a backup does not reach the level, and 3 if a test was skipped because an identity or the etcd program was
+    missing.
 
     For a snapshot file, use `backstay snapshot verify`; for a quick look without a key, `backstay check`.
     """

@@ -8,7 +8,7 @@ from backstay.cli.output.findings import findings_plain, findings_table
 from backstay.cli.output.json_yaml import Plain
 from backstay.cli.output.line_wrap import from_here, paragraph, width, wrapped
 from backstay.cli.output.tables import printable
-from backstay.doctor.diagnosis import Diagnosis
+from backstay.doctor.diagnosis import NONE, Diagnosis
 from backstay.doctor.facts import Facts
 from backstay.doctor.repairs.executor import Outcome
 from backstay.doctor.repairs.steps import Repair
@@ -103,4 +103,5 @@ def _other_findings(diagnosis: Diagnosis) -> str:
     notes = sum(finding.severity is Severity.NOTE for finding in unrelated)
     counts = ((len(codes[3:]), "more warning"), (len(others) - len(unrelated), "consequence"), (notes, "note"))
     parts = [*codes[:3], *(counted(count, word) for count, word in counts if count)]
-    return f"{', '.join(parts)} (see --verbose)" if parts else ""
+    first = "" if diagnosis.cause == NONE else "repair the cause first; "
+    return f"{', '.join(parts)} ({first}see --verbose)" if parts else ""

@@ -82,7 +82,7 @@ def room_of(file_bytes: int, quota: int | None, backups: Sequence[Backup]) -> Ro
             None, f"The file has {size_text(file_bytes)}. This etcd runs without a quota.", _growth(backups, None)
         )
     usual = "" if quota is not None else " That is the usual quota; this source does not show the quota of its etcd."
-    text = f"The file has {size_text(file_bytes)}. When it reaches {size_text(limit)}, etcd refuses every write.{usual}"
+    text = f"The file has {size_text(file_bytes)}. When it reaches {size_text(limit)}, etcd refuses new data.{usual}"
     return Room(min(1.0, file_bytes / limit), text, _growth(backups, limit))
 
 

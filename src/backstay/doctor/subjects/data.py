@@ -34,14 +34,14 @@ DATABASE_DAMAGED = declare(
     "database-damaged",
     Severity.ERROR,
     "A database of etcd is damaged: etcd panics when it reads the file, or would serve wrong data.",
-    "do not delete the data directory, because its log has the newest writes; `sudo backstay doctor` names the source that "
-    "loses the least: another member, the member's own files, or a backup",
+    "do not delete the data directory, because its log has the newest writes; `sudo backstay doctor` names the best source for "
+    "a recovery: another member, this member's own files, or a backup",
 )
 LOG_EMPTY = declare(
     "log-empty",
     Severity.ERROR,
-    "etcd was interrupted at its first start, after it had created its write-ahead log, but before it wrote the list of members. "
-    "Now it ignores --initial-cluster, and never elects a leader. It has never stored a key.",
+    "etcd was interrupted at its first start, so its write-ahead log has no list of members. Now it ignores --initial-cluster, "
+    "and never elects a leader. It has never stored a key.",
     "move `member` out of the data directory, and restart etcd; `sudo backstay doctor --fix` does both",
 )
 DATA_ELSEWHERE = declare(
@@ -49,8 +49,8 @@ DATA_ELSEWHERE = declare(
     Severity.ERROR,
     "etcd's settings name a data directory that is missing or nearly empty, but another directory on this host has data. Often "
     "somebody has moved the data without changing --data-dir, or has changed --data-dir without moving the data.",
-    "compare the keys of both directories; if the other one has the data that you need, write its path into --data-dir (and "
-    "into the volume mount); the keys in etcd's present directory are then no longer served",
+    "compare the keys of both directories; if the other directory has the data that you need, write its path into --data-dir "
+    "(and into the volume mount); etcd then no longer serves the keys of its present directory",
 )
 DATA_UNMOUNTED = declare(
     "data-unmounted",
@@ -165,11 +165,11 @@ def _store_with_the_data(facts: Facts) -> OtherStore | None:
     disk.DISK_FULL,
     needs=(DATABASE_DAMAGED,),
     explains=DAMAGE,
-    summary=lambda facts: "The disk under etcd's data is full, and that has damaged the database",
+    summary=lambda facts: "The disk under etcd's data is full, and the database is damaged",
 )
 def full_and_damaged(facts: Facts, proof: Finding) -> Advice:
     """Free space comes first, because a recovery needs it."""
-    task = "free space on this disk, but keep etcd's data directory; then run doctor again, which names the way back"
+    task = "free space on this disk, but keep etcd's data directory; then run doctor again for the next step"
     return Decision(task, disk.largest_directories(facts))
 
 

@@ -66,8 +66,8 @@ DISK_READ_ONLY = declare(
     Severity.ERROR,
     "etcd cannot write, because the file system with its data is mounted read-only. The kernel does that after a disk "
     "error.",
-    "look for the disk error with `sudo dmesg`; repair or replace a failing disk, else mount it for writing again; then run "
-    "`sudo backstay doctor` again",
+    "look for the disk error with `sudo dmesg`; if the disk is failing, repair or replace it; if not, mount the file system "
+    "for writing again; then run `sudo backstay doctor` again",
 )
 DISK_FAILING = declare(
     "disk-failing",
@@ -94,7 +94,7 @@ INODES_LOW = declare(
 BACKUP_DISK_LOW = declare(
     "backup-disk-low",
     Severity.WARNING,
-    "The disk with the backups has no space for two more backups, so the next backups may fail.",
+    "The disk with the backups has space for fewer than two more backups, so the next backups may fail.",
     "free space on this disk, or keep fewer backups: `backstay snapshot rotate DIR --keep 14d` saves a new backup and "
     "deletes those older than 14 days",
 )
@@ -140,7 +140,7 @@ LOG_DIRECTORY_MOUNTED = declare(
     Severity.ERROR,
     "etcd cannot create its write-ahead log. Either --wal-dir is the mount point of a disk or volume, or etcd "
     "has no permission to write to the parent directory of --wal-dir.",
-    "set --wal-dir to a new directory inside the present one",
+    "set --wal-dir to a new subdirectory of the present --wal-dir",
 )
 SYNC_SLOW = declare(
     "sync-slow",

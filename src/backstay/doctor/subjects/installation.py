@@ -40,8 +40,8 @@ NOTHING_STARTS_ETCD = declare(
     "nothing-starts-etcd",
     Severity.ERROR,
     "Nothing on this host starts etcd: its container, systemd unit or manifest is gone. Its data still exists.",
-    "copy the data directory first, so that no installer can delete it; then install etcd again with the program that has "
-    "installed this cluster, with the same data directory",
+    "copy the data directory first, so that no installer can delete it; then install etcd again with the original installer of "
+    "this cluster, and specify the same data directory",
 )
 UNIT_UNREADABLE = declare(
     "unit-unreadable",
@@ -182,7 +182,7 @@ def recovery_open(facts: Facts, proof: Finding) -> Advice:
         return recovery.join(facts, facts.serving_peers[0])
     alone = suggest(OWN, "sudo backstay recover{}", options("--gone", [peer.name for peer in facts.peers]))
     task = (
-        "this host stands by: run the `recover --join` from the report of the first recovered host; if no other host is left, "
+        "this host stands by: run the --join command from the report of the first recovered host; if no other host is left, "
         f"run `{alone}`; `sudo backstay recover --rollback` starts etcd as it was"
     )
     return Decision(task, suggest(OWN, "sudo backstay recover --look"))

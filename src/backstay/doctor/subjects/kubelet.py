@@ -45,8 +45,8 @@ KUBELET_FAILS = declare(
 IMAGE_MISSING = declare(
     "image-missing",
     Severity.ERROR,
-    "The kubelet cannot start a pod of the control plane, because this host lacks an image that the pod needs. A pod that still "
-    "runs will not come back after its next restart. The kubelet deletes unused images when their disk is nearly full.",
+    "The kubelet cannot start a pod of the control plane, because this host lacks an image that the pod needs. If the pod "
+    "still runs, it will fail at its next restart. The kubelet may have deleted the image, because the disk was nearly full.",
     "download the image, or import it from another host; if its name is wrong, correct the manifest",
 )
 POD_NOT_STARTED = declare(
@@ -58,15 +58,16 @@ POD_NOT_STARTED = declare(
 ENDED_FROM_OUTSIDE = declare(
     "ended-from-outside",
     Severity.ERROR,
-    "Another program ends etcd within minutes of each start. Usually it is the kubelet after a failed probe, systemd "
-    "after its start timeout, or the container runtime because of a wrong cgroup driver.",
+    "Another program ends etcd within minutes of each start. The usual reasons are a failed probe of the kubelet, the start "
+    "timeout of systemd, and a wrong cgroup driver.",
     "read `journalctl -u kubelet`, or the journal of etcd's unit, to see what ends etcd; if a large database starts "
     "slowly, allow more time in the startup probe or in TimeoutStartSec=",
 )
 CGROUPS_UNSUITABLE = declare(
     "cgroups-unsuitable",
     Severity.ERROR,
-    "The Kubernetes server that contains etcd ends at once, because this host's kernel does not offer the cgroups that it needs.",
+    "The Kubernetes server (such as k3s) that runs etcd ends at once, because this host's kernel lacks a cgroup that the "
+    "server needs.",
     "add the missing cgroup to the kernel's command line, or boot with cgroup v2; then restart the host",
 )
 

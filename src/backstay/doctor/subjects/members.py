@@ -23,18 +23,19 @@ from backstay.text.values import hex_id
 TWO_CLUSTERS = declare(
     "two-clusters",
     Severity.ERROR,
-    "The control-plane hosts form separate etcd clusters: after a recovery, some hosts still run on the old data, or each "
-    "host has restored a backup without --initial-cluster. An "
-    "API server that has the addresses of both clusters writes some objects to one cluster and some to the other.",
-    "on each host with the old data, run `sudo backstay recover --stand-by`, then `sudo backstay recover --join URL`, "
-    "where URL is the client address of a member of the recovered cluster",
+    "The control-plane hosts form separate etcd clusters. Either some hosts still run on the old data after a recovery, or "
+    "each host has restored a backup without --initial-cluster. An API server that has the addresses of both clusters writes "
+    "some objects to one cluster and some to the other.",
+    "on each host with the old data, run `sudo backstay recover --stand-by`, then `sudo backstay recover --join URL --founder "
+    "ID`, with the client address and the id of a member of the recovered cluster",
 )
 CLUSTER_EMPTIED = declare(
     "cluster-emptied",
     Severity.ERROR,
     "etcd has created a new, empty cluster, because its disk was emptied: Kubernetes looks healthy, but all its objects "
     "are gone. A backup of the old cluster has far more data.",
-    "if another control-plane host still has its etcd data, run `sudo backstay recover` on that host; otherwise run it here",
+    "if the old cluster still works on other hosts, join it: `sudo backstay recover --join URL`. If it does not, run `sudo "
+    "backstay recover` on a host that still has its etcd data, or here if no host has",
 )
 MEMBER_REMOVED = declare(
     "member-removed",
@@ -47,9 +48,9 @@ MEMBER_REMOVED = declare(
 MANIFEST_UNSEALED = declare(
     "manifest-unsealed",
     Severity.WARNING,
-    "If this host loses its etcd data, its etcd creates a new, empty cluster beside the running one, and its API "
-    "server shows a Kubernetes without objects. The flag --initial-cluster-state=existing prevents this, but kubeadm "
-    "writes manifests without it, also at each upgrade.",
+    "If this host loses its etcd data, its etcd creates a new, empty cluster beside the running one, and its API server shows "
+    "a Kubernetes without objects. The flag --initial-cluster-state=existing prevents this, but is missing here. kubeadm can "
+    "remove the flag at each upgrade.",
     f"add --{STATE}={EXISTING} to etcd's flags in the manifest or unit, and again after each `kubeadm upgrade`",
 )
 CLUSTER_MISMATCH = declare(
@@ -86,8 +87,8 @@ MEMBER_DIFFERS = declare(
 ALREADY_MEMBER = declare(
     "already-member",
     Severity.ERROR,
-    "etcd has no data and cannot join its cluster. Either the cluster still lists this host from before its data was lost, or "
-    "--initial-cluster does not list the same members as the cluster.",
+    "etcd has no data and cannot join its cluster. Either this host has lost its data and the cluster still lists its old "
+    "member, or --initial-cluster does not list the same members as the cluster.",
     "let this host join the cluster again: `sudo backstay recover --join URL`, where URL is the client address of a "
     "running member; nothing is lost, because the other members have all data",
 )
@@ -121,8 +122,8 @@ LEARNER_WAITS = declare(
 LEARNER_NOT_STARTED = declare(
     "learner-not-started",
     Severity.WARNING,
-    "No host can join the cluster, because etcd allows only one learner, and the present one has never started. Often a join was "
-    "interrupted.",
+    "No host can join the cluster, because a learner (a new member that does not vote yet) was added, but has never started. "
+    "By default, etcd allows only one learner. Often a join was interrupted.",
     "start etcd on the host of this learner, or remove the learner with `sudo backstay doctor --fix`",
 )
 MEMBERS_DIFFER_FROM_MANIFEST = declare(
@@ -142,8 +143,8 @@ EVEN_MEMBERS = declare(
 MEMBER_DOUBLED = declare(
     "member-doubled",
     Severity.WARNING,
-    "The cluster lists two members with the same name or the same peer address. Often one of them is left over from a host that "
-    "was replaced, or has come back with the upgrade to etcd 3.6. The cluster survives the failure of fewer members, and new "
+    "The cluster lists two members with the same name or the same peer address. Often one of them belongs to a host that was "
+    "replaced; an upgrade to etcd 3.6 can also bring back a removed member. The cluster now tolerates fewer failures, and new "
     "members may not be able to join.",
     "`backstay ctl endpoint status --cluster -w table` shows the IDs of the members that run; remove the member whose ID is "
     "missing there; if both members run, give one of them another --name",
@@ -153,8 +154,9 @@ MEMBER_LIST_DAMAGED = declare(
     Severity.ERROR,
     "etcd panics at each start, because the list of members in its data contradicts its log. This can happen after a restore or a "
     "reset of the cluster, and through defects of etcd 3.5. The keys and values are not affected.",
-    "if another member runs, copy its data: `sudo backstay recover --join URL`, where URL is its client address; otherwise "
-    "`sudo backstay recover --from DIR`, where DIR is the data directory, keeps all data and writes a new list of members",
+    "if another member runs, copy its data: `sudo backstay recover --join URL`, where URL is its client address; otherwise run "
+    "`sudo backstay recover --from DIR`, where DIR is the data directory; this keeps all data, and writes a new list of "
+    "members",
 )
 PEER_URL_DEFAULT = declare(
     "peer-url-default",
@@ -309,8 +311,8 @@ def two_clusters(facts: Facts, proof: Finding) -> Advice:
     if own.revision <= FIRST_REVISION < other.revision:
         return fragment("{}", join, note="the cluster of this host has never had a key")
     task = (
-        f"decide which cluster stays; the keys that only the other one has are lost. To give up this host's: `{join}`. "
-        f"To give up that of {other.name}, run doctor there"
+        f"choose the cluster to keep; keys that exist only in the other one are lost. To keep the cluster of {other.name}: "
+        f"`{join}`. To keep this host's cluster, run doctor on {other.name}"
     )
     return Decision(task, suggest(OWN, "sudo backstay keys live --count --endpoints {}", other.url))
 

@@ -43,8 +43,8 @@ ADDRESS_NOT_HERE = declare(
     Severity.ERROR,
     "etcd cannot start, because its settings tell it to listen on an IP address that this host does not have. Often the "
     "host has moved to another network.",
-    "give this host its old IP address again, unless another host has it now; or write the new address into etcd's settings and"
-    " certificates",
+    "if the old IP address is still free, give it to this host again; otherwise write the new address into etcd's settings and "
+    "certificates",
 )
 NAME_UNRESOLVED = declare(
     "name-unresolved",
@@ -75,7 +75,7 @@ PEER_SCHEME = declare(
     "peer-scheme",
     Severity.ERROR,
     "The members of etcd cannot talk to each other, because some use http and others use https.",
-    "use the scheme that the cluster's list of members has, on all hosts, in --listen-peer-urls and "
+    "see whether the cluster's list of members has http or https; on all hosts, use the same scheme in --listen-peer-urls and "
     "--initial-advertise-peer-urls",
 )
 OPEN_CLIENT_PORT = declare(

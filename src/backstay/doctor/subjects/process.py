@@ -85,7 +85,7 @@ CONTAINER_UNUSABLE = declare(
     Severity.ERROR,
     "docker has created etcd's container, but cannot start it. Often the command after the name of the image begins with a flag, "
     "and not with `etcd`.",
-    "correct what docker's error names",
+    "read docker's error message, and correct the problem that it names",
 )
 OUT_OF_MEMORY = declare(
     "out-of-memory",
@@ -105,7 +105,8 @@ SERVICE_TYPE_WRONG = declare(
 MEMORY_REFUSED = declare(
     "memory-refused",
     Severity.ERROR,
-    "The kernel refuses to map etcd's database into memory. etcd reserves 10 GiB of addresses for it, but uses few of them.",
+    "The kernel refuses to map etcd's database into memory. etcd reserves 10 GiB of virtual memory for the database, although "
+    "it uses far less.",
     "set vm.overcommit_memory to 0 with sysctl, and remove LimitAS= from etcd's unit; then start etcd",
 )
 THREADS_REFUSED = declare(
@@ -131,15 +132,16 @@ DEPENDENCY_FAILED = declare(
 NOTICE_IGNORED = declare(
     "notice-ignored",
     Severity.ERROR,
-    "systemd ends etcd after the start timeout. etcd has reported that it is ready, but systemd ignores this, because a shell or "
-    "another program has started etcd.",
+    "systemd ends etcd after the start timeout. etcd has reported that it is ready, but systemd ignores this report, because "
+    "the unit starts etcd through a shell or another program.",
     "set NotifyAccess=all in etcd's unit, run `sudo systemctl daemon-reload`, then start etcd",
 )
 UNIT_COMMAND_FAILED = declare(
     "unit-command-failed",
     Severity.ERROR,
     "systemd does not start etcd, or ends it again, because another command of its unit fails (ExecStartPre=, ExecStartPost=).",
-    "`systemctl status UNIT` shows the command and its message: repair what it needs, or correct the unit; then start etcd",
+    "`systemctl status UNIT` shows the command and its message: remove the cause of its failure, or correct the unit; then "
+    "start etcd",
 )
 SOLVED = declare(
     "last-failure-solved",

@@ -54,13 +54,13 @@ MEMBER_SLOW = declare(
     "member-slow",
     Severity.ERROR,
     "etcd has a leader and a majority, but does not answer a read in time. Usually its disk or its processor is overloaded.",
-    "look for the load on this host and on that of the leader; `sudo backstay doctor --probe` measures the disk",
+    "check the load on this host and on the leader's host; `sudo backstay doctor --probe` measures the disk",
 )
 MEMBER_NOT_STARTED = declare(
     "member-not-started",
     Severity.WARNING,
-    "A member was added to the cluster, but its etcd has never started. It counts for the quorum, so the cluster "
-    "survives the failure of fewer members.",
+    "A member was added to the cluster, but its etcd has never started. It counts for the quorum, so the cluster tolerates "
+    "fewer failures.",
     "start etcd on the host of this member, without data and with --initial-cluster-state=existing; or remove the member from "
     "the cluster",
 )
@@ -69,22 +69,25 @@ MEMBERS_MOVED = declare(
     Severity.ERROR,
     "etcd waits for members at addresses that its settings do not name. Either all hosts have got new addresses, or the data is "
     "left over from an earlier installation.",
-    "if the data is needed, run `sudo backstay recover --stand-by` on each host, and follow the line that it prints; if the "
-    "data is left over, give etcd an empty data directory on each host",
+    "if you need the data, choose one host; run `sudo backstay recover --stand-by --for NAME` on each host, with the member "
+    "name of the chosen host as NAME, and follow the printed steps. If the data is left over, give etcd an empty data "
+    "directory on each host",
 )
 HASHES_DIFFER = declare(
     "hashes-differ",
     Severity.ERROR,
     "The members hold different data: at the same revision, their hashes (HashKV) differ.",
-    "do not compact, defragment or restart etcd; save a snapshot of every member; then run `sudo backstay recover --join URL` "
-    "on the host whose hash differs from the others",
+    "do not compact, defragment or restart etcd; on each host, run `sudo backstay snapshot save FILE --skip-other-members`; "
+    "then run `sudo backstay recover --join URL` on the host whose hash differs from the others, with the client address of "
+    "another member as URL",
 )
 ALARM_CORRUPT = declare(
     "alarm-corrupt",
     Severity.ERROR,
     "etcd refuses writes, because its members hold different data (alarm CORRUPT).",
-    "save a snapshot of every member; then run `sudo backstay recover --join URL` on the host whose hash differs from the "
-    "others, and disarm the alarm",
+    "on a host whose member has no alarm, run `sudo backstay snapshot save FILE --skip-other-members`; then run `sudo backstay "
+    "recover --join URL` on the host whose hash differs from the others, with the client address of another member as URL; "
+    "then disarm the alarm",
 )
 
 

@@ -29,14 +29,14 @@ CRITICAL_VALUE_BYTES = 1_400_000
 QUOTA_EXCEEDED = declare(
     "quota-exceeded",
     Severity.ERROR,
-    "The database has reached its quota: etcd refuses every write until somebody frees space and disarms the alarm.",
+    "The database has reached its quota: etcd refuses new data until somebody frees space and disarms the alarm.",
     "run `sudo backstay doctor --fix`, which compacts and defragments the database, then disarms the alarm; `backstay "
     "keys live --sizes` shows what fills the database",
 )
 QUOTA_LOW = declare(
     "quota-low",
     Severity.WARNING,
-    "The database is close to its quota. When it reaches the quota, etcd refuses every write.",
+    "The database is close to its quota. When it reaches the quota, etcd refuses new data.",
     "free space with `sudo backstay defragment --compact`, or raise --quota-backend-bytes; `backstay keys live --sizes` "
     "shows what fills the database",
 )
@@ -56,7 +56,7 @@ QUOTA_LARGE = declare(
 QUOTA_FORECAST = declare(
     "quota-forecast",
     Severity.WARNING,
-    "The database grows so fast that it will reach its quota within two weeks. Then etcd refuses every write.",
+    "The database grows so fast that it will reach its quota within two weeks. Then etcd refuses new data.",
     "run `backstay keys FILE --sizes` on an old and a new backup to see what grows; then free space with `sudo backstay "
     "defragment --compact`, or raise --quota-backend-bytes",
 )
@@ -146,7 +146,7 @@ def free_space(facts: Facts) -> Repair | None:
     "quota-exceeded",
     QUOTA_EXCEEDED,
     ALARM_NOSPACE,
-    summary=lambda facts: "The database has reached its quota: etcd refuses every write",
+    summary=lambda facts: "The database has reached its quota: etcd refuses new data",
 )
 def exceeded(facts: Facts, proof: Finding) -> Advice:
     """Compact and defragment. If that was just done, the keys themselves fill the database."""

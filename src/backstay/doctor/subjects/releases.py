@@ -60,8 +60,8 @@ V2_CONTENT = declare(
     "v2-content",
     Severity.ERROR,
     "etcd 3.6 does not start, because the data still has keys of the old v2 API (`disallowed custom content in v2store`).",
-    "`sudo backstay recover --from DIR`, where DIR is the data directory, removes only the v2 keys; if you need "
-    "these keys, first read them with etcd 3.5 and ETCDCTL_API=2",
+    "if you need the v2 keys, first read them with etcd 3.5 and ETCDCTL_API=2; then run `sudo backstay recover --from DIR`, "
+    "where DIR is the data directory; this removes only the v2 keys",
 )
 V2_CONTENT_AHEAD = declare(
     "v2-content-ahead",

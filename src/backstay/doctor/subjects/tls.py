@@ -96,7 +96,8 @@ CERTIFICATE_REFUSED = declare(
 CERTIFICATE_NOT_LOADED = declare(
     "certificate-not-loaded",
     Severity.WARNING,
-    "The certificates were renewed, but pods of the control plane still run with the old ones. They fail when those expire.",
+    "The certificates were renewed, but pods of the control plane still run with the old ones. These pods will fail when the "
+    "old certificates expire.",
     "restart the static pods, as `sudo backstay doctor --fix` does; a restart of the kubelet does not restart them",
 )
 CLOCK_UNSYNCHRONIZED = declare(
@@ -104,7 +105,7 @@ CLOCK_UNSYNCHRONIZED = declare(
     Severity.WARNING,
     "No program synchronizes the clock of this host. If the clock is wrong, valid certificates are refused, and leases "
     "end early or late.",
-    "install and start chrony or systemd-timesyncd",
+    "install and start chrony or systemd-timesyncd; if `date -u` shows the right time, this can wait until after a recovery",
 )
 
 _AUTHORITY = "certificate authority"
@@ -201,7 +202,10 @@ def expired(facts: Facts, proof: Finding) -> Advice:
             if own and own.parent.name == "etcd" and own.parents[1] != facts.root / "etc/kubernetes/pki"
             else []
         )
-        then = f"{'do this on each host; ' if facts.peers else ''}then run doctor again, which restarts the static pods"
+        then = (
+            f"{'do this on each host; ' if facts.peers else ''}then run `sudo backstay doctor --fix`, which restarts "
+            "the static pods"
+        )
         return suggest(ROUTINE, "sudo kubeadm certs renew all{}", options("--cert-dir", elsewhere), note=then)
     steps = [step for authority in authorities for step in sign_authority_again(authority.path, facts.now)]
     return _signed_again(facts, proof, [found for found in outdated if found not in authorities], *steps)

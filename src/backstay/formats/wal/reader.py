@@ -383,8 +383,8 @@ LOG_METADATA_MISSING = findings.declare(
 LOG_STATE_MISSING = findings.declare(
     "log-state-missing",
     Severity.WARNING,
-    "The log has no record of what was committed (raft's hard state). All entries exist, but etcd up to 3.6 never becomes "
-    "ready on such a log; in a cluster of several members, the last entries may not be valid.",
+    "The log does not record which of its entries were committed (raft's hard state). No entry is missing, but etcd up to 3.6 "
+    "never becomes ready on such a log. If the cluster has several members, it may never have accepted the last entries.",
     "create a new data directory from this one: `backstay snapshot restore DIR --data-dir NEW`",
 )
 LOG_SEGMENT_MISSING = findings.declare(

@@ -24,8 +24,8 @@ ORPHAN = declare(
 NO_NAMESPACE = declare(
     "kube-no-namespace",
     Severity.WARNING,
-    "Objects are in a namespace that does not exist: no list shows them until the namespace is created.",
-    "create the namespace to inspect the objects, or delete their keys in etcd while no API server runs",
+    "Objects are in a namespace that does not exist, so they are easy to overlook.",
+    "create the namespace again; if you do not need the objects, then delete the namespace, which deletes them too",
 )
 NO_DEFINITION = declare(
     "kube-no-definition",

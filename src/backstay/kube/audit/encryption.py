@@ -37,7 +37,7 @@ NOT_REWRITTEN = declare(
 PLAIN_PAST = declare(
     "kube-plain-past",
     Severity.WARNING,
-    "Older revisions or deleted objects are still in etcd's files in plain text.",
+    "etcd's files still contain older revisions or deleted objects that are not encrypted.",
     "compact the history of etcd, defragment every member, and delete older backups",
 )
 STALE = declare(
@@ -56,8 +56,9 @@ UNREADABLE = declare(
 IDENTITY_FIRST = declare(
     "kube-identity-first",
     Severity.ERROR,
-    "The configuration lists a resource, but its first provider is `identity`: new objects are stored in plain text.",
-    "put a provider that encrypts first, and `identity` last",
+    "The EncryptionConfiguration lists a resource, but its first provider is `identity`, which does not encrypt. So new "
+    "objects are stored in plain text.",
+    "move an encrypting provider, such as `secretbox`, to the top of the list, and `identity` to the end",
 )
 SENSITIVE = declare(
     "kube-sensitive-plain",

@@ -28,8 +28,8 @@ BOOTSTRAP = declare(
 OTHER_NAME = declare(
     "kube-other-name",
     Severity.ERROR,
-    "An object's name differs from the name in its key: somebody moved or forged the value in etcd, which aescbc and "
-    "secretbox do not prevent.",
+    "An object's name differs from the name in its key: somebody moved or forged the value in etcd. Encryption with aescbc or "
+    "secretbox does not prevent such a move.",
     "compare the object with an older backup, and restore the right object from that backup",
 )
 DAMAGED = declare(

@@ -225,7 +225,7 @@ def read_local_keys(text: str, where: str) -> LocalKeys:
         ) from problem
     if not isinstance(document, dict):
         raise errors.ENCRYPTION_CONFIG_INVALID.error(
-            "the file of --kms-keys must have the fields `keys` or `unwrapped`",
+            "the file of --kms-keys must have the field `keys` or the field `unwrapped`",
             where=where,
             next_step="write `keys:`, and below it a line for each key: KEY_ID: KEY_IN_BASE64",
         )

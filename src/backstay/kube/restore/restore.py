@@ -133,7 +133,7 @@ class Restore:
             first, kind_of_first = _name(conflicts[0]), conflicts[0].identity.group_resource
             all_of_kind = f", or {fragment('--overwrite {}', kind_of_first)} to replace all of this type"
             raise errors.RESTORE_CONFLICT.error(
-                f"objects that differ from the backup, and were not replaced: {len(conflicts)}",
+                f"existing objects differ from the backup, and were not replaced ({len(conflicts)} in all)",
                 why=f"{names}{more}",
                 next_step=f"--dry-run shows the differences; add {fragment('--overwrite {}', first)} to replace {first}"
                 + (all_of_kind if len(conflicts) > 1 else ""),

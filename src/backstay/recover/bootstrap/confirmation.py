@@ -53,9 +53,8 @@ def refuse_living_majority(facts: RecoverFacts) -> None:
             where=url,
             why=f"etcd there is at revision {newest} instead of {facts.source.revision}: the disks were emptied, and etcd "
             "created a new cluster",
-            next_step=f"run `{_vote_here(facts)}` on each of these hosts, then start the recovery on this host again, with the "
-            "--seen option that each of them printed; or, to discard their data, add "
-            f"{fragment('--cluster-name {}', facts.cluster_name)}",
+            next_step=f"run `{_vote_here(facts)}` on each of these hosts, then repeat your command here, with the --seen option "
+            f"that each of them printed. Or, to discard their data, add {fragment('--cluster-name {}', facts.cluster_name)}",
         )
     raise errors.CLUSTER_HEALTHY.error(
         f"no data is lost: the cluster still works on {names}",
@@ -63,8 +62,9 @@ def refuse_living_majority(facts: RecoverFacts) -> None:
         why="etcd there answers requests that need a majority of the members",
         next_step=f"to keep all data, let this host join the cluster: `{suggest(OWN, 'sudo backstay recover --join {}', url)}`. "
         f"To return all hosts to older data instead, run `{_vote_here(facts)}` on each of the other hosts, then repeat this "
-        "command with the --seen option that each of them printed. If you cannot run it there, repeat this command with "
-        f"`{fragment('--cluster-name {}', facts.cluster_name)}`; the newest writes of the other hosts are then lost",
+        "command with the --seen option that each of them printed. If you cannot run commands on those hosts, repeat this "
+        f"command with `{fragment('--cluster-name {}', facts.cluster_name)}`; the newest writes of the other hosts are then "
+        "lost",
     )
 
 
@@ -74,8 +74,8 @@ def _refuse_running(facts: RecoverFacts) -> None:
         raise errors.MEMBERS_RUNNING.error(
             f"members of the old cluster still run: {names}",
             where=client_url_of(facts.running[0].member, facts.etcd),
-            next_step=f"run `{_vote_here(facts)}` on each of these hosts, then start the recovery on this host again, with the "
-            "--seen option that each of them printed; or, to discard their newest writes, add "
+            next_step=f"run `{_vote_here(facts)}` on each of these hosts, then repeat your command here, with the --seen option "
+            "that each of them printed. Or, to discard their newest writes, add "
             f"{fragment('--cluster-name {}', facts.cluster_name)}",
         )
 

@@ -272,7 +272,7 @@ def target_directories(facts: HostFacts, identifier: str) -> tuple[Path, Path | 
 def guard_step(facts: HostFacts) -> PlannedStep:
     """The step that prevents etcd on this host from founding a new cluster if its disk is empty."""
     where = f"in {facts.etcd.manifest}" if facts.etcd.manifest is not None else f"in the settings of {facts.etcd.unit}"
-    return PlannedStep("seal", f"set {where} that etcd must never create a new cluster on an empty disk", 1.0)
+    return PlannedStep("seal", f"add a setting {where}, so that etcd never creates a new cluster on an empty disk", 1.0)
 
 
 def needed_bytes(size: int, local: LocalSource) -> int:
@@ -353,7 +353,7 @@ def _notices(facts: RecoverFacts, restore: RestorePlan, why_offline: str) -> lis
     if facts.is_healthy:
         notices.append(
             f"the cluster of `{facts.cluster_name}` is healthy ({facts.why_healthy}), and will lose every write since the "
-            "snapshot; to confirm that, you have to type the name of the cluster"
+            "snapshot; to confirm that, you have to type the name of this host's etcd member"
         )
     if why_offline:
         notices.append(f"backstay checks the restored data without starting an etcd program on a copy: {why_offline}")

@@ -104,6 +104,7 @@ def _archive_beside(source: Path) -> Path | None:
         raise errors.COMPANIONS_MISSING.error(
             "the archive that belongs to this snapshot is damaged, or has no resources of static pods",
             where=str(archive),
-            next_step="specify another backup, or a copy of the snapshot in another directory, which uses this host's resources",
+            next_step="specify another backup. Or copy only the snapshot to another directory, and specify that copy: backstay "
+            "then uses the static pod resources of this host",
         )
     return archive

@@ -185,7 +185,7 @@ def _with_lines(settings: Path, lines: tuple[str, ...]) -> str:
         if etcd_flags.of_yaml(content).keys() >= {line.partition(":")[0] for line in lines}:
             return content
     raise errors.INSTALLATION_UNCLEAR.error(
-        "the settings of this server cannot be extended line by line",
+        "backstay cannot safely add lines to the configuration file of this server",
         where=str(settings),
         next_step=f"add {' and '.join(f'`{line}`' for line in lines)} to this file, then run the same command again",
     )

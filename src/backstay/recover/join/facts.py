@@ -148,7 +148,7 @@ def _refuse_stranger(options: JoinOptions, members: Sequence[Member], *, waits: 
         )
     if waits and not options.founder:
         raise errors.FOUNDER_UNKNOWN.error(
-            "the id of a member of the recovered cluster is missing",
+            "--founder is missing: specify the id of a member of the recovered cluster",
             where="--founder",
             why=f"{options.url} may still belong to the old cluster, which this host must not join; the members there are {known}",
         )
@@ -162,7 +162,8 @@ def _refuse_old_cluster(options: JoinOptions, members: Sequence[Member], host: H
             f"this host must not join the old cluster, because {founder} may create a new one",
             where=options.url,
             why=f"the cluster at this URL is the old one: {left[0].name} was already a member before the recovery",
-            next_step=f"when {founder} has created the new cluster, join it with the command at the end of the report there",
+            next_step=f"when {founder} has created the new cluster, join it: the recovery report on {founder} ends with the "
+            "command for that",
         )
 
 
@@ -210,8 +211,8 @@ def _refuse_halving(replaced: Member | None, others: Sequence[Member]) -> None:
         raise errors.JOIN_REFUSED.error(
             f"the old member {replaced.name} must be removed from the cluster before this host can join",
             where=", ".join(replaced.peer_urls),
-            why="the cluster has only two members, and a join first stops the one on this host; the other member alone has no "
-            "majority, so it could not remove the old member",
+            why="the cluster has only two members. A join first stops the old member on this host. The other member then has "
+            "no majority, and cannot change the list of members",
             next_step=f"remove the old member while both members run: `{_leave(replaced)}`; then let this host join again",
         )
 
@@ -239,9 +240,9 @@ def _refuse_at_risk(others: Sequence[Member], credentials: Credentials, clock: C
         raise errors.JOIN_REFUSED.error(
             f"another member is still joining the cluster: {candidate.name or candidate.peer_urls[0]}",
             where=candidate.peer_urls[0],
-            next_step="wait until `backstay ctl member list` shows that member as started, and not as a learner; if its join "
-            "was interrupted, finish the join on the host of that member; if that host is gone, remove it with "
-            f"`{_leave(candidate)}` on a healthy host; then let this host join again",
+            next_step="repeat this command when that member has joined: `backstay ctl member list` then shows it as started, "
+            "and not as a learner. If its join was interrupted, finish the join on its host. If its host is lost, remove the "
+            f"member with `{_leave(candidate)}` on a healthy host",
         )
     options = with_short_deadline([other.client_urls[0] for other in others], credentials)
     healths = check_health(options, clock=clock)

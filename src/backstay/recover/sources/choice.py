@@ -142,7 +142,8 @@ def choose_named(reader: Reader, member: LocalMember, named: Candidate, *, rolls
     if rolls_forward and named.kind is not Kind.DIRECTORY:
         if named.backup is not None and named.kind is not Kind.ARCHIVE:
             raise errors.USAGE.error(
-                "--at names a moment before the backup, and --roll-forward goes on to the last write",
+                "--at and --roll-forward contradict each other: --at chooses an earlier moment, but --roll-forward adds all "
+                "later writes",
                 next_step="remove one of the two",
             )
         reading = _rolled(reader, reader.read(named.backup or named))
@@ -171,7 +172,7 @@ def _rolled(reader: Reader, base: Reading) -> Reading:
             return rolled
         problems.append(f"{directory.name}: {rolled.why or rolled.what}")
     raise errors.ROLL_FORWARD_UNPROVEN.error(
-        f"no log on this host continues {base.name}",
+        f"this host has no write-ahead log with the writes that follow {base.name}",
         why="; ".join(problems) or "this host has no data directory with a log",
         next_step="to recover the backup alone, leave out --roll-forward",
     )

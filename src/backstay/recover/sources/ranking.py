@@ -171,7 +171,7 @@ class Ranking:
             if isinstance(problem, LOCKED) and (leader is None or self._may_be_better(candidate, leader)):
                 instead = f"; or, to recover older data without a key, run `{command_for(leader)}`" if leader else ""
                 return problem.kind.error(
-                    f"the best source, {candidate.name}, needs a key",
+                    f"the best source to recover from is {candidate.name}, but backstay needs a key to decrypt it",
                     where=problem.where,
                     why=problem.why or problem.what,
                     next_step=problem.next_step + instead,
@@ -234,7 +234,7 @@ def _is_later(time: datetime | None, than: datetime | None) -> bool:
 def _unclear(later: Reading, earlier: Reading) -> BackstayError:
     return errors.SOURCE_UNCLEAR.error(
         "this host has the data of two different clusters, and you have to choose one",
-        why=f"{later.name} has {later.objects} keys of its own; it does not continue {earlier.name}, which is older and has "
-        f"{earlier.objects}",
+        why=f"{later.name} has {later.objects} keys of its own, and does not continue the history of {earlier.name}, which is "
+        f"older and has {earlier.objects} keys",
         next_step=f"for the later cluster, run `{command_for(later)}`; for the earlier one, `{command_for(earlier)}`",
     )

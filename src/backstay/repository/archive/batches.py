@@ -88,7 +88,7 @@ def open_batch(
         raise damaged(name, "its notes belong to another run")
     if name.split("/")[1] != notes.lineage:
         raise errors.CHAIN_BROKEN.error(
-            f"somebody moved or copied `{name}`: its content belongs to another series of backups", where=name
+            f"`{name}` belongs to another series of backups, so somebody has moved or copied it here", where=name
         )
     return Batch(reader, notes)
 

@@ -45,8 +45,8 @@ def before_delete(timeline: Timeline, name: str, *, only_backups: bool = False) 
             return state._replace(doubt=_doubt(timeline, name, item, state))
     if terminating is not None:
         raise errors.POINT_NOT_FOUND.error(
-            f"no stored state is older than the deletion of `{name}`",
-            why=f"the object is Terminating in all of them, since revision {terminating.mod_revision} or earlier",
+            f"the repository has no state from before the deletion of `{name}`",
+            why=f"the object is Terminating in every stored state, since revision {terminating.mod_revision} or earlier",
             next_step="use an older backup from another repository, or choose a state from `backstay list REPO`",
         )
     raise errors.POINT_NOT_FOUND.error(
@@ -104,6 +104,7 @@ def _unreadable(timeline: Timeline, name: str, item: KeyValue, versions: list[Ve
         step += f"; `{fragment('--at {}', states[1])}` is certainly before it"
     return errors.POINT_NOT_FOUND.error(
         f"backstay cannot tell when the deletion of `{name}` began",
-        why=f"Kubernetes marks such an object as Terminating first, but the value is encrypted or damaged: {listed}",
+        why="the deletion begins when the object becomes Terminating. backstay cannot see this state, because these versions "
+        f"of the object are encrypted or damaged: {listed}",
         next_step=step,
     )

@@ -21,8 +21,8 @@ NAME_SHARED = declare(
     Severity.WARNING,
     "Two clusters are backed up under the same name. Every host counts the backups of both clusters "
     "as its own, so each cluster gets too few backups.",
-    "give one of the clusters another name in its backstay.toml, `[clusters.NAME]`; until then restore by an id from "
-    "`backstay list REPO`, and check its cluster with `backstay show REPO --at ID`",
+    "give one of the clusters another name in its backstay.toml, `[clusters.NAME]`; until then, choose each backup by its id "
+    "from `backstay list REPO`, and check which cluster it is from with `backstay show REPO --at ID`",
 )
 
 _RECENT = timedelta(days=3)

@@ -129,7 +129,7 @@ def _earlier(points: Sequence[Manifest], count: int) -> State:
     if count >= len(points):
         raise errors.POINT_NOT_FOUND.error(
             f"the repository has only {len(points)} {'backup' if len(points) == 1 else 'backups'}",
-            why=f"`latest~{count}` means the backup {count} before the newest",
+            why=f"`latest~{count}` needs at least {count + 1} backups",
         )
     return State(points[-1 - count])
 
@@ -254,7 +254,7 @@ def _at_revision(repository: Repository, points: Sequence[Manifest], revision: i
     if len(found) > 1:
         several = ", ".join(f"{state.point.id} of {state.point.cluster}" for state in found[-_SHOWN:])
         raise errors.POINT_NOT_FOUND.error(
-            f"revision {revision} is ambiguous: several histories of the cluster have this number",
+            f"revision {revision} is ambiguous: it occurs in several series of backups, for example before and after a restore",
             why=several,
             next_step=f"write the id of a backup and the revision, for example {found[-1].point.id}@{revision}, "
             "or add --cluster NAME",

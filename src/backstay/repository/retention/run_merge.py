@@ -129,7 +129,7 @@ def _unproven(runs: Sequence[RunReference], run: RunReference, why: str) -> erro
         f"the merged file does not have the same data as the {len(runs)} files that it replaces",
         where=run.name,
         why=why,
-        next_step="report a bug of backstay; no backup is lost, because the original files still exist",
+        next_step="report a bug in backstay; no backup is lost, because the original files still exist",
     )
 
 

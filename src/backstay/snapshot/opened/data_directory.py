@@ -37,8 +37,8 @@ from backstay.store.touched_keys import Interest
 DATABASE_MISSING = findings.declare(
     "database-missing",
     Severity.WARNING,
-    "The data directory has no database. Its log is complete, so backstay rebuilt all data from the log. etcd does the "
-    "same, but refuses to start if the directory has raft snapshots.",
+    "The data directory has no database. Its log is complete, so backstay rebuilt all data from the log. etcd can do that only "
+    "if the directory has no raft snapshots; otherwise it refuses to start.",
     "create a directory with a database: `backstay snapshot restore OLD --data-dir NEW`; and find out why `member/snap/db` "
     "was deleted",
 )

@@ -99,7 +99,7 @@ def new_cluster(initial_cluster: str = f"{DEFAULT_NAME}={DEFAULT_PEER_URLS}", to
         raise errors.MEMBERSHIP_INVALID.error(
             "two members would have the same id, or one would have the id 0",
             where="--initial-cluster",
-            next_step="specify another text with --initial-cluster-token",
+            next_step="specify a different --initial-cluster-token, from which the ids are computed",
         )
     return NewCluster(tuple(members), token)
 

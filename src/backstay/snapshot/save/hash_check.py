@@ -68,9 +68,9 @@ def answers_only_of(member_id: MemberId, ask: Callable[[Revision], HashKV]) -> C
         if answer.member_id not in (None, 0, member_id):
             why = f"member {hex_id(answer.member_id)} answers at this address, not member {hex_id(member_id)}"
             raise errors.REQUEST_REFUSED.error(
-                "another member than expected answered",
+                "the wrong member answered",
                 why=why,
-                next_step=f"add an address to --endpoints at which member {hex_id(member_id)} can be reached",
+                next_step=f"add a working address of member {hex_id(member_id)} to --endpoints",
             )
         return answer
 

@@ -275,9 +275,9 @@ def _journal_start(directory: Path, state: StoreState, log: Log) -> JournalStart
         )
     if members and log.metadata.node_id not in members:
         raise errors.DIRECTORY_INCONSISTENT.error(
-            f"the log and the database of `{directory}` belong to different members",
+            f"the log and the database in `{directory}` belong to different members",
             where=str(directory),
-            why=f"the log belongs to member {hex_id(log.metadata.node_id)}, which the database does not contain",
+            why=f"the log belongs to member {hex_id(log.metadata.node_id)}, but the database does not list this member",
             next_step=_without_log(directory),
         )
     if log.hard_state is not None and log.hard_state.term >= state.term:

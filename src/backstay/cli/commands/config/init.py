@@ -105,7 +105,7 @@ def _given_counts(
     "--archive",
     default="",
     metavar="PERIOD",
-    help="Also store every change, so that any second of this time can be restored: 7d.",
+    help="Also store every change, so that you can restore any second of the last PERIOD, such as 7d.",
 )
 @_count_options
 @click.option(
@@ -136,18 +136,19 @@ def command(
     alert: str,
     connection: ConnectionSettings,
 ) -> None:
-    """Write FILE (backstay.toml unless given) for the etcd of this host, and create the repositories in it.
+    """Write FILE (backstay.toml unless given) for the etcd of this host, and create the repositories that it names.
 
     Then `backstay deploy systemd --start` starts the backups. The host also tests a restore each day, and deletes expired backups.
 
-    The command also writes operator.key, and a recovery kit for each repository. Move them away from this host, because they open
-    the backups. It changes no existing file. On a terminal, it asks for missing options. With --alert, it sends a test message.
+    The command also writes operator.key, and a recovery kit for each repository. Move these files away from this host, because
+    they decrypt the backups. The command changes no existing file. On a terminal, it asks for missing options. With --alert, it
+    sends a test message.
 
     To create only a repository, or to choose its keys yourself, use `backstay init`.
     """
     if not places and (file.is_dir() or ("/" in str(file) and not file.suffix)):
         raise errors.USAGE.error(
-            f"`{file}` would be the name of the configuration file",
+            f"`{file}` looks like a place for backups, but this argument names the configuration file",
             next_step=f"specify where backups go with `{fragment('--to {}', file)}`",
         )
     if file.exists():
@@ -174,7 +175,7 @@ def command(
     for path in (kept.operator, *kept.recovery.values()):
         if path.exists():
             raise errors.TARGET_EXISTS.error(
-                f"the key file `{path}` exists, and backstay never overwrites keys",
+                f"the key file `{path}` exists, and this command does not overwrite keys",
                 where=str(path),
                 next_step="specify another directory with --keys",
             )
@@ -298,8 +299,8 @@ def _tell_shared_disk(repositories: dict[str, str], root: Path, reporting: Repor
     ]
     if shared:
         reporting.note(
-            f"on the same disk as this system: {', '.join(shared)}. If this disk breaks, these backups are lost too: mount another "
-            "disk or a share there, or use a storage on another machine"
+            f"these repositories are on the same disk as the operating system: {', '.join(shared)}. If this disk breaks, these "
+            "backups are lost too: mount another disk or a share there, or use a storage on another machine"
         )
 
 
@@ -344,6 +345,8 @@ def next_commands(file: Path, cluster: str) -> tuple[Command, ...]:
     config = options("--config", [] if str(file) == NAME else [file])
     if systemd.running_systemd() is None:
         note = "this host has no systemd, so keep this command running"
+        if os.geteuid() == 0:  # then the state directory belongs to root
+            return (suggest(OWN, "sudo backstay run --cluster {}{}", cluster, config, note=note),)
         return (suggest(OWN, "backstay run --cluster {}{}", cluster, config, note=note),)
     note = "the first backup now, and all later ones by systemd"
     return (suggest(OWN, "sudo backstay deploy systemd --start{}", config, note=note),)

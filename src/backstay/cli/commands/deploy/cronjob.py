@@ -136,7 +136,8 @@ def cronjob(
 
     CLUSTER is a cluster in backstay.toml; the whole file goes into the ConfigMap. The pod runs on the nodes of etcd. It reads the
     certificates from the host, and keeps its state and local copies there. The command creates no Secret: the first lines of the
-    output show how to create it. Nothing is applied. If the tier of the cluster has an archive, a Deployment writes it.
+    output show how to create it. Nothing is applied. If the tier of the cluster has an archive, the output also has a
+    Deployment that writes the archive.
     """
     deployment = deployment_of(chosen_file(config), cluster, state=state_dir, metrics=metrics_dir)
     options = PodOptions(
@@ -157,7 +158,8 @@ def cronjob(
         _tell_schedule(options.schedule, deployment, call.reporting)
     if (alert := load(chosen_file(config)).alert).startswith("/"):
         call.reporting.warn(
-            f"the pods can send alerts only if their image has the program `{alert.split()[0]}`; a mail or a web hook needs none"
+            f"the pods can send alerts only if their image has the program `{alert.split()[0]}`; alerts by mail or web hook "
+            "need no program"
         )
     objects = cronjob_objects(deployment, options)
     if call.output is Format.JSON:
@@ -179,7 +181,7 @@ def _schedule(text: str) -> str:
         return read_schedule(text) if text else ""
     except ValueError as problem:
         raise errors.USAGE.error(
-            f"`{text}` is not a schedule of cron",
+            f"`{text}` is not a valid cron schedule",
             where="--schedule",
             why=str(problem),
             next_step="leave out --schedule: then the CronJob starts as often as the tier of the cluster needs it",
@@ -197,7 +199,8 @@ def _tell_schedule(schedule: str, deployment: Deployment, reporting: Reporting) 
     if times := first_times(schedule):
         reporting.note(
             f"the CronJob starts at {times} in the time zone of the controller manager, which is usually UTC. It makes a backup "
-            f"only if the last one is at least {span_text(deployment.interval)} old; `schedule` in the tier sets fixed times"
+            f"only if the last one is at least {span_text(deployment.interval)} old. For backups at fixed times, set `schedule` "
+            "in the tier in backstay.toml"
         )
     if (pause := longest_pause(schedule, deployment.interval)) > deployment.rpo:
         reporting.warn(

@@ -82,11 +82,12 @@ def systemd(
 ) -> ExitStatus:
     """Print a systemd service and timer that back up CLUSTER of backstay.toml. With --start, install and start them.
 
-    Keys of object stores come from /etc/backstay/backstay-CLUSTER.env, which only root can read. If this file does not exist,
-    --start writes it from the variables of this shell. If the tier of the cluster has an archive, another service writes it.
+    The credentials for object stores come from /etc/backstay/backstay-CLUSTER.env, which only root can read. If this file does
+    not exist, --start writes it from the variables of this shell. If the tier of the cluster has an archive, a second service
+    writes the archive.
 
     --start also links /etc/backstay/backstay.toml to the configuration, unless that file exists, so that every command finds it.
-    Its exit status is 3 if the first backup has a warning, or did not reach every repository.
+    With --start, the exit status is 3 if the first backup has a warning, or did not reach every repository.
     """
     deployment = deployment_of(chosen_file(config), cluster, state=state_dir, metrics=metrics_dir)
     words = (program,) if program else program_of(sys.argv, sys.executable)

@@ -53,6 +53,7 @@ def start_units(
     )
     if has_warnings:
         call.reporting.warn(
-            "the first backup was made, but with a warning or not in every repository; `backstay status` has the details"
+            "the first backup was made, but it has a warning, or did not reach every repository; `backstay status` has the "
+            "details"
         )
     return ExitStatus.WARNINGS if has_warnings else ExitStatus.OK

@@ -49,10 +49,10 @@ MESSAGES: tuple[Message, ...] = (
             "not empty or could not be read",
             "data-dir ... exists",
         ),
-        "etcd's tool refuses a restore: the file is damaged or not a snapshot, or a failed restore has left its "
-        "directory.",
+        "etcd's tool refuses a restore: the file is damaged or not a snapshot, or a failed restore has left its directory "
+        "behind.",
         "backstay snapshot verify FILE",
-        "take another copy; name a new directory",
+        "use another copy of the backup, or restore into a new directory",
         "restore-refused",
     ),
     Message(

@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     "--target-version",
     default="",
     metavar="1.38",
-    help="Check whether this release of Kubernetes can read the objects; the release that wrote them unless given.",
+    help="Check whether this release of Kubernetes can read the objects. The default is the release that wrote them.",
 )
 @click.option("--no-past", is_flag=True, help="Check only the newest revision of each object.")
 @click.option(
@@ -65,7 +65,8 @@ def command(
     """Audit SOURCE: encryption at rest, stored versions, orphans, foreign keys, forged names, certificates that expire.
 
     Older revisions are checked too, because every copy of the file has them. The exit status is 4 for errors and 3 for
-    warnings. --remedy writes only the file, with the keys of --encryption-config. It fails if stored values need other keys.
+    warnings. --remedy only writes a file, which also gets the keys of --encryption-config. It fails if stored values need other
+    keys.
     """
     from backstay.cli.output.findings import exit_status, findings_plain, findings_table
     from backstay.kube.audit import Terms

@@ -40,8 +40,8 @@ class Count(NamedTuple):
 def counts(call: Call, *, source: str, namespace: str | None, kube: KubeSettings) -> None:
     """Count the objects in SOURCE by kind, in categories.
 
-    They are workloads, services, configuration, storage, RBAC, cluster, events and custom.
-    `other` are keys without a Kubernetes object, such as those of API servers.
+    The categories are workloads, services, configuration, storage, RBAC, cluster, events and custom. `other` counts keys
+    without a Kubernetes object, such as the internal keys of API servers.
     """
     from backstay.cli.output.tables import columns
     from backstay.kube.categories import Category

@@ -105,7 +105,7 @@ def diff(
     is_one = first is not None or last is not None
     if not is_one and len(words) < 2:
         raise errors.USAGE.error(
-            "a second source is missing",
+            "the command needs two sources to compare",
             next_step="add a source to compare with, such as `live`, or compare two revisions of one source with --from REVISION",
         )
     types = words[1 if is_one else 2 :]

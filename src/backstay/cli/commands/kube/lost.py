@@ -60,10 +60,10 @@ def lost(
 ) -> int | None:
     """Show objects that were deleted, changed or created, and the volumes of deleted claims.
 
-    An object that is being deleted counts as deleted. A repository is compared from its last state before a deletion, unless you
-    add --at. The exit status is 3 if objects were deleted or changed, also if they were created again with other content. New
-    objects do not count. The exit status is 2 if no object in either source matches the types and namespace that you gave.
-    `backstay kube restore` brings objects back.
+    An object that is being deleted counts as deleted. If --from is a repository, the old state is its last state before a
+    deletion, unless you add --at. The exit status is 3 if objects were deleted, changed, or created again with different
+    content. New objects do not count. The exit status is 2 if no object in either source matches the types and namespace that
+    you gave. `backstay kube restore` brings objects back.
 
     To see every difference, also in objects that controllers create, use `backstay kube diff`.
     """

@@ -168,7 +168,7 @@ def chosen(words: Sequence[str], objects: Objects, namespace: str | None) -> Wan
         if not all(slashed):
             raise errors.USAGE.error(
                 "one command cannot have both types (pods) and single objects (pods/web)",
-                next_step="run the command twice: once with the types, once with the objects",
+                next_step="run the command twice: once with the types, and once with the objects",
             )
         named = [_one(word, objects, namespace) for word in words]
     elif len(words) > 1 and not all(_is_type(word, objects) for word in words[1:]):
@@ -309,7 +309,8 @@ def say_none_found(
         choices = (Choice(resource, question.namespace if resource.namespaced else None) for resource in asked)
         if rest := sum(1 for choice in choices for _ in objects.heads(choice)):
             reporting.note(
-                f"No resources found with these labels or fields; found without --selector and --field-selector: {rest}"
+                "No resources found with these labels or fields. Without --selector and --field-selector, the command would "
+                f"find {rest}"
             )
             return
     others: list[str] = []

@@ -80,12 +80,13 @@ def command(
     into_other_cluster: bool,
     kube: KubeSettings,
 ) -> int | None:
-    """Put the objects of SOURCE that the running cluster lacks back into it, through its API server.
+    """Restore deleted objects from SOURCE into the running cluster, through its API server.
 
-    Objects keep their status, owners, addresses, field managers and surviving volumes. The exit status is 0 only if every object
-    is there in the end and works, also those that were left to controllers. Objects that are different now stay as they are,
-    unless you name them with --overwrite, and the exit status is 3. In a repository, the command uses the last state before
-    the objects were deleted, unless you add --at. If it is interrupted, run it again. Nothing is written to etcd directly.
+    Objects keep their status, owners, addresses, field managers and surviving volumes. The exit status is 0 only if every
+    object exists in the end and works; this includes objects that controllers create again. An existing object that differs
+    from the backup is not changed, and the exit status is 3; to replace such an object, name it with --overwrite. In a
+    repository, the command uses the last state before the objects were deleted, unless you add --at. If it is interrupted, run
+    it again. Nothing is written to etcd directly.
 
     If the API server is down, use `backstay recover`; for keys without Kubernetes, `backstay restore-keys`.
     """
@@ -134,7 +135,7 @@ def command(
             return ExitStatus.WARNINGS
         if named.keys and any(step.identity.group_resource == _CLAIMS for step in plan.of(Action.KEEP)):
             call.reporting.note(
-                "the PersistentVolumeClaim already exists; etcd has no files of volumes, so restore the files from a "
+                "the PersistentVolumeClaim already exists; etcd does not store the files in a volume, so restore those from a "
                 "backup of your storage"
             )
         heading = f"{source}, revision {objects.revision}  ->  {access.server} ({access.context})"

@@ -174,7 +174,7 @@ _HARMLESS = " || true"
 
 @own_command(examples="backstay lab hint")
 def hint(call: Call) -> None:
-    """Show the next of three hints. It costs nothing but is noted in the report."""
+    """Show the next of three hints. There is no penalty, but the report lists the hint."""
     practice, current = _begun()
     text = practice.hint(current)
     number, most = current.attempt.hints, len(current.lab.words.hints)

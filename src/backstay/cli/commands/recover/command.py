@@ -129,12 +129,14 @@ _PATH = click.Path(path_type=Path, readable=False)
     "--cluster-name",
     default="",
     metavar="NAME",
-    help="Allow the recovery to replace a healthy cluster. NAME is the --name of the etcd on this host.",
+    help="Allow the recovery to replace a healthy cluster. NAME is the --name of the etcd on this host (kubeadm: the name of "
+    "the node), not the cluster in backstay.toml.",
 )
 @switch_option("--skip-hash-check", help="Do not compare the SHA-256; needed for a bare `member/snap/db`.")
 @switch_option(
     "--skip-preflight",
-    help="Go on although an image, the container runtime, the kubelet or a certificate seems to prevent the next start.",
+    help="Continue although the control plane may not start again, because of an image, the container runtime, the kubelet or "
+    "a certificate.",
 )
 @source_options
 def command(
@@ -168,11 +170,11 @@ def command(
     repository or archive of backstay.toml, or a snapshot file. The plan shows what would be lost. --from and --at choose exactly
     one state instead. On a new host, --from REPO also installs the certificates and manifests of the backup.
 
-    The command stops the API server, the controllers and etcd, and restores the data beside the old one. If this host has an
-    etcd program, the command verifies the restored data with it. Then the command moves the old data aside, starts everything
-    again, and waits for the API server. With several hosts, do this on the first one. Its report ends with the --join command for
-    the others. --join also repairs one broken or emptied member of a running cluster. The old data is kept. After an interruption,
-    --resume finishes the recovery and --rollback undoes it.
+    The command stops the API server, the controllers and etcd, and restores the data into a new directory beside the old data.
+    If this host has an etcd program, the command verifies the restored data with it. Then the command moves the old data aside,
+    starts everything again, and waits for the API server. With several hosts, recover one host first. Its report ends with the
+    --join command for the others. --join also repairs one broken or emptied member of a running cluster. The old data is kept.
+    After an interruption, --resume finishes the recovery and --rollback undoes it.
 
     If the cluster runs and only some objects are gone, use `backstay kube restore`: it keeps all later changes.
     """

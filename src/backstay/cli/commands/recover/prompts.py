@@ -160,7 +160,7 @@ class Conversation:
         if self.cluster_name or not is_wanted or not sys.stdin.isatty():
             return self.cluster_name
         typed: str = click.prompt(
-            f"This replaces data of a running cluster. To confirm, type the name of the cluster ({name})",
+            f"This replaces data of a running cluster. To confirm, type the name of this host's etcd member ({name})",
             default="",
             err=True,
         )

@@ -101,20 +101,21 @@ def command(
     only_plan: bool,
     encryption_config: Path | None,
 ) -> int:
-    """Restore a backup of REPO: to FILE, a snapshot file, or to DIR/, a data directory on which etcd starts. The
-    slash decides.
+    """Restore a backup of REPO to a snapshot file, or to a data directory on which etcd starts. If --to ends with a slash, the
+    result is a data directory.
 
     Without --at, it restores the newest state: the last backup and the changes that the archive has after it. The
     exit status is 3 if a gap in the archive hides newer changes.
 
     --at chooses another state: `yesterday`, a time, an id from `backstay list`, a revision between two backups, or
     `before-delete:KEY`. If exactly that state is not stored, the command names the nearest ones and restores
-    nothing. It overwrites nothing. The result appears only after every hash in it was compared with the recorded one.
+    nothing. It overwrites nothing. The result gets its final name only after its hashes match those that the backup recorded.
 
-    `before-delete:KEY` is the last state before the deletion began, in which a Kubernetes object is not Terminating
-    yet. The exit status is 3 if its namespace is Terminating, or if backstay cannot tell because the value is encrypted.
+    `before-delete:KEY` is the last state before the deletion of KEY began; a Kubernetes object is not Terminating yet in this
+    state. The exit status is 3 if the object's namespace is already Terminating, or if backstay cannot tell because the value
+    is encrypted.
 
-    In a data directory with Kubernetes' keys the revision is raised, so that controllers list all objects again.
+    If a data directory gets Kubernetes data, the revision is raised, so that controllers list all objects again.
 
     --companions DIR also restores the files that `backup --with-companions` stored, each at its path below DIR.
 

@@ -92,17 +92,18 @@ def directory_options(function: CommandBody) -> CommandBody:
 
     add = functools.partial(Option, section=SECTION)
     parameters: list[click.Parameter] = [
-        add(["--name"], metavar="TEXT", help=f"The member; {members.DEFAULT_NAME} unless given."),
+        add(["--name"], metavar="TEXT", help=f"The name of the restored member; `{members.DEFAULT_NAME}` unless given."),
         add(["--initial-cluster"], metavar="NAME=URL,...", help="All members of the new cluster."),
         add(["--initial-cluster-token"], metavar="TEXT", help="A unique text, which gives the new cluster its own ids."),
         add(["--initial-advertise-peer-urls"], metavar="URL,...", help="This member's URLs, as in --initial-cluster."),
         add(["--wal-dir"], metavar="DIR", help="The directory for its log; DIR/member/wal unless given."),
         SwitchOption(["--all-members"], default=False, section=SECTION, help="Create one directory NAME.etcd for each member."),
         add(["--bump-revision"], type=click.IntRange(0, _MOST), metavar="NUMBER",
-            help="Raise the revision, and compact the older ones; 1000000000 for Kubernetes, else 0, unless given."),
+            help="Raise the revision by NUMBER, and compact older revisions. Unless given: 1000000000 for Kubernetes, else 0."),
         SwitchOption(["--keep-revision"], default=False, section=SECTION, help="Do not raise the revision."),
         add(["--leases", "--lease"], type=click.Choice([treatment.value for treatment in LeaseTreatment]),
-            help="keep leases; refresh them to their full time; drop them, but not their keys; drop-keys: delete both."),
+            help="keep: leases continue with their remaining time; refresh: with their full time; drop: delete leases, but not "
+            "their keys; drop-keys: delete both."),
         SwitchOption(["--clear-alarms"], default=False, section=SECTION, help="Do not restore active alarms."),
     ]  # fmt: skip
     return attach(function, parameters, Family("directory", DirectoryOptions))

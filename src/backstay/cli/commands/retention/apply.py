@@ -31,11 +31,13 @@ _HASH = re.compile(r"[0-9a-f]{8,64}")
     "--plan", "wanted", required=True, metavar="HASH", help="The hash that `backstay retention plan` printed."
 )
 def apply_plan(call: RepositoryCall, *, retention: RetentionOptions, wanted: str) -> None:
-    """Mark the backups that a plan drops. HASH is the one that `retention plan` printed; give the same options again.
+    """Mark for deletion the backups that a plan does not keep. HASH is the hash that `retention plan` printed; give the same
+    options again.
 
     The plan is computed again and refused with status 9 if it has changed. The first 8 digits of the hash are enough.
-    Nothing is deleted yet: `retention undelete` removes the marks until `retention sweep` deletes the backups, a day
-    later at the earliest. If backstay.toml has the repository, backups that its tier keeps cannot be marked.
+    Nothing is deleted yet: `retention sweep` deletes the marked backups, by default a day later at the earliest. Until then,
+    `retention undelete` can remove the marks. If REPO is in backstay.toml, you cannot mark backups that the rules of its tier
+    keep.
     """
     now, wanted = call.now(), wanted.strip().lower()
     if not _HASH.fullmatch(wanted):
@@ -81,9 +83,10 @@ def _require_one_policy(plan: Plan, configured: ConfiguredPolicy | None, now: da
     reasons = decide(own, now, configured.policy).reasons
     if kept := [point.id for point in plan.decision.drop if reasons.get(point.id)]:
         raise errors.RETENTION_REFUSED.error(
-            f"backstay.toml keeps {len(kept)} of the backups that this plan drops, so nothing was marked for deletion",
+            f"nothing was marked for deletion, because the rules in backstay.toml keep {len(kept)} of the backups that this "
+            "plan would delete",
             where=configured.policy_source,
             why=f"for example {kept[0]}: {reasons[kept[0]][0]}",
-            next_step='write your rules into the tier, such as keep_daily = 7 or keep = ["1d:30d"] below a line [tiers.NAME]; '
-            "then `run`, `status` and this command all use them",
+            next_step="change the rules in backstay.toml, in the section [tiers.NAME]: for example keep_daily = 7, or keep = "
+            '["1d:30d"]. `run`, `status` and this command all use these rules',
         )

@@ -20,7 +20,7 @@ from backstay.text.values import size_text
 )
 @cluster_option
 def merge_runs(call: RepositoryCall, *, cluster: str) -> int:
-    """Merge old stored files of REPO that later backups still need into smaller ones.
+    """Save space in REPO by merging old data files that later backups still need.
 
     Each remaining backup restores exactly as before, with its history. The merged file is read back and compared
     before it is used, and a later sweep deletes the old ones. The command needs an identity.

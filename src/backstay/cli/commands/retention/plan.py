@@ -43,10 +43,10 @@ def plan(call: RepositoryCall, *, retention: RetentionOptions, now: str) -> int:
     """Show which backups of REPO a policy keeps, with every reason, and which it drops. Nothing is changed.
 
     A rule such as `15m:7d` keeps the last backup of every 15 minutes for 7 days, counted from the newest backup.
-    Protected backups, the newest ones, and the newest well verified ones stay in any case. A backup that is older
-    than --all-within keeps its state, but not the revisions between it and the one before.
-    If a backup or its history is dropped, so are the archived changes before and after it; with an identity, the plan
-    lists them. The exit status is 9 when the plan looks like a mistake and is refused.
+    Protected backups, the newest backups, and the newest thoroughly verified backups always stay. A backup that is older than
+    --all-within can still be restored, but loses its history: the revisions since the backup before it. If a backup or its
+    history is dropped, the archived changes just before and after this backup are dropped too; with an identity, the plan lists
+    them. The exit status is 9 when the plan looks like a mistake and is refused.
     """
     time = given_time(now, "--now") if now else call.now()
     with call.opened() as opened:

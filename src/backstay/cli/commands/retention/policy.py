@@ -114,8 +114,8 @@ def policy_options(function: CommandBody) -> CommandBody:
 
     parameters = [
         Option(["--keep"], multiple=True, metavar="EVERY:FOR", section=POLICY,
-               help="Keep one backup per EVERY for the time FOR: 1d:7d keeps seven daily backups. May be repeated; "
-                    "default: backstay.toml, else 15m:7d 1h:30d 1d:90d 1mo:1y."),
+               help="Keep one backup per interval EVERY, for the period FOR: 1d:7d keeps seven daily backups. May be repeated; "
+               "default: backstay.toml, else 15m:7d 1h:30d 1d:90d 1mo:1y."),
         Option(["--all-within"], metavar="PERIOD", section=POLICY,
                help="Keep all backups younger than PERIOD, with every revision; default: 7d, or a shorter time in backstay.toml."),
         Option(["--minimum-points"], type=click.IntRange(1), section=POLICY,

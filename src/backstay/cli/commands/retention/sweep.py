@@ -21,8 +21,8 @@ def report_merges(merges: Proven, reporting: Reporting) -> ExitStatus:
     if merges.unread:
         count = len(merges.unread)
         reporting.warn(
-            f"backstay could not decrypt all merged files to verify them (not verified: {count}), so it keeps the original "
-            "files too; to delete the original files, add --identity FILE"
+            f"backstay could not decrypt and verify {count} of the merged files, so it keeps their original files too; to "
+            "delete the original files, add --identity FILE"
         )
     for found in merges.findings:
         reporting.warn(f"{found}; {found.remedy}", code=found.code)
@@ -54,13 +54,15 @@ def sweep_marked(call: RepositoryCall, *, grace: str, allow_many: bool, only_dec
     """Delete from REPO what nobody needs: backups that were marked a day ago, files that were merged, and leftovers
     of interrupted backups.
 
-    The command first records what it will delete in a signed document. It never deletes what a remaining backup, a
-    protection or a running restore needs, and leaves locked objects. It does not trust marks alone, because somebody
-    may have made them with a stolen key: if backstay.toml has REPO, only backups that the tier
-    does not keep are deleted. Otherwise the exit status is 9 when more than a fifth of all backups would be deleted at once.
+    The command first records what it will delete in a signed document. It keeps locked files, and all files that a remaining
+    backup, a protection or a running restore needs.
+
+    Somebody may have marked backups with a stolen key. So if REPO is in backstay.toml, the command deletes only backups that
+    the tier does not keep. If REPO is not in that file, the command refuses (exit status 9) to delete more than a fifth of all
+    backups at once.
 
     No identity is needed, unless another host has merged files. The exit status is 11 while another host maintains
-    the repository, and 6 when a merged file is not what it should be.
+    the repository, and 6 when a merged file differs from the files that it replaces.
     """
     length = parse_period(grace, "--grace")
     clock, progress = call.clock, call.reporting.watch()

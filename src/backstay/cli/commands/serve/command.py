@@ -106,7 +106,7 @@ def command(
     """Run an etcd v3 server in one process.
 
     It accepts etcd's flags and ETCD_* variables, or its --config-file. The data directory has etcd's own format: real etcd 3.4
-    to 3.7 starts on it, and this command starts on the directory of a single etcd. Clients see etcd 3.7.3.
+    to 3.7 starts on it, and this command starts on the directory of an etcd with a single member. Clients see etcd 3.7.3.
 
     With --from, the server is read-only. A backup of a repository is first rebuilt and verified, in an unnamed file that
     disappears with the process.

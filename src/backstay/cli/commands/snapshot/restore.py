@@ -65,7 +65,7 @@ class RestoreOutput:
 )
 @reporting_options
 @etcd_output_option(default=EtcdFormat.SIMPLE, unsupported=())
-@click.option("--name", metavar="TEXT", help=f"The name of the restored member; {members.DEFAULT_NAME} unless given.")
+@click.option("--name", metavar="TEXT", help=f"The name of the restored member; `{members.DEFAULT_NAME}` unless given.")
 @click.option("--data-dir", metavar="DIR", help="The new data directory; NAME.etcd unless given.")
 @click.option(
     "--wal-dir", metavar="DIR", help="A separate directory for the write-ahead log; DATA-DIR/member/wal unless given."
@@ -148,9 +148,9 @@ def command(
 ) -> None:
     """Create data directories of a new cluster from SOURCE: a snapshot, also compressed, a bare db file, or a data directory.
 
-    The database is rebuilt from the records of SOURCE, and compared, before the directory gets its name. Nothing is overwritten.
-    Every release of etcd from 3.4 to 3.7 starts on the result. Restore all members from the same source with the same options. The
-    report has the HashKV that the started server must return.
+    The database is rebuilt from the records of SOURCE, and compared with SOURCE; only then does the directory get its final
+    name. Nothing is overwritten. Every release of etcd from 3.4 to 3.7 starts on the result. Restore all members from the same
+    source with the same options. The report has the HashKV that the started server must return.
 
     For a backup in a repository, use `backstay restore`; to restart a control plane on it, `backstay recover`.
     """

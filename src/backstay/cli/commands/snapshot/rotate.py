@@ -97,9 +97,10 @@ def command(
 ) -> int:
     """Save a verified backup as an ordinary file with its date in the name and a .json beside it, and delete old ones.
 
-    Names are in UTC. The command deletes an old backup only if it is older than --keep, the new one is stored in the same place,
-    and newer verified ones remain. It deletes only its own backups, which have a .json. With --remove-unrecorded it also deletes
-    those of other scripts with the same names. It never touches other files.
+    Names are in UTC. The command deletes a backup only if three conditions are met: the backup is older than --keep, the new
+    backup is stored in the same place, and newer verified backups remain. It deletes only its own backups, which have a .json
+    file. With --remove-unrecorded, it also deletes backups of other scripts, if their names have the same form. It never
+    touches other files.
 
     For a single file, use `backstay snapshot save`; to store only the changes, `backstay backup`.
     """
@@ -242,8 +243,8 @@ def _kept_for(text: str, reporting: Reporting) -> timedelta:
     source = click.get_current_context().get_parameter_source("keep_last")
     if text.strip() == "0" and source is click.core.ParameterSource.DEFAULT:
         reporting.warn(
-            "--keep 0 can mean all backups or none: no old backup is deleted until you write a time such as `--keep 30d`, "
-            "or add a number such as `--keep-last 5`",
+            "--keep 0 can mean `keep all` or `keep none`, so no old backup is deleted until you write a time such as `--keep "
+            "30d`, or add a number such as `--keep-last 5`",
             code="keep-unclear",
         )
         return _FOREVER

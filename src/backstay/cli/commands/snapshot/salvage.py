@@ -50,8 +50,8 @@ def command(call: Call, *, damaged: Path, target: Path, without_doubtful: bool, 
     """Write the readable part of DAMAGED, a snapshot, a `db` file or a member's directory, to the new snapshot NEW.
 
     Use this only if you have no undamaged backup. The command reads every page of DAMAGED and does not change it. It lists
-    missing data by key if possible, else by revision. etcd and `backstay serve` start on the result, but nobody can prove that
-    it is complete.
+    missing data by key if possible, else by revision. You can restore the result like any other snapshot, but nobody can prove
+    that it is complete.
 
     The exit status is 0 if nothing seems to be missing, and 3 if something is.
     """
