@@ -229,6 +229,6 @@ def test_a_drill_without_an_etcd_has_not_passed_and_says_how_to_get_one(
     image_stores.docker(tmp_path, {OWN: [{ETCD: etcd("3.5.15")}]})
     status, out = drill_on(tmp_path, capsys)
     assert status == ExitStatus.WARNINGS
-    assert f"did not use the etcd in the image {OWN}" in out and f"--etcd {tmp_path}/var/lib/docker/overlay2/" in out
+    assert f"the image {OWN} was not used" in out and f"--etcd {tmp_path}/var/lib/docker/overlay2/" in out
     assert "passed" not in out.replace(str(tmp_path), "")
     assert "INCOMPLETE" in out and "to get an etcd, download a release" in out

@@ -42,7 +42,7 @@ def save_variables(deployment: Deployment, environment: Mapping[str, str], file:
         return
     file.parent.mkdir(parents=True, exist_ok=True)
     write_durable(LocalDisk(), file, environment_file(variables).encode(), mode=0o600)
-    reporter.note(f"backstay copied {', '.join(variables)} from this shell to {file}, which only root can read")
+    reporter.note(f"copied {', '.join(variables)} from this shell to {file}, which only root can read")
     if expiring := [name for name in TEMPORARY if name in variables]:
         reporter.warn(
             f"{expiring[0]} is temporary, and backups will fail when it expires: write permanent credentials into "

@@ -20,8 +20,8 @@ def etcd_for_drills(named: Path | None, environment: Mapping[str, str]) -> EtcdP
 def unused_images(environment: Mapping[str, str]) -> list[str]:
     """For a drill that has found no etcd: a note about each image called etcd, and how to use it."""
     return [
-        f"backstay did not use the etcd in the image {name}: the image may come from an untrusted pod, or its etcd does not run "
-        "here. If you "
+        f"the etcd in the image {name} was not used: the image may come from an untrusted pod, or its etcd does not run here. "
+        "If you "
         + (
             f"trust it, add `{fragment('--etcd {}', path)}`"
             if path

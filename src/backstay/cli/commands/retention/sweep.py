@@ -21,8 +21,8 @@ def report_merges(merges: Proven, reporting: Reporting) -> ExitStatus:
     if merges.unread:
         count = len(merges.unread)
         reporting.warn(
-            f"backstay could not decrypt and verify {count} of the merged files, so it keeps their original files too; to "
-            "delete the original files, add --identity FILE"
+            f"{count} of the merged files could not be decrypted and verified, so their original files are kept too; to delete "
+            "the original files, add --identity FILE"
         )
     for found in merges.findings:
         reporting.warn(f"{found}; {found.remedy}", code=found.code)
