@@ -97,5 +97,5 @@ def test_roles_come_later_and_cost_nothing(host: GoldenHostCli) -> None:
     for path in (host.state / "maintainer").rglob("signing.key"):
         path.unlink()
     assert host.run("retention", "sweep", host.place) == 7
-    assert "only these maintainers may mark and delete backups: vault" in host.err
+    assert "only these hosts, the maintainers, may do that: vault" in host.err
     assert host.back_up(small_history(), "--cluster", "prod")["id"]

@@ -24,7 +24,8 @@ from backstay.text.values import span_text
 
 _LET_MAINTAIN = (
     "add the line `maintain = true` below [clusters.NAME] in backstay.toml: then `backstay run` tests restores and deletes "
-    "expired backups; or let another host do both with `backstay run --identity FILE`"
+    "expired backups; or let another host do both: run `backstay run --identity FILE` there, with the private key of the "
+    "backups in FILE"
 )
 _ASK_RUN = (
     "run `backstay run --now` on the host that makes the backups: it tests and deletes, or prints why it does not"
@@ -33,22 +34,23 @@ _ASK_RUN = (
 RPO_BREACHED = declare(
     "rpo-breached",
     Severity.ERROR,
-    "The newest backup is too old: if the cluster were lost now, more changes would be lost than the tier in "
-    "backstay.toml allows.",
+    "The newest backup is too old: if the cluster were lost now, more changes would be lost than the cluster's backup policy "
+    "(`tier` in backstay.toml) allows.",
     "run `backstay run --once --cluster NAME` on a host that can connect to the cluster: the command makes a "
     "backup, or prints the error",
 )
 RTO_BREACHED = declare(
     "rto-breached",
     Severity.ERROR,
-    "The last tested restore took longer than the tier of the cluster in backstay.toml allows.",
+    "The last tested restore took longer than the cluster's backup policy (`tier` in backstay.toml) allows.",
     "test a restore on a faster machine or from a closer storage, or choose a tier in backstay.toml that allows more time",
 )
 RTO_UNMEASURED = declare(
     "rto-unmeasured",
     Severity.WARNING,
-    "No restore of this cluster was ever tested, so nobody knows how long a restore takes. With a built-in tier, this finding "
-    "is a note for the first three days, and then becomes a warning.",
+    "No restore of this cluster was ever tested, so nobody knows how long a restore takes. This finding is a warning. In the "
+    "first three days of backups it is only a note, unless the cluster has a backup policy of your own ([tiers.NAME] in "
+    "backstay.toml).",
     _LET_MAINTAIN,
 )
 DRILL_OVERDUE = declare(
@@ -60,8 +62,8 @@ DRILL_OVERDUE = declare(
 DRILL_FAILED = declare(
     "drill-failed",
     Severity.ERROR,
-    "The last test restore from one storage has failed. Until a test passes, a host with `maintain = true` deletes no backups "
-    "in this storage.",
+    "The last test restore from one storage has failed. Until a test passes, backstay's automatic deletion of expired "
+    "backups (`maintain = true` in backstay.toml) pauses in this storage.",
     "run `backstay run --now` on the host that makes the backups, or `backstay verify REPO --level drilled --identity FILE`: "
     "both repeat the test, and print what is wrong",
 )
@@ -101,16 +103,18 @@ COPY_TAMPERED = declare(
 COPIES_MISSING = declare(
     "copies-missing",
     Severity.WARNING,
-    "The up-to-date copies of the backups do not meet the 3-2-1 rule. It asks for three copies of the data (etcd itself is "
-    "one), on two storage systems, one at another site. backstay also asks for a copy in an object store, and for one that is "
-    "readable without backstay. This finding is a warning if fewer than two copies are up to date, and otherwise a note.",
+    "The up-to-date copies of the backups do not meet the 3-2-1 rule. The rule asks for three copies of the data (etcd "
+    "itself is one) on two storage systems, with one copy at another site. backstay also asks for a copy in an object "
+    "store, and for a copy that is readable without backstay. This finding is a warning if fewer than two copies are up to "
+    "date, and otherwise a note.",
     "add the missing copies to backstay.toml; if they are already in the file, run `backstay run --once --cluster NAME`, "
     "which brings them up to date or prints the error",
 )
 VERIFICATION_OLD = declare(
     "verification-old",
     Severity.WARNING,
-    "The backups in one storage have not been verified for longer than the tier in backstay.toml allows.",
+    "The backups in one storage have not been verified for longer than the cluster's backup policy (`tier` in backstay.toml) "
+    "allows.",
     "run `backstay verify REPO --all`; then search the log of `backstay run` for the reason why the backups were "
     "not verified",
 )
@@ -124,8 +128,8 @@ VERIFICATION_FAILED = declare(
 ATTEMPT_FAILED = declare(
     "attempt-failed",
     Severity.NOTE,
-    "The last attempt of this host to make a backup failed. `backstay status` reports this only as a note, until the newest "
-    "backup becomes too old.",
+    "The last attempt of this host to make a backup failed. This is only a note; `backstay status` reports an error when the "
+    "newest backup becomes too old.",
     "run `backstay run --now --cluster NAME`, which tries again at once, and prints the error if it fails",
 )
 
@@ -148,9 +152,10 @@ ARCHIVE_FAILING = declare(
 ARCHIVE_GAP = declare(
     "archive-gap",
     Severity.WARNING,
-    "A file of the archive is missing, damaged or forged. You cannot restore a time between that file and the next backup.",
-    "run `backstay backup REPO` on the host that writes the archive; if this host still has the missing changes, the new "
-    "backup contains them",
+    "A file in the archive of etcd's changes is missing, damaged or forged. You cannot restore etcd to any time from the "
+    "first change in that file until the next backup.",
+    "run `backstay backup REPO` on the host that writes the archive; if the missing changes are still in that host's state "
+    "directory, the new backup stores them again",
 )
 ARCHIVE_PAUSE = timedelta(minutes=2)
 

@@ -168,7 +168,8 @@ def run(
             refuse_too_large(store)
         if proven is None:
             raise errors.SOURCE_UNSOUND.error(
-                "cannot compute the HashKV of the snapshot, so no backup was made", where=str(store.path)
+                "cannot compute etcd's checksum of the keys and values (HashKV) for the snapshot, so no backup was made",
+                where=str(store.path),
             )
         progress.begin("computing the file", None)
         classification, built = computing.of(store)

@@ -284,7 +284,7 @@ class WriterState:
             raise errors.REPOSITORY_ROLLED_BACK.error(
                 "the repository at this location was replaced by a different one",
                 where=repository.store.location,
-                why="the root key of the repository has changed",
+                why="its root key, which identifies a repository, differs from the one that this host has stored",
             )
         self._require_trust(repository)
         for path in self._files(_SEEN):

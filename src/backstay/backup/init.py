@@ -62,7 +62,8 @@ def new_recipient(label: str, public: str, *, offline: bool = False) -> TrustedR
     if offline and kind != AGE:
         raise errors.RECIPIENT_INVALID.error(
             f"`{public[:100]}` cannot be an offline recipient",
-            why="the key needs a key service, and an offline recipient must decrypt backups without any service",
+            why="this key is in Vault or AWS KMS, but an offline recipient is a key for emergencies, which must work without "
+            "any service",
             next_step="specify an `age1...` public key as the offline recipient",
         )
     KeyServices({}).recipient(kind, public)
@@ -100,7 +101,8 @@ def planned_recipients(options: InitOptions, entropy: Entropy) -> tuple[list[Tru
         recipients.append(TrustedRecipient(recovery.public, RECOVERY_LABEL, offline=True))
     if len({recipient.public for recipient in recipients}) < 2:
         raise errors.RECIPIENTS_TOO_FEW.error(
-            "the repository needs a second key: only the offline recovery key could decrypt the backups",
+            "the repository needs a second key: its only key would be the recovery key, which you keep offline for "
+            "emergencies",
             next_step="create a key for daily use with --new-identity FILE, or specify an existing public key "
             "with --recipient, or add --passphrase",
         )
@@ -120,7 +122,7 @@ def require_usable(
             "the storage returned wrong data when backstay read back a test object",
             where=store.location,
             why=str(probed.findings[-1]) if probed.findings else "",
-            next_step="use another storage for the repository; --single-writer does not solve this problem",
+            next_step="use another storage for the repository",
         )
     if probed.features.create_refuses_existing is not Answer.YES and not options.single_writer:
         raise errors.REPOSITORY_UNSAFE.error(

@@ -32,27 +32,28 @@ STORE_READS_WRONG = declare(
 STORE_LISTS_LATE = declare(
     "store-lists-late",
     Severity.WARNING,
-    "The storage lists changes late: a new object is not listed yet, or a deleted object is still listed.",
+    "The storage's list of objects lags behind: a new object is not listed yet, or a deleted object is still listed.",
     "after each backup or deletion, wait some minutes before you rely on a list of the backups in this storage",
 )
 STORE_KEEPS_OBJECTS = declare(
     "store-keeps-objects",
     Severity.NOTE,
-    "These credentials cannot delete objects. So the test object stays, and old backups must be deleted with other credentials.",
-    "nothing to do if this is intended: a thief with these credentials cannot delete your backups. Otherwise, allow the "
-    "credentials to delete objects",
+    "These credentials cannot delete objects. So the small object that backstay wrote to test the storage stays there, and "
+    "old backups must be deleted with other credentials.",
+    "if this is not intended, allow the credentials to delete objects. If it is meant to protect the backups from a thief, "
+    "also turn on versioning or object lock: otherwise the thief may overwrite them",
 )
 STORE_CLOCK_DIFFERS = declare(
     "store-clock-differs",
     Severity.WARNING,
     "The clock of the storage and the clock of this host are more than a minute apart.",
-    "synchronize both clocks with NTP: S3 refuses all requests if the clocks differ by 15 minutes",
+    "synchronize both clocks with NTP: S3 refuses all requests if the clocks differ by more than 15 minutes",
 )
 
 STORE_LOCK_FORGOTTEN = declare(
     "store-lock-forgotten",
     Severity.WARNING,
-    "The storage accepted a lock on an object, but deleted the object anyway.",
+    "In a test, the storage accepted a lock against deletion on an object, but then allowed backstay to delete the object.",
     "do not rely on locks of this storage to protect backups from deletion",
 )
 

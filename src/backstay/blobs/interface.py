@@ -272,7 +272,7 @@ def unlockable(store: BlobStore) -> errors.BackstayError:
 def locked(store: BlobStore, name: str, until: datetime) -> errors.BackstayError:
     """The error for a locked object."""
     return errors.BLOB_LOCKED.error(
-        f"the storage does not allow anyone to delete `{name}` before {until:%Y-%m-%d %H:%M %Z}", where=store.location
+        f"the storage has locked `{name}` against deletion until {until:%Y-%m-%d %H:%M %Z}", where=store.location
     )
 
 

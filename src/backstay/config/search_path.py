@@ -71,7 +71,8 @@ def find(named: str, environment: Mapping[str, str], directory: Path) -> Path:
         raise errors.CONFIGURATION_NOT_FOUND.error(
             "backstay found no configuration file for root",
             where=str(paths[0]),
-            why=f"`sudo` changes the home directory, and `{own}` belongs to {environment['SUDO_USER']}",
+            why=f"`{own}` is in the home directory of {environment['SUDO_USER']}, but under `sudo` backstay searches the home "
+            "directory of root",
             next_step=f"add `{fragment('--config {}', own)}`",
         )
     raise errors.CONFIGURATION_NOT_FOUND.error(

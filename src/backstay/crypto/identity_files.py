@@ -65,8 +65,8 @@ def no_identity(text: str, where: str) -> errors.BackstayError:
         return errors.IDENTITY_INVALID.error(
             "the file has only a key that signs, and no key that decrypts",
             where=where,
-            next_step="give the secret key of a recipient, which begins with AGE-SECRET-KEY-1: `backstay recipient list REPO` "
-            "shows who has one",
+            next_step="specify a file with a key that begins with AGE-SECRET-KEY-1, such as operator.key; `backstay "
+            "recipient list REPO` shows which keys decrypt the backups",
         )
     for line in _lines(text):
         for start, what in _UNSUPPORTED:

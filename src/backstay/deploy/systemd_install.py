@@ -68,7 +68,7 @@ def link_configuration(file: Path, link: Path, reporter: Reporter) -> None:
             f"another directory, add `{fragment('--config {}', file)}`"
         )
     else:
-        reporter.note(f"{link} is now a link to {file}, so that every command finds it")
+        reporter.note(f"{link} is now a link to {file}, so backstay finds this configuration from any directory")
 
 
 def start(service: str, enabled: Sequence[str], systemd: Systemd) -> FirstRun:

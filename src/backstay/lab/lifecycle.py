@@ -160,7 +160,7 @@ class Practice:
         if name and name != self.progress.current:
             if name not in self.left():
                 raise errors.LAB_ABSENT.error(
-                    f"{name} has no unfinished attempt",
+                    f"you have no unfinished attempt at the lab {name}",
                     next_step=f"start the lab with `{suggest(OWN, 'backstay lab start {}', name)}`",
                 )
             self.pause()

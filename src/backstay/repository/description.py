@@ -70,6 +70,7 @@ def decode_description(data: bytes) -> Description:
     fields.finish()
     if document.key not in description.root:
         raise errors.SIGNATURE_WRONG.error(
-            f"`{where}`, which describes the repository, is not signed by the root key", where=where
+            f"`{where}`, which describes the repository, is not signed by the root key (the key in the recovery kit)",
+            where=where,
         )
     return description

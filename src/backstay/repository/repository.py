@@ -219,7 +219,7 @@ def open_repository(
         raise errors.REPOSITORY_ROLLED_BACK.error(
             "somebody replaced the repository at this location with another repository",
             where=store.location,
-            why="its root key differs from the root key that this host has stored",
+            why="its root key, which identifies a repository, differs from the one that this host has stored",
         )
     return Repository(store, description, _newest_trust(store, description), identities, services or KeyServices({}))
 

@@ -323,9 +323,9 @@ def _refuse_other_root(repository: Repository, access: Access) -> None:
             roots.update(key.public for key in read_signing_keys(text, name))
     if roots and roots.isdisjoint(repository.description.root):
         raise errors.REPOSITORY_ROLLED_BACK.error(
-            "this is not the repository of the recovery kit",
+            "the recovery kit belongs to another repository",
             where=repository.store.location,
-            why="its root key differs from the root key in the kit",
+            why="its root key, which identifies a repository, differs from the one in the kit",
             next_step="compare the address with the one in the kit; if it is the same, somebody has replaced the repository",
         )
 

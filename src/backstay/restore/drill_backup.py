@@ -28,9 +28,9 @@ POINT_NOT_DRILLED = findings.declare(
 DRILL_INCOMPLETE = findings.declare(
     "drill-incomplete",
     Severity.WARNING,
-    "The backup was restored as a test, but not compared with a real etcd: no etcd program was found, or etcd "
-    "requires a user.",
-    "specify the etcd program with --etcd FILE; if etcd requires a user, add --user NAME:PASSWORD",
+    "The test restore is incomplete: backstay restored the backup, but could not check that a real etcd serves its data. "
+    "Either no etcd program was found, or the backed-up etcd has authentication enabled.",
+    "specify the etcd program with --etcd FILE; if authentication is enabled, add --user NAME:PASSWORD",
 )
 
 

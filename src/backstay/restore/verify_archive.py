@@ -14,16 +14,17 @@ from backstay.repository.repository import Repository
 ARCHIVE_DAMAGED = declare(
     "archive-damaged",
     Severity.ERROR,
-    "A file of the archive is missing, damaged or replaced. You cannot restore a time between that file and the next backup.",
-    "run `backstay backup REPO` on the host that writes the archive; if this host still has the missing changes, the new "
-    "backup contains them",
+    "A file in the archive of etcd's changes is missing, damaged or replaced. You cannot restore etcd to any time from the "
+    "first change in that file until the next backup.",
+    "run `backstay backup REPO` on the host that writes the archive; if the missing changes are still in that host's state "
+    "directory, the new backup stores them again",
 )
 ARCHIVE_UNREAD = declare(
     "archive-unread",
     Severity.WARNING,
-    "None of the given identities can decrypt a part of the archive, so this part was not verified.",
-    "add --identity FILE with a key that decrypts it. If no key does, the repository may have lost a file in its folder `keys/`: "
-    "get that file from another copy of the repository",
+    "A part of the archive of changes was not verified, because none of the given private keys can decrypt it.",
+    "add --identity FILE with a key that decrypts it. If no key does, a file may be missing in the repository's folder "
+    "`keys/`, which has the encrypted data keys: get that file from another copy of the repository",
 )
 
 

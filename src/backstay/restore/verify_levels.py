@@ -53,7 +53,7 @@ RUN_CHANGED = findings.declare(
 POINT_UNAUTHENTIC = findings.declare(
     "point-unauthentic",
     Severity.ERROR,
-    "The repository contains changes that no trusted host signed: a signature is wrong, a file was changed, or a "
+    "The repository was changed in a way that no trusted host has signed: a signature is wrong, a file was changed, or a "
     "backup was removed.",
     "find out who can write to the storage; " + _OTHER,
 )

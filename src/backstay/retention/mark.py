@@ -95,7 +95,7 @@ def undelete(
         for point in points:
             if point.id not in changed:
                 raise errors.POINT_NOT_EXPIRED.error(
-                    f"the backup {point.id} is not marked for deletion, so it cannot be brought back",
+                    f"the backup {point.id} is not marked for deletion, so there is no deletion to undo",
                     where=repository.store.location,
                 )
         manifests = []
@@ -190,9 +190,9 @@ def require_maintainer(repository: Repository, key: SigningKey) -> None:
             trusted_writer.label for trusted_writer in repository.trust.writers if trusted_writer.maintains
         )
         raise errors.SIGNING_KEY_INVALID.error(
-            f"the key of {writer.label} may add backups, but not mark or delete backups",
+            f"the key of {writer.label} may add backups, but not delete them or mark them for deletion",
             where=repository.store.location,
-            why=f"only these maintainers may mark and delete backups: {maintainers}",
+            why=f"only these hosts, the maintainers, may do that: {maintainers}",
             next_step="run the command on the host of a maintainer, or make this host a maintainer: `backstay "
             "admit REPO --maintainer --root-key KIT`",
         )

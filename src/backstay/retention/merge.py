@@ -40,8 +40,8 @@ from backstay.telemetry import Progress
 ROW_BROKEN = declare(
     "row-broken",
     Severity.ERROR,
-    "Files of consecutive backups could not be merged, because they do not fit together or cannot be read. "
-    "Either a file is damaged or missing, or somebody with the signing key of a host has forged backups.",
+    "backstay tried to save space by merging the data files of consecutive backups, but the files do not fit together or "
+    "cannot be read. Either a file is damaged or missing, or somebody with the signing key of a host has forged backups.",
     "run `backstay check REPO`, which names the backups that cannot be read",
 )
 

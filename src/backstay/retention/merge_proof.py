@@ -23,10 +23,10 @@ from backstay.runtime.quick_dataclass import dataclass
 MERGE_WRONG = declare(
     "merge-wrong",
     Severity.ERROR,
-    "Somebody with the signing key of a host tried to replace files of backups with a merged file that has other "
-    "content. backstay ignores the merged file and keeps the original files.",
-    "find out which host signed the change, and revoke its key with `backstay revoke REPO HOST --from BACKUP "
-    "--root-key KIT`",
+    "To save space, a host has merged several data files of backups into one file. That file is damaged, or its content "
+    "differs from the originals, so it may be forged. backstay ignores the merged file and keeps the originals.",
+    "find out which host merged the files; if its signing key may be stolen, revoke the key with `backstay revoke REPO HOST "
+    "--from BACKUP --root-key KIT` (BACKUP is the first backup that you distrust, KIT is the recovery kit)",
 )
 
 _WRONG = (
@@ -127,7 +127,8 @@ def _require_recipients(repository: Repository, run: RunReference, originals: Se
     lost = set.intersection(*(readers(original) for original in originals)) - readers(run)
     if lost:
         raise errors.POINT_UNPROVEN.error(
-            f"{len(lost)} of the recipients cannot decrypt the merged file",
+            f"data files of backups were merged into one file, but {len(lost)} of the repository's keys cannot decrypt that "
+            "file",
             where=run.name,
-            why="the same recipients can decrypt the original files",
+            why="these keys can decrypt the original files",
         )

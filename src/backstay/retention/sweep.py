@@ -269,7 +269,8 @@ def _refuse_many(repository: Repository, plan: SweepPlan) -> None:
     fading = sum(len(lineage_sweep.fading) for lineage_sweep in plan.lineages)
     if fading > LARGEST_SHARE * plan.points:
         raise errors.RETENTION_REFUSED.error(
-            f"{fading} of {plan.points} backups would lose their older revisions",
+            f"{fading} of {plan.points} backups would lose their older revisions: each would keep only the state at the time "
+            "when it was made",
             where=repository.store.location,
             why="without --allow-many, at most a fifth of all backups may be changed at once",
             next_step="check the plan with `backstay retention plan REPO`; if the plan is correct, repeat the "

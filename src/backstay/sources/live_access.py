@@ -28,8 +28,10 @@ KEYS_WITHHELD = declare(
 KEYS_OF_V2 = declare(
     "keys-of-v2",
     Severity.WARNING,
-    "The etcd also has keys that clients wrote with the API v2. These keys are separate from all others, and no snapshot has them.",
-    "list the keys with `ETCDCTL_API=2 etcdctl ls -r /`, and change their clients to the API v3",
+    "The etcd also has keys that clients wrote with the API v2. etcd stores these keys separately, so neither a backup nor "
+    "`etcdctl snapshot save` includes them.",
+    "list the keys with `ETCDCTL_API=2 etcdctl ls -r /` (etcdctl 3.5 or older), and change the programs that use them to the "
+    "API v3",
 )
 
 

@@ -133,8 +133,8 @@ class Spool:
             return EpochKey(epoch, bytes.fromhex(text.strip()))
         except (OSError, ValueError) as problem:
             raise errors.KEY_UNAVAILABLE.error(
-                "this host cannot read the changes that wait for their upload to the archive: their encryption key is missing "
-                "from the state directory",
+                "this host cannot upload its buffered changes of etcd to the archive: they are encrypted, and their key is "
+                "missing from the state directory",
                 where=where,
             ) from problem
 

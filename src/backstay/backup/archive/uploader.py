@@ -189,7 +189,7 @@ class Sender(Closing):
             return
         if not self._spool.is_intact(entry):
             raise errors.OBJECT_DAMAGED.error(
-                "the copy of this file in the state directory is missing or damaged too",
+                "a file of the archive cannot be uploaded again: its copy in the state directory is missing or damaged",
                 where=str(self._spool.directory),
             )
         content = partial(self._spool.content, entry)
@@ -209,7 +209,7 @@ def _sent_of(entries: Sequence[Entry], stored: set[str]) -> set[str]:
 
 def _loss(what: str, problem: errors.BackstayError) -> errors.BackstayError:
     return errors.ARCHIVE_STOPPED.error(
-        f"{what} is missing or damaged in the storage, and backstay cannot replace it. You cannot restore a time between this "
-        "file and the next backup, which backstay makes automatically",
+        f"{what} is missing or damaged in the storage, and backstay cannot replace it. You cannot restore etcd to any time "
+        "from the first change in this file until the next backup, which backstay makes automatically",
         why=str(problem),
     )

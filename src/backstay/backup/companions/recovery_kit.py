@@ -32,8 +32,9 @@ KIT_UNPROVEN = declare(
 KIT_NO_SLOT = declare(
     "kit-no-slot",
     Severity.WARNING,
-    "One recipient (a key that should decrypt all backups) cannot decrypt the newest backup.",
-    "run `backstay recipient rewrap REPO --identity FILE`, with the private key of another recipient in FILE",
+    "One of the keys that should decrypt all backups cannot decrypt the newest backup.",
+    "run `backstay recipient rewrap REPO --identity FILE`, which gives all these keys access; FILE is a private key that can "
+    "decrypt the backup",
 )
 KIT_SEALED = declare(
     "kit-sealed",
@@ -60,8 +61,8 @@ KIT_ENCRYPTION_MISSING = declare(
 KIT_STORE_KEY = declare(
     "kit-store-key",
     Severity.WARNING,
-    "`backstay serve` encrypted the values in the backup. Backups never contain its key file, and without the file nobody can "
-    "read these values.",
+    "`backstay serve` encrypted the values in the backup. Nobody can read these values without the server's key file "
+    "(--encryption-config), and backups do not contain that file.",
     "keep a copy of the key file in a safe place, away from this host and from the backups",
 )
 KIT_NEEDS_SERVICE = declare(
@@ -80,9 +81,9 @@ KIT_TOKEN_MISSING = declare(
 KIT_COPIES_FEW = declare(
     "kit-copies-few",
     Severity.WARNING,
-    "The repositories in backstay.toml do not meet the 3-2-1 rule. It asks for three copies of the data (etcd itself is one), "
-    "on two storage systems, one at another site. backstay also asks for a copy in an object store, and for one that is "
-    "readable without backstay.",
+    "The repositories in backstay.toml do not meet the 3-2-1 rule. The rule asks for three copies of the data (etcd itself "
+    "is one) on two storage systems, with one copy at another site. backstay also asks for a copy in an object store, and "
+    "for a copy that is readable without backstay.",
     "add the missing copies to the `repositories` of the cluster in backstay.toml",
 )
 KIT_RELEASE_UNKNOWN = declare(

@@ -247,7 +247,8 @@ def _import(
         proven = inspection.hash_kv
         if proven is None:
             raise errors.SOURCE_UNSOUND.error(
-                "cannot compute the HashKV of the snapshot, so the file was not imported",
+                "cannot compute etcd's checksum of the keys and values (HashKV) for the snapshot, so the file was not "
+                "imported",
                 where=str(file.path),
                 next_step="run `backstay snapshot verify FILE` to see the damage, and import another snapshot",
             )

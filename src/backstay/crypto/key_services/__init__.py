@@ -75,5 +75,6 @@ class KeyServices:
 
             return AwsKms(public, self._environment, self._clock)
         raise errors.REPOSITORY_NEWER.error(
-            "the repository has a recipient that this release does not support", why=f"its type is {kind!r}"
+            "the repository is encrypted to a kind of key that this release of backstay does not support",
+            why=f"its type is {kind!r}",
         )

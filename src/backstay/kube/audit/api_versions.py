@@ -21,15 +21,15 @@ from backstay.kube.values import Encoding, JsonObject, KubernetesObject
 UNREADABLE = declare(
     "kube-version-unreadable",
     Severity.ERROR,
-    "The Kubernetes release of --target-version cannot read objects that are stored in this API version: on that release, "
+    "The Kubernetes release in --target-version cannot read objects that are stored in this API version: on that release, "
     "`kubectl get` fails for the whole resource type.",
     "write the objects again on the current release, before the upgrade",
 )
 NOT_SERVED = declare(
     "kube-version-not-served",
     Severity.WARNING,
-    "The Kubernetes release of --target-version can read this API version, but no longer serves it: manifests and clients that "
-    "use this version fail.",
+    "The Kubernetes release in --target-version no longer serves this API version. It can still read the stored objects, but "
+    "manifests and clients that use this version fail.",
     "update the clients that use the old version, and write the objects again",
 )
 DEFINITION = declare(

@@ -18,19 +18,20 @@ from backstay.kube.values import KubernetesObject
 ORPHAN = declare(
     "kube-orphan",
     Severity.WARNING,
-    "The owner that these objects name in ownerReferences does not exist: the garbage collector will delete the objects.",
-    "decide which of these objects you need: an object stays only if you remove its ownerReferences",
+    "An owner that these objects name in ownerReferences does not exist: the garbage collector will delete each object that "
+    "has no other owner.",
+    "to keep an object, remove the missing owner from its ownerReferences",
 )
 NO_NAMESPACE = declare(
     "kube-no-namespace",
     Severity.WARNING,
     "Objects are in a namespace that does not exist, so they are easy to overlook.",
-    "create the namespace again; if you do not need the objects, then delete the namespace, which deletes them too",
+    "create the namespace again. To get rid of the objects, delete the namespace afterwards, which deletes them too",
 )
 NO_DEFINITION = declare(
     "kube-no-definition",
     Severity.WARNING,
-    "Custom objects have no CustomResourceDefinition: no API serves them, and they stay in etcd forever.",
+    "Custom objects have no CustomResourceDefinition: no API serves them, and Kubernetes does not delete them from etcd.",
     "apply the CustomResourceDefinition again to get the objects back, or delete their keys in etcd",
 )
 NO_VOLUME = declare(

@@ -16,7 +16,7 @@ EXPIRED = declare(
     "kube-certificate-expired",
     Severity.WARNING,
     "A certificate in a Secret has expired: clients and servers reject it.",
-    "issue a new certificate; cert-manager and similar controllers do so when the Secret is deleted",
+    "issue a new certificate; if cert-manager manages this one, it does so when you delete the Secret",
 )
 EXPIRES = declare(
     "kube-certificate-expires",

@@ -24,14 +24,14 @@ from backstay.kube.values import Identity, KubernetesObject
 PLAIN = declare(
     "kube-secret-plain",
     Severity.ERROR,
-    "Secrets are stored in plain text: anyone who can read etcd's files or a backup can read every password.",
+    "Secrets are stored in plain text: anyone who can read etcd's files or an unencrypted backup can read these Secrets.",
     "encrypt at rest: `backstay kube audit SOURCE --remedy encryption.yaml` writes an EncryptionConfiguration and "
     "prints the steps to use it",
 )
 NOT_REWRITTEN = declare(
     "kube-not-encrypted",
     Severity.ERROR,
-    "The configuration encrypts this resource, but objects that were written earlier are still in plain text.",
+    "The EncryptionConfiguration encrypts this resource, but objects that were written earlier are still in plain text.",
     "write the objects again, so that the API server encrypts them: kubectl get RESOURCE -A -o json | kubectl replace -f -",
 )
 PLAIN_PAST = declare(
@@ -43,14 +43,14 @@ PLAIN_PAST = declare(
 STALE = declare(
     "kube-stale-key",
     Severity.WARNING,
-    "Objects are still encrypted with an older key or provider, not with the first one in the configuration.",
+    "Objects are still encrypted with an older key or provider, not with the first one in the EncryptionConfiguration.",
     "before you remove the old key from the configuration, write the objects again: kubectl get RESOURCE -A -o json | "
     "kubectl replace -f -",
 )
 UNREADABLE = declare(
     "kube-unreadable",
     Severity.ERROR,
-    "No key of the configuration decrypts these objects: the API server cannot list the resource while they exist.",
+    "No key in the EncryptionConfiguration decrypts these objects: the API server cannot list the resource while they exist.",
     "add the old key to the EncryptionConfiguration again, after the current key",
 )
 IDENTITY_FIRST = declare(

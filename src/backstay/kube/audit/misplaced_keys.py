@@ -21,15 +21,15 @@ OUTSIDE = declare(
 BOOTSTRAP = declare(
     "kube-bootstrap-data",
     Severity.WARNING,
-    "k3s and RKE2 store all certificates and keys of the cluster in etcd, protected only by the server's token: anyone with "
-    "that token and a backup controls the cluster.",
-    "do not store the token of the k3s or RKE2 server with the backups, and encrypt the backups",
+    "k3s and RKE2 store the cluster's certificate authorities and their keys in etcd, protected only by the server token: "
+    "anyone with that token and an unencrypted backup controls the cluster.",
+    "encrypt the backups; do not keep an unencrypted copy of the server token beside them",
 )
 OTHER_NAME = declare(
     "kube-other-name",
     Severity.ERROR,
-    "An object's name differs from the name in its key: somebody moved or forged the value in etcd. Encryption with aescbc or "
-    "secretbox does not prevent such a move.",
+    "An object's name differs from the name in its etcd key: somebody may have copied the value from another key, or forged "
+    "it. The API server decrypts such a copy too, if it uses aescbc or secretbox.",
     "compare the object with an older backup, and restore the right object from that backup",
 )
 DAMAGED = declare(

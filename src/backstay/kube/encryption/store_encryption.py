@@ -92,7 +92,10 @@ class _Ciphers:
 
     def _refuse(self, why: str, next_step: str) -> NoReturn:
         raise errors.ENCRYPTION_CONFIG_INVALID.error(
-            "the encryption configuration cannot be used for a store", where=self._where, why=why, next_step=next_step
+            "the encryption configuration cannot be used for the data of `backstay serve`",
+            where=self._where,
+            why=why,
+            next_step=next_step,
         )
 
 

@@ -88,7 +88,8 @@ def open_batch(
         raise damaged(name, "its notes belong to another run")
     if name.split("/")[1] != notes.lineage:
         raise errors.CHAIN_BROKEN.error(
-            f"`{name}` belongs to another series of backups, so somebody has moved or copied it here", where=name
+            f"`{name}` was written for another directory of the repository, so somebody has moved or copied it here",
+            where=name,
         )
     return Batch(reader, notes)
 

@@ -107,7 +107,7 @@ def put_proof(repository: Repository, proof: KeyProof, key: SigningKey, entropy:
     """Store a proof. Raises `SIGNING_KEY_INVALID` for a key that the repository does not trust."""
     if _signer(repository, key.public) is None:
         raise errors.SIGNING_KEY_INVALID.error(
-            "the repository does not trust the key that signs the result of the test",
+            "cannot store the result of the decryption test: the repository does not trust the key that would sign the result",
             where=repository.store.location,
             why=f"the key is {key.public}",
         )

@@ -104,7 +104,7 @@ def _unreadable(timeline: Timeline, name: str, item: KeyValue, versions: list[Ve
         step += f"; `{fragment('--at {}', states[1])}` is certainly before it"
     return errors.POINT_NOT_FOUND.error(
         f"backstay cannot tell when the deletion of `{name}` began",
-        why="the deletion begins when the object becomes Terminating. backstay cannot see this state, because these versions "
-        f"of the object are encrypted or damaged: {listed}",
+        why="a deletion begins when the object becomes Terminating. backstay cannot see when that happened, because these "
+        f"versions of the object are encrypted or damaged: {listed}",
         next_step=step,
     )

@@ -38,7 +38,7 @@ def merged(runs: Iterable[Iterable[StoredRecord]]) -> Iterator[StoredRecord]:
                 raise errors.CHAIN_BROKEN.error(
                     "two files of the repository have different data for the same revision",
                     where=f"revision {record.main}",
-                    why="the files come from different clusters, or from before and after a restore",
+                    why="the files may come from different clusters, or from before and after a restore",
                 )
             continue
         previous = record

@@ -19,8 +19,8 @@ from backstay.repository.repository import Repository
 NAME_SHARED = declare(
     "cluster-name-shared",
     Severity.WARNING,
-    "Two clusters are backed up under the same name. Every host counts the backups of both clusters "
-    "as its own, so each cluster gets too few backups.",
+    "Two clusters are backed up under the same name. backstay cannot tell their backups apart: after a backup of one "
+    "cluster, it may skip the backup that is due for the other.",
     "give one of the clusters another name in its backstay.toml, `[clusters.NAME]`; until then, choose each backup by its id "
     "from `backstay list REPO`, and check which cluster it is from with `backstay show REPO --at ID`",
 )

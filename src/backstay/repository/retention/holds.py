@@ -188,6 +188,7 @@ def _require_trusted(repository: Repository, key: SigningKey, *, maintains: bool
             "this host is not allowed to change which backups are protected from deletion",
             where=repository.store.location,
             why=f"the key of this host is {key.public}",
-            next_step="run the command on a maintainer host; `backstay maintainers REPO` shows `maintains` beside these hosts",
+            next_step="run the command on a host that may delete backups; `backstay maintainers REPO` shows `maintains` "
+            "beside such hosts",
         )
     return writer.label

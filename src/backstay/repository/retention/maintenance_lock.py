@@ -152,7 +152,7 @@ def break_lease(store: BlobStore, number: int, *, now: datetime) -> None:
 def _held(store: BlobStore, number: int) -> errors.BackstayError:
     end = suggest(OWN, "backstay retention break-lease {} {}", store.location, number)
     return errors.LEASE_HELD.error(
-        f"another host has locked the repository (lease {number}) to delete or merge old backups",
+        f"another host has locked the repository (lease {number}) to delete old backups or merge their files",
         where=store.location,
         next_step=f"wait a minute and try again; if no other host is working, remove the lock with `{end}`",
     )

@@ -103,7 +103,7 @@ def explaining_sweeps(repository: Repository) -> Iterator[None]:
         if not _is_swept(repository, problem.what):
             raise
         raise errors.SWEPT_MEANWHILE.error(
-            "maintenance deleted a file of the repository while this command needed it",
+            "the cleanup of expired backups deleted a file of the repository while this command needed it",
             where=repository.store.location,
             why=problem.what,
         ) from problem
@@ -141,7 +141,7 @@ def _require_there(repository: Repository, manifest: Manifest, since: int) -> No
         # A damaged chain does not prove a sweep. The damage was reported when the user chose the point.
     if is_swept:
         raise errors.POINT_NOT_FOUND.error(
-            f"maintenance deleted the backup {manifest.id} while this command was running",
+            f"the cleanup of expired backups deleted the backup {manifest.id} while this command was running",
             where=repository.store.location,
         )
 

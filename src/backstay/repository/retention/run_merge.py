@@ -100,7 +100,9 @@ def _follow(repository: Repository, lineage: str, runs: Sequence[RunReference]) 
         follows = before is None or (footer.start >= before.end and footer.before == before.after)
         if footer.lineage != lineage or not follows:
             raise errors.CHAIN_BROKEN.error(
-                f"the files cannot be merged: `{reader.name}` does not continue the file before it", where=reader.name
+                f"the data files of consecutive backups cannot be merged: `{reader.name}` does not begin where the previous "
+                "file ends",
+                where=reader.name,
             )
         before = footer
     return readers
@@ -126,7 +128,7 @@ def prove_row(
 
 def _unproven(runs: Sequence[RunReference], run: RunReference, why: str) -> errors.BackstayError:
     return errors.POINT_UNPROVEN.error(
-        f"the merged file does not have the same data as the {len(runs)} files that it replaces",
+        f"{len(runs)} data files of backups were merged into one file, but that file does not have the same data",
         where=run.name,
         why=why,
         next_step="report a bug in backstay; no backup is lost, because the original files still exist",

@@ -126,12 +126,14 @@ def decode_trust(data: bytes, number: int, repository: str, root: tuple[str, ...
     where = object_names.trust(number)
     document = read_document(data, where)
     if document.key not in root:
-        raise errors.SIGNATURE_WRONG.error(f"`{where}` is not signed by the root key of the repository", where=where)
+        raise errors.SIGNATURE_WRONG.error(
+            f"`{where}` is not signed by the repository's root key (the key in the recovery kit)", where=where
+        )
     has_roles = document.fields.get("format") == _WITH_ROLES
     fields = open_document(document.fields, "trust", where, repository, newest=_WITH_ROLES)
     if fields.number("number") != number or fields.text("previous", f"({object_names.SHA256})?") != previous:
         raise errors.CHAIN_BROKEN.error(
-            f"`{where}` does not continue the file before it in the list of trusted hosts",
+            f"`{where}` is a version of the list of trusted hosts, but does not follow from the previous version",
             where=where,
             next_step="find out who can write to the storage, and use another copy of the repository",
         )

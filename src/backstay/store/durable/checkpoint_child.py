@@ -68,7 +68,9 @@ def build_database(member: Path, index: int, target: Path, disk: StoreDisk, *, s
         log.entries.clear()
         if known + len(entries) != index:
             raise errors.DIRECTORY_INCONSISTENT.error(
-                f"entry {index} is not in the log", where=str(member), why=f"the log ends at entry {log.last_index}"
+                f"entry {index} is not in the write-ahead log",
+                where=str(member),
+                why=f"the log ends at entry {log.last_index}",
             )
         state = load_state(database, Interest(bodies(entries)))
         if sealing is not None and state.sealing_note is not None:

@@ -141,7 +141,7 @@ def _explain(segments: Segments, problem: Exception) -> BackstayError:
 
 
 def _stopped(where: str, why: str) -> BackstayError:
-    return errors.JOURNAL_STOPPED.error("the store can no longer write to its log", where=where, why=why)
+    return errors.JOURNAL_STOPPED.error("the store can no longer write to its write-ahead log", where=where, why=why)
 
 
 # --- the native writer ---

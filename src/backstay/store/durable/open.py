@@ -204,7 +204,7 @@ def _refuse_lost_log(directory: Path) -> None:
     wal_dir = directory / MEMBER / WAL
     if not wal_dir.is_dir() or not any(parse_segment_name(path.name) for path in wal_dir.iterdir()):
         raise errors.LOG_INVALID.error(
-            f"the log of `{directory}` is missing",
+            f"the write-ahead log of `{directory}` is missing",
             where=str(wal_dir),
             why="the directory contains no .wal files" if wal_dir.is_dir() else "the directory does not exist",
             next_step="copy the .wal files back if you still have them, "
@@ -226,7 +226,7 @@ def _refuse_lost_database(member: Path) -> None:
         raise errors.DIRECTORY_INCONSISTENT.error(
             f"the database of `{member.parent}` is missing",
             where=str(path),
-            why="the log is incomplete, so backstay cannot rebuild the database from the log",
+            why="the write-ahead log does not have all changes since the start, so backstay cannot rebuild the database",
             next_step="restore a snapshot: `backstay snapshot restore FILE --data-dir NEW/`",
         )
 
@@ -239,7 +239,10 @@ def _refuse_damage(directory: Path, database: Database, log: Log) -> None:
             if finding.offset is not None:
                 where += f", offset {finding.offset}"
             raise errors.LOG_INVALID.error(
-                f"the log of `{directory}` is damaged", where=where, why=finding.evidence, next_step=finding.remedy
+                f"the write-ahead log of `{directory}` is damaged",
+                where=where,
+                why=finding.evidence,
+                next_step=finding.remedy,
             )
     known = consistent_index(database)
     why = ""
@@ -271,11 +274,12 @@ def _journal_start(directory: Path, state: StoreState, log: Log) -> JournalStart
         raise errors.DIRECTORY_SEVERAL_MEMBERS.error(
             f"`{directory}` belongs to a cluster of {len(members)} members",
             where=str(directory),
-            why=f"the members are {names}; the data of a single member may differ from what the cluster has committed",
+            why=f"the members are {names}; `backstay serve` runs alone, and cannot ask the other members which of the last "
+            "writes were committed",
         )
     if members and log.metadata.node_id not in members:
         raise errors.DIRECTORY_INCONSISTENT.error(
-            f"the log and the database in `{directory}` belong to different members",
+            f"the write-ahead log and the database in `{directory}` belong to different members",
             where=str(directory),
             why=f"the log belongs to member {hex_id(log.metadata.node_id)}, but the database does not list this member",
             next_step=_without_log(directory),

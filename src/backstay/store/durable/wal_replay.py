@@ -161,5 +161,8 @@ def _put_plainly(state: StoreState, entry: LogEntry) -> bool:
 
 def _unusable(entry: LogEntry, where: Path, why: str, next_step: str = "") -> errors.BackstayError:
     return errors.LOG_INVALID.error(
-        f"the store cannot apply entry {entry.index} of its log", where=str(where), why=why, next_step=next_step
+        f"the store cannot apply entry {entry.index} of its write-ahead log",
+        where=str(where),
+        why=why,
+        next_step=next_step,
     )
