@@ -40,7 +40,7 @@ AGENT, MAINTAINER = "agent", "maintainer"
 _CLUSTER, _COPY = ("cluster",), ("cluster", "copy")
 
 RPO_PROMISED = Metric(
-    "backstay_promised_rpo_seconds", "The RPO of the tier: the writes of at most this time may be lost.", _CLUSTER
+    "backstay_promised_rpo_seconds", "The RPO of the tier: the longest time whose changes may be lost.", _CLUSTER
 )
 RTO_PROMISED = Metric(
     "backstay_promised_rto_seconds", "The RTO of the tier: a restore may take at most this time.", _CLUSTER
@@ -68,10 +68,12 @@ LAST_VERIFIED = Metric(
 )
 WAITING = Metric(
     "backstay_oldest_unverified_timestamp_seconds",
-    "Since when the backup that has waited longest has not been verified.",
+    "Of all backups that wait for verification: the time when the first one began to wait.",
     _COPY,
 )
-RTO_MEASURED = Metric("backstay_measured_rto_seconds", "How long the last proven restore of a copy took.", _COPY)
+RTO_MEASURED = Metric(
+    "backstay_measured_rto_seconds", "How long the last successful test restore from a copy took.", _COPY
+)
 POINTS = Metric("backstay_points", "How many backups a copy has.", _COPY)
 DISPUTED = Metric(
     "backstay_points_disputed",
@@ -79,7 +81,9 @@ DISPUTED = Metric(
     _COPY,
 )
 MAINTAINED = Metric(
-    "backstay_maintenance_last_success_timestamp_seconds", "When a maintainer last succeeded at every copy.", _CLUSTER
+    "backstay_maintenance_last_success_timestamp_seconds",
+    "When a maintainer last finished its tests and deletions in all copies without an error.",
+    _CLUSTER,
 )
 ARCHIVED = Metric(
     "backstay_archive_timestamp_seconds", "The archive of a copy has every change up to this time.", _COPY
