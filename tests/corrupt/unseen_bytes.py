@@ -23,7 +23,7 @@ from tests.corrupt.small_snapshot import content, map_of
 
 PAGE = Path(__file__).resolve().parents[2] / "docs" / "reference" / "what-verify-cannot-see.md"
 
-_NOTHING_COVERS = "no checksum covers these bytes, and other content is valid too"
+_NOTHING_COVERS = "no checksum covers these bytes, and the new value looks valid"
 _UNUSED = "etcd does not use these bytes"
 
 
@@ -48,20 +48,29 @@ UNSEEN: tuple[UndetectedBytes, ...] = (
         453,
         "if a key has only one record, it could have any name; with several records, a changed name is noticed",
     ),
-    UndetectedBytes("version", 27, 1, "a compaction has removed the key's earlier records, so the number is unknown"),
-    UndetectedBytes("revision key", 513, 22, "the position within a transaction; a compaction leaves gaps there"),
+    UndetectedBytes(
+        "version", 27, 1, "a compaction has removed the key's earlier records, so the right number is unknown"
+    ),
+    UndetectedBytes(
+        "revision key",
+        513,
+        22,
+        "the changes within a transaction are numbered; a compaction leaves gaps, so a changed number can look valid",
+    ),
     UndetectedBytes("lease: a value", 13, 2, "the time to live; " + _NOTHING_COVERS),
     UndetectedBytes("members: a value", 120, 69, "names and URLs; " + _NOTHING_COVERS),
     UndetectedBytes("authUsers: a value", 34, 20, "password hash and names of roles; " + _NOTHING_COVERS),
     UndetectedBytes("authRoles: a value", 18, 5, "type and keys of a permission; " + _NOTHING_COVERS),
     UndetectedBytes("auth: authRevision", 8, 8, "a counter; " + _NOTHING_COVERS),
-    UndetectedBytes("cluster: clusterVersion", 5, 2, "another version; " + _NOTHING_COVERS),
-    UndetectedBytes("meta: storageVersion", 5, 2, "another version; " + _NOTHING_COVERS),
+    UndetectedBytes("cluster: clusterVersion", 5, 2, "a release of etcd; " + _NOTHING_COVERS),
+    UndetectedBytes("meta: storageVersion", 5, 2, "a release of etcd; " + _NOTHING_COVERS),
     UndetectedBytes(
-        "meta: consistent_index", 8, 8, "only the log shows which entry was the last one; a restore writes a new value"
+        "meta: consistent_index", 8, 8, "only etcd's log shows the right index; a restore writes a new value"
     ),
-    UndetectedBytes("meta: term", 8, 8, "only the log shows the term; a restore writes a new value"),
-    UndetectedBytes("meta: confState", 52, 10, "the name of a field; a restore writes a new value"),
+    UndetectedBytes("meta: term", 8, 8, "only etcd's log shows the right term; a restore writes a new value"),
+    UndetectedBytes(
+        "meta: confState", 52, 10, "a JSON field with a changed name is ignored; a restore writes a new value"
+    ),
 )
 
 
@@ -103,7 +112,7 @@ database file has no SHA-256, and someone who changes a snapshot on purpose can 
 
 The table lists these changes. We took a small snapshot with every kind of content, and changed one bit in each of its
 {seen} bytes, one byte at a time (`tests/corrupt/unseen_bytes.py`). bbolt is the library that writes etcd's database, and
-a record is one version of one key.
+a record is one version of one key. A name before a colon is a bucket, a section of that database.
 
 | kind of byte | bytes | undetected changes | reason |
 | --- | ---: | ---: | --- |
@@ -115,8 +124,8 @@ revisions after the last compaction, create and mod revisions, lease ids, compac
 Two comparisons can find changed content that `verify` misses:
 
 * Compare the HASH of `snapshot status` with the HASH that you noted when the file was saved.
-* Compare the HashKV (`backstay hashkv`) with that of another member or another copy, at the same revision and after the
-  same compaction. HashKV covers keys and values, but not leases, users and members.
+* Compare the HashKV (`backstay hashkv`) with that of another member or another copy, at the same revision and the same
+  compact revision. HashKV covers keys and values, but not leases, users and members.
 
 Two more problems cannot be detected from a single file:
 
