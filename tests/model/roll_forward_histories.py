@@ -34,6 +34,7 @@ from tests.support.peers import Peer
 from tests.support.wrecks import Original, Wreck
 
 STEPS = 80
+_MOST_OVERLAP = 12
 
 _TOO_LITTLE_OVERLAP = (
     "the log has no write from before the backup",
@@ -74,6 +75,24 @@ def own_history(peer: Peer, place: Path, seed: int, wrecks: int = 1) -> Counter[
         # No backup is taken for a foreign database if it is put beside its own log.
         shutil.copy(chosen.choice(life.backups), life.directory / "member/snap/db")
         open_directory(life.directory).close()
+    return endings
+
+
+def every_purge(peer: Peer, place: Path, steps: Sequence[Step]) -> Counter[str]:
+    """Each backup of one history is rolled forward with every end of the log, and without a database that could show a mistake."""
+    endings, wreck = Counter[str](), Wreck("none", "missing", is_purged=True)
+    with tempfile.TemporaryDirectory(dir=place) as folder:
+        life = live(EtcdProcess(peer, Path(folder, "data"), extra_args=QUICK), steps)
+        original = Original(life.directory)
+        for path in life.backups:
+            with open_file(path) as backup:
+                index = consistent_index(backup.database)
+                for first in range(max(2, index - _MOST_OVERLAP), index + 1):
+                    directory = original.wreck(
+                        Path(folder, "wreck"), wreck, random.Random(0), keeps=first, purges=first
+                    )
+                    endings[_own_case(life, backup, directory, wreck, f"{peer}, {path.name}, log from {first}")] += 1
+                    shutil.rmtree(directory)
     return endings
 
 

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import random
 from pathlib import Path
 
 import pytest
 
-from tests.model.roll_forward_histories import STRANGERS, overwritten_tail, own_history, strangers
+from backstay.formats.requests import Put
+from tests.model.roll_forward_histories import STEPS, STRANGERS, every_purge, overwritten_tail, own_history, strangers
 from tests.support import peers
+from tests.support.etcd_lives import Step, script
 from tests.support.peers import Peer
 from tests.support.sampling import Sample, few
 
@@ -24,6 +27,36 @@ def test_the_result_has_the_hash_that_etcd_reported_at_its_revision(
 ) -> None:
     for number in sample(range(HISTORIES // RELEASES), HISTORIES):
         assert own_history(etcd_peer, tmp_path, _seed(etcd_peer, number)).total() >= 4
+
+
+@pytest.mark.soak
+def test_the_result_is_right_wherever_the_log_begins(etcd_peer: Peer, tmp_path: Path) -> None:
+    for number in range(30):
+        chosen = random.Random(_seed(etcd_peer, number))
+        steps = script(chosen, STEPS // 2, backups=1)
+        # Only directly after a change of the rules does it matter whether the backup contains its last entry.
+        for event in ("auth", "auth", "auth", "auth", "alarm"):
+            at = chosen.randrange(len(steps))
+            steps[at:at] = [(event, chosen.getrandbits(32)), ("backup", 0)]
+        assert every_purge(etcd_peer, tmp_path, steps)["end"]
+
+
+_ENABLE, _GRANT = ("auth", 4), ("auth", 9)
+"""The second one lets alice write all keys. She makes every fourth request."""
+_PUTS = [Put(b"c", b"the value number %d" % number) for number in range(7)]
+
+
+@pytest.mark.parametrize(
+    "steps",
+    [
+        [*_PUTS[:1], _ENABLE, *_PUTS[1:4], _GRANT, ("backup", 0), *_PUTS[4:]],
+        [_ENABLE, *_PUTS[:3], _GRANT, _PUTS[2], ("backup", 0), *_PUTS[3:]],
+    ],
+    ids=["a grant", "a put that was denied before"],
+)
+def test_the_last_entry_of_a_backup_is_not_applied_again_for_lack_of_proof(steps: list[Step], tmp_path: Path) -> None:
+    """Only a contradiction shows that etcd 3.5 has stored the index of an entry without its effect."""
+    assert every_purge(peers.peer("3.5.35"), tmp_path, steps).total() > 10
 
 
 @pytest.mark.parametrize("kind", few(STRANGERS, 3))

@@ -53,10 +53,10 @@ class Original:
         ]
         self.last_index = max(self._indexes)
 
-    def wreck(self, target: Path, wreck: Wreck, chosen: random.Random, *, keeps: int) -> Path:
-        """Write a wrecked copy to `target`. A purge keeps the entry `keeps`, and a random number of entries before it."""
+    def wreck(self, target: Path, wreck: Wreck, chosen: random.Random, *, keeps: int, purges: int = 2) -> Path:
+        """Write a wrecked copy to `target`. A purge keeps the entry `keeps`, and no entry before `purges`."""
         starts = {chosen.randint(2, self.last_index) for _ in range(3)}
-        first = chosen.randint(min(2, keeps), keeps) if wreck.is_purged else 0
+        first = chosen.randint(min(purges, keeps), keeps) if wreck.is_purged else 0
         segments = [(name, data) for name, data in self._segments({first, *starts}) if name.first_index >= first]
         _harm_log(segments, wreck.log, chosen)
         for folder in ("wal", "snap"):

@@ -44,6 +44,14 @@ class Proof:
     """Leases in the backup that may have been granted after its `consistent_index`."""
 
 
+@dataclass(frozen=True, slots=True)
+class _Doubt:
+    """Why there is no proof. Either the log contradicts the backup, or the evidence is only too weak."""
+
+    why: str
+    is_contradiction: bool
+
+
 def unproven(log: MemberLog, why: str, next_step: str = "") -> BackstayError:
     """The error `ROLL_FORWARD_UNPROVEN`."""
     what = f"the backup cannot be rolled forward with the log of `{log.path}`"
@@ -63,18 +71,18 @@ def prove(backup: OpenedStore, log: MemberLog, progress: Progress) -> Proof:
         raise unproven(
             log, f"entry {index} has term {stretch.term(index)} in the log, but term {state.term} in the backup"
         )
-    problems = []
+    doubts: list[_Doubt] = []
     for applied in applied_indexes(state):
-        try:
-            proof = _prove_at(backup, log, state, stretch, applied, progress)
-        except errors.RollForwardUnproven as problem:
-            problems.append(problem)
-            continue
-        # etcd 3.5.0 to 3.5.2 may not have applied the last entry. No revision shows this for these requests; they can be repeated.
-        is_repeated = len(applied_indexes(state)) > 1 and isinstance(_body(stretch, index), _REPEATABLE)
-        state.consistent_index = index - 1 if is_repeated else applied
-        return proof
-    raise problems[0]
+        found = _prove_at(backup, log, state, stretch, applied, progress)
+        if isinstance(found, Proof):
+            # etcd 3.5.0 to 3.5.2 may not have applied the last entry. No revision shows this for these; they can be repeated.
+            is_repeated = len(applied_indexes(state)) > 1 and isinstance(_body(stretch, index), _REPEATABLE)
+            state.consistent_index = index - 1 if is_repeated else applied
+            return found
+        doubts.append(found)
+        if not found.is_contradiction:
+            break  # the backup may have the effect of this entry, which must not be applied twice
+    raise unproven(log, doubts[0].why)
 
 
 _REPEATABLE = (requests.LeaseGrant, requests.LeaseRevoke, requests.Alarm, requests.Compaction)
@@ -119,21 +127,21 @@ def _why_not_reached(log: MemberLog, index: int) -> str:
 
 def _prove_at(
     backup: OpenedStore, log: MemberLog, state: Replay, stretch: Stretch, index: int, progress: Progress
-) -> Proof:
+) -> Proof | _Doubt:
     """Prove rule 3 for the case that the backup has the effects of the entries up to `index`."""
     progress.begin("comparing the backup with the log", stretch.size(range(stretch.first_index, index + 1)))
     is_restored = stretch.first_index == 1 and wal.follows_a_restore(stretch.founding_changes, log.stretches.snapshots)
     if stretch.first_index == 1 and not is_restored:
         replayed = Replay(empty_database(), stretch)
         if difference := _difference(backup, state, replayed, index, progress):
-            raise unproven(log, f"the log has the whole history of its cluster, and {difference}")
+            return _Doubt(f"the log has the whole history of its cluster, and {difference}", is_contradiction=True)
         if not replayed.unusable:
             if index_lags(state):
                 state.alarms, state.leases.granted = replayed.alarms, replayed.leases.granted
             return Proof(state, stretch, EMPTY_STORE)
     overlap = compare(state, _backwards(stretch, index, progress), _later(stretch, index))
     if why := _why_not_enough(overlap, stretch, index, is_restored=is_restored):
-        raise unproven(log, why)
+        return _Doubt(why, is_contradiction=bool(overlap.contradiction))
     if not index_lags(state):
         return Proof(state, stretch, overlap.confirmed_after)
     state.alarms = {alarm for alarm in {*state.alarms, *overlap.alarms} if overlap.alarms.get(alarm, True)}
