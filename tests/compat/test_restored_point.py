@@ -20,7 +20,7 @@ from backstay.restore.restore import RestoredPoint, plan_restore, restore
 from backstay.runtime.clock import SystemClock
 from backstay.snapshot.hash import hash_kv_of
 from backstay.snapshot.opened import open_file
-from backstay.snapshot.restore import Changes
+from backstay.snapshot.restore import Changes, LeaseTreatment
 from backstay.telemetry import SilentProgress
 from backstay.testing import Etcd
 from backstay.text.values import Revision
@@ -28,7 +28,7 @@ from tests.support.etcd_process import StartEtcd
 from tests.support.followed_cluster import BatchWriter
 from tests.support.maintained_repository import MaintainedRepository
 from tests.support.peers import Peer
-from tests.support.restores import one_directory
+from tests.support.restores import one_directory, restore_one
 from tests.support.sample_repository import Cluster, SampleRepository, small_history
 
 
@@ -91,6 +91,33 @@ def test_real_etcd_tells_a_watch_the_same(
     restored(repo, tmp_path / "data", is_directory=True)
     with Client(ConnectionOptions.of([start_etcd(newest_peer, tmp_path / "data").endpoint])) as client:
         informer(client, seen)
+
+
+@pytest.mark.parametrize("puts", [0, 3, 40, 6_000], ids=["empty", "inline", "one branch", "two levels of branches"])
+def test_a_directory_has_the_same_content_as_one_from_the_restored_file(puts: int, tmp_path: Path) -> None:
+    repo, cluster = SampleRepository(spill=tmp_path), Cluster()
+    cluster.leases[0x77] = 60
+    for number in range(puts):
+        cluster.put(b"key %d" % (number % 500), b"%d " % number * 30, 0x77 * (number % 5 == 0))
+    repo.back_up(cluster)
+    restored(repo, tmp_path / "backup.db")
+    reader = repo.reader(repo.catalogue().points[-1])
+    for number, changes in enumerate((Changes(), *(Changes(bump=1_000, leases=each) for each in LeaseTreatment))):
+        ours, theirs = tmp_path / f"{number}-of-point", tmp_path / f"{number}-of-file"
+        plan = plan_restore(reader, ours, directory=replace(one_directory(ours), changes=changes))
+        made = restore(
+            reader, plan, disk=LocalDisk(), clock=SystemClock(), entropy=repo.entropy, progress=SilentProgress()
+        )
+        expected = restore_one(tmp_path / "backup.db", theirs, changes).result
+        assert made.directory is not None and replace(made.directory, database_size=expected.database_size) == expected
+        assert made.directory.database_size == (ours / "member/snap/db").stat().st_size
+        assert _buckets(ours) == _buckets(theirs)
+    assert not list(tmp_path.glob("*.part-*"))
+
+
+def _buckets(directory: Path) -> dict[bytes, list[tuple[bytes, bytes]]]:
+    with open_file(directory / "member/snap/db") as store:
+        return {name: list(store.bucket_items(name)) for name in store.bucket_names()}
 
 
 def test_every_revision_of_the_history_restores_exactly(repo: SampleRepository, tmp_path: Path) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import errno
 import hashlib
 import os
+from itertools import count
 from pathlib import Path
 
 import pytest
@@ -122,20 +123,29 @@ def test_a_bit_that_the_disk_changes_is_found_before_the_file_has_its_name(
     assert not list(tmp_path.iterdir())
 
 
-@pytest.mark.parametrize("offset", [20, 4096 + 20, 8192, 8200, 8300, -4096, -1])
-def test_no_directory_is_made_from_a_temporary_file_that_the_disk_has_changed(
-    repo: SampleRepository, offset: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+@pytest.mark.parametrize(
+    ("write", "offset", "kind"),
+    [
+        *((1, offset, errors.POINT_UNPROVEN) for offset in (20, 4096 + 20, 8192, 8200, 8300, -4096, -1)),
+        *((2, offset, errors.RESTORE_UNPROVEN) for offset in (20, 4096 + 20, -4096, -1)),
+    ],
+)
+def test_no_directory_is_made_from_a_file_that_the_disk_has_changed(
+    repo: SampleRepository, write: int, offset: int, kind: errors.ErrorKind, tmp_path: Path
 ) -> None:
+    """The meta pages are written twice: those of the rebuilt backup, and then those of the new database."""
+    writes = count(1)
+
     class Forgetful(LocalDisk):
         def write_at(self, descriptor: int, data: bytes, at: int) -> None:
             super().write_at(descriptor, data, at)
-            place = offset % os.fstat(descriptor).st_size
-            super().write_at(descriptor, bytes([os.pread(descriptor, 1, place)[0] ^ 0x40]), place)
+            if at == 0 and next(writes) == write:
+                place = offset % os.fstat(descriptor).st_size
+                super().write_at(descriptor, bytes([os.pread(descriptor, 1, place)[0] ^ 0x40]), place)
 
-    monkeypatch.setattr("backstay.restore.temporary_snapshot.LocalDisk", Forgetful)
     with pytest.raises(BackstayError) as raised:
-        restored(repo, tmp_path / "target", LocalDisk(), is_directory=True)
-    assert raised.value.kind is errors.POINT_UNPROVEN
+        restored(repo, tmp_path / "target", Forgetful(), is_directory=True)
+    assert raised.value.kind is kind
     assert list(tmp_path.iterdir()) == []
 
 

@@ -28,6 +28,7 @@ if TYPE_CHECKING:
         make_directories,
         make_parents,
         rewrite,
+        temporary_file,
         write_durable,
     )
     from backstay.durable.disk import Buffers, Disk, LocalDisk
@@ -70,6 +71,7 @@ __all__ = [
     "scratch_directory",
     "scratch_place",
     "target_error",
+    "temporary_file",
     "translated",
     "write_durable",
 ]
@@ -103,6 +105,7 @@ __getattr__ = lazy_names(
         "make_directories": "atomic_write",
         "make_parents": "atomic_write",
         "rewrite": "atomic_write",
+        "temporary_file": "atomic_write",
         "write_durable": "atomic_write",
     },
 )

@@ -86,6 +86,20 @@ def durable_file(disk: Disk, final: Path, *, mode: int = 0o600, replaces: bool =
         disk.sync_directory(final.parent)
 
 
+@contextlib.contextmanager
+def temporary_file(disk: Disk, directory: Path, mode: int) -> Iterator[DurableFile]:
+    """A file with a temporary name in `directory`. It is removed at the end, unless the caller has published it."""
+    with translated(directory):
+        remove_leftovers(directory)
+        held = hold_file(disk, directory, mode)
+    try:
+        yield DurableFile(disk, held)
+    finally:
+        with contextlib.suppress(OSError):
+            held.path.unlink()
+        os.close(held.descriptor)
+
+
 PARENT_MODE = 0o755
 """The mode of parent directories, even if the directory itself is private to its owner."""
 

@@ -2,29 +2,33 @@
 
 Called by `backstay restore`. The file gets its name only after it was written and read back. It ends with the SHA-256 that
 `etcdutl snapshot restore` and `backstay snapshot restore` require. Data directories are made by the same code as those of any
-snapshot, from a file without a name.
+snapshot; the rebuilt file becomes their database.
 """
 
 from __future__ import annotations
 
-from contextlib import ExitStack
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import field, replace
 from pathlib import Path
+from typing import NamedTuple
 
 from backstay import errors
 from backstay.crypto.object_encryption import ObjectClass
-from backstay.durable import Disk, durable_file, require_room, scratch_directory
+from backstay.durable import Disk, DurableFile, durable_file, require_room, temporary_file, translated
 from backstay.repository.lineage.manifest import Manifest, PointFacts
 from backstay.repository.points.native_records import spilled_bytes
 from backstay.repository.points.reader import PointReader
 from backstay.repository.repository import Entropy
 from backstay.restore.rebuild import Rebuilt, rebuild_into
-from backstay.restore.temporary_snapshot import opened_unproven
 from backstay.runtime import native
 from backstay.runtime.clock import Clock
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot import restore as snapshot_restore
+from backstay.snapshot.canonical import ReadBack
 from backstay.snapshot.inspect import Trailer
+from backstay.snapshot.opened import OpenedStore
+from backstay.snapshot.opened.open import open_nameless
 from backstay.snapshot.restore import Changes, NewCluster, RestorePlan, RestoreResult, Target
 from backstay.snapshot.restore.directories import is_volume, refuse_occupied_targets
 from backstay.telemetry import Progress
@@ -122,38 +126,68 @@ def restore(
         rebuilt, sha256 = _write(point, plan, disk=disk, entropy=entropy, progress=progress)
         return RestoredPoint(plan, rebuilt, sha256.hex(), clock.monotonic() - began, compact)
     options = plan.directory
-    with ExitStack() as stack:
-        path = options.parent or plan.target
-        # Use a directory inside a volume, and not beside it: the disk with the mount point may be small or read-only.
-        beside = stack.enter_context(scratch_directory(path)) if is_volume(path) else path.absolute().parent
-        store, rebuilt, read_back = stack.enter_context(
-            opened_unproven(point, beside, entropy=entropy, progress=progress, revision=plan.revision)
-        )
+    with _opened_unproven(point, plan, disk=disk, entropy=entropy, progress=progress) as unproven:
+        store, read_back = unproven.store, unproven.read_back
         facts = snapshot_restore.examine(store, skip_hash_check=False, progress=progress, digest=read_back)
         facts = replace(facts, trailer=Trailer.RIGHT)  # the file has no trailer: the backup has its SHA-256
         directory_plan = snapshot_restore.make_plan(facts, options.changes, options.cluster, options.targets)
         result = snapshot_restore.restore(
             store, directory_plan, options.cluster, options.targets,
-            disk=disk, progress=progress, parent=options.parent, digest=read_back,
+            disk=disk, progress=progress, parent=options.parent, digest=read_back, spare=unproven.file,
         )  # fmt: skip
         sha256 = read_back.sha256()
-    return RestoredPoint(plan, rebuilt, sha256.hex(), clock.monotonic() - began, compact, directory_plan, result)
+    seconds = clock.monotonic() - began
+    return RestoredPoint(plan, unproven.rebuilt, sha256.hex(), seconds, compact, directory_plan, result)
+
+
+class _Unproven(NamedTuple):
+    """A rebuilt point whose file is still being read back. Publish nothing of it before `read_back` has proven it."""
+
+    file: DurableFile
+    store: OpenedStore
+    rebuilt: Rebuilt
+    read_back: ReadBack
+
+
+@contextmanager
+def _opened_unproven(
+    point: PointReader, plan: PointPlan, *, disk: Disk, entropy: Entropy, progress: Progress
+) -> Iterator[_Unproven]:
+    """Rebuild the point into a temporary file on the file system of the target."""
+    place = _place(plan)
+    with temporary_file(disk, place, FILE_MODE) as file:
+        with translated(place):
+            rebuilt, snapshot = rebuild_into(
+                file, point, spill=place, entropy=entropy, progress=progress, revision=plan.revision
+            )
+            read_back = snapshot.complete(rebuilt.file, place, is_scratch=True)
+        with read_back:
+            try:
+                with open_nameless(file.descriptor) as store:
+                    yield _Unproven(file, store, rebuilt, read_back)
+            except errors.FormatError:
+                read_back.require()  # a file that differs from the backup explains all other damage
+                raise
+
+
+def _place(plan: PointPlan) -> Path:
+    """The directory for temporary files. It is inside a volume, and not beside it: the disk with the mount point may be small."""
+    path = plan.target if plan.directory is None else plan.directory.parent or plan.target
+    return path if is_volume(path) else path.absolute().parent
 
 
 def _require_room(plan: PointPlan, spilled: int) -> None:
     """Raise `TARGET_FULL` if the disk has too little free space for the target and the temporary files beside it.
 
-    Records are sorted in a temporary file of `spilled` bytes. A data directory is made from the canonical file, so both exist for a
-    while. If the restore changes the database, only one file is counted, because the changed database may be smaller.
+    Records are sorted in a temporary file of `spilled` bytes, which is gone before further members get their copies.
     """
     if plan.is_of_history:
         return
     size, options = plan.written_bytes, plan.directory
-    path = plan.target if options is None else options.parent or plan.target
-    copies = 1 if options is None or options.changes != Changes() else 1 + len(options.targets)
+    further = 0 if options is None else len(options.targets) - 1
     require_room(
-        path if is_volume(path) else path.absolute().parent,
-        size + max(spilled, size * (copies - 1)),
+        _place(plan),
+        size + max(spilled, size * further),
         f"the restored backup {plan.manifest.id}",
         largest_file_bytes=size,
     )

@@ -8,18 +8,13 @@ This takes as much memory as a restore; the store is never in memory as a whole.
 from __future__ import annotations
 
 import tempfile
-from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
-from typing import NamedTuple
 
-from backstay import errors
 from backstay.durable import DurableFile, Held, LocalDisk, translated
 from backstay.repository.points.reader import PointReader
 from backstay.repository.repository import Entropy
 from backstay.restore.rebuild import Rebuilt, rebuild_into
 from backstay.runtime.quick_dataclass import dataclass
-from backstay.snapshot.canonical import ReadBack, SnapshotFile
 from backstay.snapshot.opened import OpenedStore
 from backstay.snapshot.opened.open import open_nameless
 from backstay.telemetry import Progress
@@ -34,14 +29,6 @@ class PrivateStore:
     sha256: bytes
 
 
-class UnprovenStore(NamedTuple):
-    """A store whose file is still being read back. Publish nothing that is made from it before `read_back` has proven it."""
-
-    store: OpenedStore
-    rebuilt: Rebuilt
-    read_back: ReadBack
-
-
 def open_private(
     point: PointReader, directory: Path, *, entropy: Entropy, progress: Progress, revision: int | None = None
 ) -> PrivateStore:
@@ -49,37 +36,10 @@ def open_private(
 
     Raises the errors of reading, `POINT_UNPROVEN`, `TARGET_FULL`, `TARGET_UNWRITABLE`.
     """
-    with _written(point, directory, entropy, progress, revision) as (descriptor, rebuilt, file):
-        sha256 = file.finish(rebuilt.file, directory, is_scratch=True)
-        return PrivateStore(open_nameless(descriptor), rebuilt, sha256)
-
-
-@contextmanager
-def opened_unproven(
-    point: PointReader, directory: Path, *, entropy: Entropy, progress: Progress, revision: int
-) -> Iterator[UnprovenStore]:
-    """Like `open_private`, for a caller that has long work of its own: a thread proves the file meanwhile."""
-    with (
-        _written(point, directory, entropy, progress, revision) as (descriptor, rebuilt, file),
-        file.complete(rebuilt.file, directory, is_scratch=True) as read_back,
-    ):
-        try:
-            with open_nameless(descriptor) as store:
-                yield UnprovenStore(store, rebuilt, read_back)
-        except errors.FormatError:
-            read_back.require()  # a file that differs from the backup explains all other damage
-            raise
-
-
-@contextmanager
-def _written(
-    point: PointReader, directory: Path, entropy: Entropy, progress: Progress, revision: int | None
-) -> Iterator[tuple[int, Rebuilt, SnapshotFile]]:
     with translated(directory), tempfile.TemporaryFile(prefix="backstay-", dir=directory, buffering=0) as nameless:
         file = DurableFile(LocalDisk(), Held(directory, nameless.fileno()))
-        yield (
-            nameless.fileno(),
-            *rebuild_into(
-                file, point, spill=directory, entropy=entropy, progress=progress, revision=revision, is_scratch=True
-            ),
+        rebuilt, snapshot = rebuild_into(
+            file, point, spill=directory, entropy=entropy, progress=progress, revision=revision, is_scratch=True
         )
+        sha256 = snapshot.finish(rebuilt.file, directory, is_scratch=True)
+        return PrivateStore(open_nameless(nameless.fileno()), rebuilt, sha256)

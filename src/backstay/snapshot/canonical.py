@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import hashlib
 import mmap
+import os
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from itertools import groupby
@@ -127,12 +128,15 @@ class SnapshotFile:
 
 
 class ReadBack(Closing):
-    """Reads a file back in a thread, and compares its pages with `built`. The file must stay open until `close`."""
+    """Reads a file back in a thread, and compares its pages with `built`. The file must stay open until `close`.
+
+    The meta pages are read at once, so the caller may replace them, and append pages, while the thread runs.
+    """
 
     def __init__(self, descriptor: int, built: CanonicalFile, where: str) -> None:
         self._built, self._where, self._is_closed = built, where, False
         self._thread = ThreadPoolExecutor(1, thread_name_prefix="backstay-read-back")
-        self._digests = self._thread.submit(self._read, descriptor)
+        self._digests = self._thread.submit(self._read, descriptor, os.pread(descriptor, 2 * built.page_size, 0))
 
     def sha256(self) -> bytes:
         """Wait for the SHA-256 of the file. Raises `POINT_UNPROVEN` if the file differs from what was built."""
@@ -154,15 +158,12 @@ class ReadBack(Closing):
         self._is_closed = True
         self._thread.shutdown()
 
-    def _read(self, descriptor: int) -> tuple[bytes, bytes]:
-        metas = 2 * self._built.page_size
+    def _read(self, descriptor: int, first: bytes) -> tuple[bytes, bytes]:
         with (
             mmap.mmap(descriptor, self._built.size, access=mmap.ACCESS_READ) as mapping,
             memoryview(mapping) as view,
-            view[metas:] as pages,
-            view[:metas] as head,
+            view[len(first) :] as pages,
         ):
-            first = bytes(head)
             digests = _PagesDigests(first) if native.absent else native.extension.PagesDigests(first)
             for start in range(0, len(pages), _READ_BYTES):
                 if self._is_closed:

@@ -1,10 +1,13 @@
-"""Writes the database of a restored member in one pass, and reads the file back to verify it."""
+"""Writes the database of a restored member, and reads the file back to verify it.
+
+`write_database` builds a new file in one pass. `convert_database` saves that pass if the source is a temporary file anyway.
+"""
 
 from __future__ import annotations
 
 import contextlib
 import mmap
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from backstay import errors
@@ -12,14 +15,15 @@ from backstay.durable import Disk, DurableFile, durable_file, translated
 from backstay.durable.writeback import Flushing
 from backstay.errors import FormatError
 from backstay.errors.findings import Severity
-from backstay.formats.bbolt import build, layout, open_database
+from backstay.formats import schema
+from backstay.formats.bbolt import build, extend, layout, open_database
 from backstay.formats.hashkv import CURRENT_RULE
 from backstay.runtime.quick_dataclass import dataclass
 from backstay.snapshot.inspect import inspect_database
 from backstay.snapshot.opened import OpenedStore
 from backstay.snapshot.restore.members import NewCluster
 from backstay.snapshot.restore.plan import RestorePlan
-from backstay.snapshot.restore.records import restored_buckets
+from backstay.snapshot.restore.records import bump_record, restored_buckets
 from backstay.snapshot.restore.source_check import PendingDigest
 from backstay.telemetry import Progress
 
@@ -72,24 +76,67 @@ def write_database(
         flushing.settle()
         file.write_at(built.meta_pages, 0)
         flushing.flush()
-        result = _prove(file, path, plan, built.hash, built.size, progress)
+        result = _prove(
+            file, path, plan, progress, lambda buffer, checksum: (len(buffer), checksum) == (built.size, built.hash)
+        )
         if digest is not None:
             digest.require()
         store.require_unchanged()
         return result
 
 
-def _prove(
-    file: DurableFile, path: Path, plan: RestorePlan, checksum: int, size: int, progress: Progress
+def convert_database(
+    disk: Disk,
+    path: Path,
+    file: DurableFile,
+    store: OpenedStore,
+    plan: RestorePlan,
+    cluster: NewCluster,
+    *,
+    progress: Progress,
+    digest: PendingDigest,
 ) -> RestoreResult:
-    """Read the new database back. Raises `RESTORE_UNPROVEN` if it differs from the plan."""
+    """Turn `file`, on which `store` is opened, into the new database, and move it to `path`. The plan must keep the records.
+
+    Like a transaction of bbolt, this only appends pages and replaces the meta pages. So `digest` proves the old pages, and only
+    the new ones are compared here. `store` cannot be read afterwards.
+    """
+    others = {name: items for name, items in restored_buckets(store, plan, cluster) if name != schema.KEY}
+    pages: list[bytes] = []
+    extension = extend(
+        store.database, schema.KEY, lambda writer: writer.write_leaves(bump_record(plan), 0), others, pages.extend
+    )
+    store.require_unchanged()
+    head, tail, old_size = extension.meta_pages, b"".join(pages), store.database.data_size
+    with translated(path, needed_bytes=extension.size):
+        file.write_at(tail, old_size)
+        file.write_at(head, 0)
+        with Flushing(file) as flushing:
+            flushing.flush()
+            result = _prove(
+                file, path, plan, progress, lambda buffer, _: (buffer[: len(head)], buffer[old_size:]) == (head, tail)
+            )
+            digest.require()
+        disk.publish(file.path, path)
+        disk.sync_directory(path.parent)
+    return result
+
+
+def _prove(
+    file: DurableFile, path: Path, plan: RestorePlan, progress: Progress, is_written: Callable[[mmap.mmap, int], bool]
+) -> RestoreResult:
+    """Read the new database back. Raises `RESTORE_UNPROVEN` if it differs from the plan.
+
+    `is_written` gets the content of the file and etcd's HASH of it, and tells whether that is what the caller wrote.
+    """
+    size = file.size
     progress.begin("proving", size)
     try:
         with mapped(file) as buffer:
             database = open_database(buffer)
             inspection = inspect_database(database, with_hash_kv=CURRENT_RULE)
             faults = [str(finding) for finding in inspection.findings if finding.severity is Severity.ERROR]
-            if inspection.hash != checksum or len(buffer) != size:
+            if not is_written(buffer, inspection.hash):
                 faults.append("its content differs from what was written")
             if inspection.current_revision != plan.revision_after:
                 faults.append(f"its revision is {inspection.current_revision}, not {plan.revision_after}")

@@ -51,6 +51,16 @@ def restored_buckets(
         yield name, _items(name, store, plan, cluster)
 
 
+def keeps_records(plan: RestorePlan) -> bool:
+    """Whether the restored database has every record of the source unchanged, followed only by `bump_record`."""
+    return plan.leases not in _WITHOUT_LEASES
+
+
+def bump_record(plan: RestorePlan) -> list[Item]:
+    """The record that raises the revision; nothing without a bump."""
+    return [(mvcc.encode_revision(RevisionKey(plan.revision_after, 0)), b"")] if plan.bump else []
+
+
 def _items(name: bytes, store: OpenedStore, plan: RestorePlan, cluster: NewCluster) -> Iterable[Item]:
     match name:
         case schema.KEY:
@@ -73,10 +83,9 @@ def _items(name: bytes, store: OpenedStore, plan: RestorePlan, cluster: NewClust
 
 def _records(store: OpenedStore, plan: RestorePlan) -> Iterable[Item]:
     items = store.all_elements()
-    bump = [(mvcc.encode_revision(RevisionKey(plan.revision_after, 0)), b"")] if plan.bump else []
-    if plan.leases in _WITHOUT_LEASES:
-        return chain(_changed(items, plan), bump)
-    items.more = chain(items.more, bump)
+    if not keeps_records(plan):
+        return chain(_changed(items, plan), bump_record(plan))
+    items.more = chain(items.more, bump_record(plan))
     return items
 
 

@@ -12,16 +12,16 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from backstay.durable import Disk, durable_directory, make_parents, require_room, translated, write_durable
+from backstay.durable import Disk, DurableFile, durable_directory, make_parents, require_room, translated, write_durable
 from backstay.formats import raft_snapshot
 from backstay.formats.membership import Member
 from backstay.formats.raft_snapshot import RaftSnapshot, RaftSnapshotName, V2Store
 from backstay.snapshot.opened import OpenedStore
-from backstay.snapshot.restore.database import FILE_MODE, RestoreResult, copy_database, write_database
+from backstay.snapshot.restore.database import FILE_MODE, RestoreResult, convert_database, copy_database, write_database
 from backstay.snapshot.restore.directories import DIRECTORY_MODE, appearing, fill_both, refuse_occupied_targets
 from backstay.snapshot.restore.members import NewCluster
 from backstay.snapshot.restore.plan import RestorePlan, Target
-from backstay.snapshot.restore.records import LOG_TERM
+from backstay.snapshot.restore.records import LOG_TERM, keeps_records
 from backstay.snapshot.restore.source_check import PendingDigest
 from backstay.snapshot.restore.wal import write_log
 from backstay.telemetry import Progress
@@ -37,16 +37,19 @@ def restore(
     progress: Progress,
     parent: Path | None = None,
     digest: PendingDigest | None = None,
+    spare: DurableFile | None = None,
 ) -> RestoreResult:
     """Carry out `plan`: write the directories of `targets`. They are published only if `digest` is correct.
 
+    `spare` is the file of `store`, if it is a temporary file on the file system of the targets: it may become the new database.
     For several members, `parent` contains the directories, and is published as a whole. Raises `TARGET_EXISTS`, `TARGET_FULL`,
     `TARGET_UNWRITABLE`, `INPUT_OUTPUT`, and `RESTORE_UNPROVEN` if a file differs from what was written.
     """
     members = [(cluster.member(target.name), target) for target in targets]
     refuse_occupied_targets(targets, parent)
-    size = plan.needed_bytes
-    require_room(parent or targets[0].directory, size * len(targets), "the new database", largest_file_bytes=size)
+    filling = _Filling(disk, store, plan, cluster, progress, digest, spare if keeps_records(plan) else None)
+    size, new_files = plan.needed_bytes, len(targets) - (filling.spare is not None)
+    require_room(parent or targets[0].directory, size * new_files, "the new database", largest_file_bytes=size)
     make_parents(disk, parent or targets[0].directory)
     if (log := targets[0].wal_directory) is not None and not log.absolute().is_relative_to(
         targets[0].directory.absolute()
@@ -58,13 +61,12 @@ def restore(
             for member, target in members:
                 own = temporary / target.directory.name
                 disk.make_directory(own, DIRECTORY_MODE)
-                filling = _Filling(disk, store, plan, cluster, progress, digest)
                 proven = filling.fill(own, own / "member" / "wal", member, copy_of=first) or proven
                 disk.sync_directory(own)
                 first = first or own / "member" / "snap" / "db"
     else:
         ((member, target),) = members
-        proven = _restore_one(_Filling(disk, store, plan, cluster, progress, digest), member, target, disk)
+        proven = _restore_one(filling, member, target, disk)
     assert proven is not None
     return proven
 
@@ -98,6 +100,7 @@ class _Filling:
         cluster: NewCluster,
         progress: Progress,
         digest: PendingDigest | None,
+        spare: DurableFile | None,
     ) -> None:
         self._disk = disk
         self._store = store
@@ -105,6 +108,7 @@ class _Filling:
         self.cluster = cluster
         self._progress = progress
         self._digest = digest
+        self.spare = spare
 
     def fill(
         self, directory: Path, wal_dir: Path | None, member: Member, *, copy_of: Path | None = None
@@ -116,15 +120,7 @@ class _Filling:
         self._make(snap)
         proven = None
         if copy_of is None:
-            proven = write_database(
-                self._disk,
-                snap / "db",
-                self._store,
-                self._plan,
-                self.cluster,
-                progress=self._progress,
-                digest=self._digest,
-            )
+            proven = self._write_database(snap / "db")
         else:
             copy_database(self._disk, copy_of, snap / "db", self._progress)
         self._write_raft_snapshot(snap)
@@ -141,6 +137,17 @@ class _Filling:
                 self._disk.sync_directory(ancestor)
         self._disk.sync_directory(member_directory)
         return proven
+
+    def _write_database(self, path: Path) -> RestoreResult:
+        disk, progress, digest, content = (
+            self._disk,
+            self._progress,
+            self._digest,
+            (self._store, self._plan, self.cluster),
+        )
+        if self.spare is not None and digest is not None:
+            return convert_database(disk, path, self.spare, *content, progress=progress, digest=digest)
+        return write_database(disk, path, *content, progress=progress, digest=digest)
 
     def _write_raft_snapshot(self, directory: Path) -> None:
         """Write the raft snapshot, which etcd up to 3.6 reads when it starts."""
