@@ -1,15 +1,17 @@
-"""A faster `dataclass` for the value types that every command loads: it takes a third of the standard library's time.
+"""A faster `dataclass` for the value types that every command loads.
 
     from backstay.runtime.quick_dataclass import dataclass
 
 For a frozen class with slots, the standard library compiles seven methods in two thirds of a millisecond, and a command that
-takes a tenth of a second creates forty such classes. Here only `__init__` is compiled; the classes behave the same.
-Restrictions: no base class that is a dataclass, and every field must be in `__init__`, also as a positional argument.
+takes a quarter of a second declares a hundred such classes, and uses a third of them. Here a class gets its methods at its first
+use, and only `__init__` is compiled; the classes behave the same.
+Restrictions: no base class that is a dataclass, no `ClassVar`, and every field must be a positional argument of `__init__`.
 """
 
 from __future__ import annotations
 
 import dataclasses
+import threading
 from collections.abc import Callable, Mapping, Sequence
 from operator import attrgetter
 from typing import TYPE_CHECKING, Any
@@ -33,22 +35,54 @@ class _Factory:
 _set = object.__setattr__
 
 
+_LATER = (
+    "__init__", "__repr__", "__eq__", "__hash__", "__getstate__", "__setstate__", "__replace__",
+    "__dataclass_fields__", "__dataclass_params__",
+)  # fmt: skip
+_completing = threading.RLock()  # a default value may belong to another class that is not complete yet
+
+
 def _made(cls: type) -> Any:
-    own = vars(cls)
-    cls.__doc__ = cls.__doc__ or cls.__name__  # otherwise it is built from the signature, which is the slowest part
-    made: Any = dataclasses.dataclass(init=False, repr=False, eq=False, slots=True)(cls)
-    fields = dataclasses.fields(made)
-    methods = {
-        "__init__": _initialiser(fields, has_more=hasattr(made, "__post_init__")),
-        **_reading(fields),
-        **_FROZEN,
-    }
-    for name, method in methods.items():
-        if own.get(name) is None:
-            setattr(made, name, method)
-    made.__init__.__qualname__ = f"{made.__qualname__}.__init__"  # shown in errors about its arguments
-    made.__dataclass_params__.frozen = made.__dataclass_params__.eq = True
+    """A copy of `cls` with slots, in which the attributes `_LATER` are placeholders."""
+    names = tuple(cls.__annotations__)
+    own = {name: value for name, value in vars(cls).items() if name not in (*names, "__dict__", "__weakref__")}
+    later = {name: _Later(cls, name) for name in _LATER if own.get(name) is None}
+    made: Any = type(cls)(
+        cls.__name__, cls.__bases__, {**own, **later, **_FROZEN, "__slots__": names, "__match_args__": names}
+    )
+    made.__qualname__ = cls.__qualname__
+    for placeholder in later.values():
+        placeholder.owner = made
     return made
+
+
+class _Later:
+    """A placeholder for an attribute. The first use of one replaces all placeholders of its class."""
+
+    owner: type
+
+    def __init__(self, declared: type, name: str) -> None:
+        self._declared, self._name = declared, name
+
+    def __get__(self, instance: object, kind: type) -> Any:
+        with _completing:
+            if vars(self.owner)[self._name] is self:
+                _complete(self.owner, self._declared)
+        found = vars(self.owner)[self._name]
+        return found.__get__(instance, kind) if callable(found) else found
+
+
+def _complete(made: type, declared: Any) -> None:
+    declared.__doc__ = declared.__name__  # otherwise it is built from the signature, which is the slowest part
+    dataclasses.dataclass(init=False, repr=False, eq=False)(declared)
+    declared.__dataclass_params__.frozen = declared.__dataclass_params__.eq = True
+    fields = dataclasses.fields(declared)
+    initialiser = _initialiser(fields, has_more=hasattr(made, "__post_init__"))
+    initialiser.__qualname__ = f"{made.__qualname__}.__init__"  # shown in errors about its arguments
+    attributes = {**vars(declared), "__init__": initialiser, "__replace__": dataclasses.replace, **_reading(fields)}
+    for name in _LATER:
+        if isinstance(vars(made)[name], _Later):
+            setattr(made, name, attributes[name])
 
 
 def _initialiser(fields: Sequence[dataclasses.Field[Any]], *, has_more: bool) -> Callable[..., None]:

@@ -6,7 +6,8 @@ import copy
 import dataclasses
 import inspect
 import pickle
-from dataclasses import FrozenInstanceError, field
+from collections.abc import Callable
+from dataclasses import Field, FrozenInstanceError, field
 from typing import Any
 
 import pytest
@@ -33,7 +34,8 @@ class _Body:
 
 
 def _copy(name: str) -> type[Any]:
-    return type(name, (), {key: value for key, value in vars(_Body).items() if key not in ("__dict__", "__weakref__")})
+    own = {key: value for key, value in vars(_Body).items() if key not in ("__dict__", "__weakref__")}
+    return type(name, (), {key: copy.copy(value) if isinstance(value, Field) else value for key, value in own.items()})
 
 
 Quick: Any = dataclass(frozen=True, slots=True)(_copy("Quick"))
@@ -78,3 +80,17 @@ def test_argument_errors_match_those_of_dataclasses() -> None:
     with pytest.raises(ValueError, match="below zero"):
         Quick(-1)
     assert str(inspect.signature(Quick)) == str(inspect.signature(Standard))
+
+
+@pytest.mark.parametrize(
+    "first_use",
+    [
+        lambda made: made(1).double,
+        lambda made: [field.name for field in dataclasses.fields(made)],
+        lambda made: str(inspect.signature(made)),
+        lambda made: (dataclasses.is_dataclass(made), made.__dataclass_params__.frozen, made.__match_args__),
+        lambda made: dataclasses.astuple(type("Child", (made,), {})(3)),
+    ],
+)
+def test_a_class_is_complete_at_any_first_use(first_use: Callable[[Any], object]) -> None:
+    assert first_use(dataclass(frozen=True, slots=True)(_copy("Fresh"))) == first_use(Standard)
