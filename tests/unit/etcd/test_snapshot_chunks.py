@@ -8,7 +8,12 @@ from hypothesis import strategies as st
 
 from backstay.errors import FormatError
 from backstay.etcd.pb import rpc_pb2 as rpc
-from backstay.etcd.services.snapshot_stream import SnapshotChunk, parse_chunk
+from backstay.etcd.services.snapshot_stream import SnapshotChunk, chunks_of
+
+
+def parse_chunk(message: bytes) -> SnapshotChunk:
+    (chunk,) = chunks_of([message])
+    return chunk
 
 
 def test_the_worked_example() -> None:

@@ -116,8 +116,7 @@ class AsyncConnection:
             data = self._wire.socket.recv(_READ_BYTES)
             if not data:
                 raise EOFError("the server closed the connection")
-            for piece in self._wire.opened(data):
-                self._session.receive(piece)
+            self._session.receive(self._wire.opened(data))
         except BlockingIOError:
             return
         except (OSError, EOFError, ProtocolError) as problem:

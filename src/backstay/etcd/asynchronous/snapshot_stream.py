@@ -12,7 +12,7 @@ from backstay.etcd.connection_options import Endpoint
 from backstay.etcd.grpc_errors import CallFailed, StatusCode, translate
 from backstay.etcd.messages import methods
 from backstay.etcd.pb import rpc_pb2 as rpc
-from backstay.etcd.services.snapshot_stream import SnapshotChunk, joined, parse_chunk
+from backstay.etcd.services.snapshot_stream import SnapshotChunk, chunks_of
 
 
 class AsyncSnapshotStream(AsyncIterator[SnapshotChunk]):
@@ -48,7 +48,7 @@ class AsyncSnapshotStream(AsyncIterator[SnapshotChunk]):
                 raise StopAsyncIteration
             stream = self._stream or await self.begin()
             try:
-                self._chunks += joined(map(parse_chunk, await stream.arrived(self._idle_seconds)))
+                self._chunks += chunks_of(await stream.arrived(self._idle_seconds))
             except StopAsyncIteration:
                 if self._remaining != 0:
                     raise _broken(stream.link.endpoint, "etcd closed the stream before it had sent all bytes") from None

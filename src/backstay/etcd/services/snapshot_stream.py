@@ -21,7 +21,7 @@ import re
 from collections import deque
 from collections.abc import Iterable, Iterator
 from types import TracebackType
-from typing import NamedTuple
+from typing import NamedTuple, TypeAlias
 
 from backstay import errors
 from backstay.etcd.connection_options import Endpoint
@@ -47,14 +47,34 @@ class SnapshotChunk(NamedTuple):
     version: str
 
 
-def parse_chunk(message: bytes) -> SnapshotChunk:
-    """Parse one SnapshotResponse. Raises `FormatError` if it is malformed."""
+_Parsed: TypeAlias = tuple[int, bytes | memoryview, str]
+"""The fields of a `SnapshotChunk`, whose data may still be a part of its message."""
+
+
+def chunks_of(messages: Iterable[bytes]) -> Iterator[SnapshotChunk]:
+    """Parse SnapshotResponses, and join consecutive parts of the database. The SHA-256 stays a chunk of its own.
+
+    Raises `FormatError` for a malformed message.
+    """
+    blobs: list[bytes | memoryview] = []
+    remaining, version = 0, ""
+    for next_remaining, blob, next_version in map(_parsed, messages):
+        if blobs and (remaining - len(blob), version) != (next_remaining, next_version):
+            yield SnapshotChunk(remaining, b"".join(blobs), version)
+            blobs = []
+        blobs.append(blob)
+        remaining, version = next_remaining, next_version
+    if blobs:
+        yield SnapshotChunk(remaining, b"".join(blobs), version)
+
+
+def _parsed(message: bytes) -> _Parsed:
     found = _ORDINARY.match(message)
     if found is not None:  # nearly all messages have this form
         blob_end = found.end() + whole_varint(found[2])
         version = _last_version(message[blob_end:]) if blob_end <= len(message) else None
         if version is not None:
-            return SnapshotChunk(whole_varint(found[1]), message[found.end() : blob_end], version)
+            return whole_varint(found[1]), memoryview(message)[found.end() : blob_end], version
     fields: dict[int, int | bytes] = {}
     for number, wire_type, value in read_fields(message):
         if number in _WIRE_TYPES and wire_type != _WIRE_TYPES[number]:
@@ -65,7 +85,7 @@ def parse_chunk(message: bytes) -> SnapshotChunk:
     remaining, blob, text = fields.get(2, 0), fields.get(3, b""), fields.get(4, b"")
     assert isinstance(remaining, int) and isinstance(blob, bytes) and isinstance(text, bytes)
     try:
-        return SnapshotChunk(remaining, blob, text.decode())
+        return remaining, blob, text.decode()
     except UnicodeDecodeError as problem:
         raise errors.FormatError(
             "etcd sent a snapshot message whose storage version is not valid UTF-8", offset=problem.start
@@ -79,26 +99,6 @@ def _last_version(rest: bytes) -> str | None:
         return ""
     is_version = len(rest) > 1 and rest[0] == _VERSION_TAG and rest[1] == len(rest) - 2 and rest[1] < 0x80
     return rest[2:].decode() if is_version and rest.isascii() else None
-
-
-def joined(chunks: Iterable[SnapshotChunk]) -> Iterator[SnapshotChunk]:
-    """Join consecutive chunks of the database. The SHA-256 stays a chunk of its own."""
-    group: list[SnapshotChunk] = []
-    for chunk in chunks:
-        if group and (group[-1].remaining_bytes - len(chunk.blob), chunk.version) != (
-            chunk.remaining_bytes,
-            group[-1].version,
-        ):
-            yield _one_of(group)
-            group = []
-        group.append(chunk)
-    if group:
-        yield _one_of(group)
-
-
-def _one_of(group: list[SnapshotChunk]) -> SnapshotChunk:
-    last = group[-1]
-    return last if len(group) == 1 else last._replace(blob=b"".join([chunk.blob for chunk in group]))
 
 
 class SnapshotStream(Iterator[SnapshotChunk]):
@@ -134,7 +134,7 @@ class SnapshotStream(Iterator[SnapshotChunk]):
                 raise StopIteration
             stream = self._stream or self.begin()
             try:
-                self._chunks += joined(map(parse_chunk, stream.arrived(self._idle_seconds)))
+                self._chunks += chunks_of(stream.arrived(self._idle_seconds))
             except StopIteration:
                 if self._remaining != 0:
                     raise _broken(stream.link.endpoint, "etcd closed the stream before it had sent all bytes") from None

@@ -119,10 +119,9 @@ class Connection:
                 data = self._wire.socket.recv(_READ_BYTES)
                 if not data:
                     break
-                pieces = self._wire.opened(data)
+                data = self._wire.opened(data)
                 with self._lock:
-                    for piece in pieces:
-                        self._session.receive(piece)
+                    self._session.receive(data)
                 self._flush()
         except (OSError, EOFError, ProtocolError) as problem:
             why = reason_of(problem)

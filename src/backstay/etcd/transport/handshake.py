@@ -106,8 +106,7 @@ def _greet(wire: Wire) -> Session:
         data = wire.socket.recv(_READ_BYTES)
         if not data:
             raise EOFError("the server closed the connection")
-        for piece in wire.opened(data):
-            session.receive(piece)
+        session.receive(wire.opened(data))
     return session
 
 

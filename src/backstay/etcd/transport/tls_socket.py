@@ -21,9 +21,9 @@ class Wire:
     def __init__(self, plain: socket.socket) -> None:
         self.socket = plain
 
-    def opened(self, data: bytes) -> list[bytes]:
-        """Decrypt `data` from the socket; returns it in pieces. Raises `EOFError` if `data` ends the connection."""
-        return [data]
+    def opened(self, data: bytes) -> bytes:
+        """Decrypt `data` from the socket. Raises `EOFError` if `data` ends the connection."""
+        return data
 
     def sealed(self, data: bytes) -> bytes:
         """Encrypt `data` for the socket."""
@@ -58,7 +58,7 @@ class SecureWire(Wire):
             else:
                 return
 
-    def opened(self, data: bytes) -> list[bytes]:
+    def opened(self, data: bytes) -> bytes:
         pieces = []
         with self._lock:
             self._incoming.write(data)
@@ -66,9 +66,9 @@ class SecureWire(Wire):
                 while piece := self._tls.read(_RECORD_BYTES):
                     pieces.append(piece)
             except ssl.SSLWantReadError:
-                return pieces
+                return b"".join(pieces)
         if pieces:
-            return pieces  # the next call finds the end again
+            return b"".join(pieces)  # the next call finds the end again
         raise EOFError("the server closed the connection")
 
     def sealed(self, data: bytes) -> bytes:

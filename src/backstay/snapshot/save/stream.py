@@ -1,7 +1,7 @@
 """Writes the chunks of the Snapshot call to disk, and checks their SHA-256.
 
 Called by `save`. The chunks must add up to the size that the first chunk announced, and the stream must end with the SHA-256 of
-the data. Small chunks are joined into batches. A thread hashes each batch while the next batch arrives; hashing releases the GIL.
+the data. Chunks are collected in batches. A thread hashes each batch while the next batch arrives; hashing releases the GIL.
 """
 
 from __future__ import annotations
@@ -24,6 +24,7 @@ if TYPE_CHECKING:
 TRAILER_BYTES = 32
 BATCH_BYTES = 1 << 20
 
+_FEW_CHUNKS = 8
 _SECTOR = 512
 _SIZE_LIMIT = 1 << 50
 
@@ -79,11 +80,10 @@ def receive(
                 batch.append(blob)
                 batched += len(blob)
                 if batched >= BATCH_BYTES or not remaining:
-                    data = b"".join(batch)
                     if hashing is not None:
                         hashing.result()  # at most one batch waits, so that memory stays bounded
-                    hashing = hasher.submit(digest.update, data)
-                    file.write([data])
+                    hashing = hasher.submit(_hash, digest.update, batch)
+                    file.write(batch)
                     if written is not None:
                         written(batched)
                     progress.advance(batched)
@@ -108,6 +108,12 @@ def receive(
         )
     file.write([trailer])
     return Received(total + TRAILER_BYTES, digest.hexdigest(), version)
+
+
+def _hash(update: Callable[[bytes], None], batch: list[bytes]) -> None:
+    """Many small chunks are joined first, because the thread must wait for the GIL after each one."""
+    for piece in batch if len(batch) <= _FEW_CHUNKS else [b"".join(batch)]:
+        update(piece)
 
 
 def _broken(why: str, where: str) -> BackstayError:
