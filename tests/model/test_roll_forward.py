@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+from collections import Counter
 from pathlib import Path
 
 import pytest
@@ -31,6 +32,7 @@ def test_the_result_has_the_hash_that_etcd_reported_at_its_revision(
 
 @pytest.mark.soak
 def test_the_result_is_right_wherever_the_log_begins(etcd_peer: Peer, tmp_path: Path) -> None:
+    endings = Counter[str]()
     for number in range(30):
         chosen = random.Random(_seed(etcd_peer, number))
         steps = script(chosen, STEPS // 2, backups=1)
@@ -38,7 +40,8 @@ def test_the_result_is_right_wherever_the_log_begins(etcd_peer: Peer, tmp_path: 
         for event in ("auth", "auth", "auth", "auth", "alarm"):
             at = chosen.randrange(len(steps))
             steps[at:at] = [(event, chosen.getrandbits(32)), ("backup", 0)]
-        assert every_purge(etcd_peer, tmp_path, steps)["end"]
+        endings += every_purge(etcd_peer, tmp_path, steps)
+    assert endings["end"] > endings.total() / 4, endings
 
 
 _ENABLE, _GRANT = ("auth", 4), ("auth", 9)

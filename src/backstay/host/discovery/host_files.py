@@ -7,10 +7,10 @@ others wrote, so they are normalised first: `..` cannot lead out of the root.
 from __future__ import annotations
 
 import contextlib
+import fnmatch
 import os
 from collections.abc import Iterable
 from enum import Enum
-from fnmatch import fnmatchcase
 from pathlib import Path
 
 from backstay.text.encoding import decode_text
@@ -94,7 +94,7 @@ class HostFiles:
     def names(self, host_path: str, pattern: str = "*") -> list[str]:
         """The sorted paths in a directory whose names match a shell `pattern`; none if the directory cannot be listed."""
         try:
-            names = sorted(entry.name for entry in self.path(host_path).iterdir() if fnmatchcase(entry.name, pattern))
+            names = sorted(fnmatch.filter(os.listdir(self.path(host_path)), pattern))
         except OSError:
             return []
         return [f"{host_path.rstrip('/')}/{name}" for name in names]
@@ -127,5 +127,5 @@ class FilesOfStoppedHost(HostFiles):
         found = super().names(host_path, pattern)
         if self.path(host_path) != self._manifests or not self._aside.is_dir():
             return found
-        waiting = [path.name for path in self._aside.iterdir() if fnmatchcase(path.name, pattern)]
+        waiting = fnmatch.filter(os.listdir(self._aside), pattern)
         return sorted({*found, *(f"{host_path.rstrip('/')}/{name}" for name in waiting)})
