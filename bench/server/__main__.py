@@ -20,7 +20,7 @@ from bench.document import put_head, put_section
 from bench.server import chart, goals, load, page
 from bench.server.record import Record, Wish
 from bench.server.sessions import JOBS, SESSIONS, Place
-from bench.server.sides import Side, sides
+from bench.server.sides import Side, earlier, sides
 
 ROUNDS, SECONDS, MINUTES = 5, 1.0, 9.5
 
@@ -37,6 +37,7 @@ def main(arguments: list[str]) -> int:
     parser.add_argument(
         "--continue", dest="goes_on", action="store_true", help="go on with the last run, as it was asked for"
     )
+    parser.add_argument("--beside", metavar="SRC", help="also measure the backstay in this `src` directory")
     parser.add_argument("--write", action="store_true", help="put the results into docs/performance.md")
     chosen = parser.parse_args(arguments)
     jobs = tuple(chosen.jobs.split(","))
@@ -52,7 +53,8 @@ def main(arguments: list[str]) -> int:
         record = Record.begin(path, Wish(jobs, chosen.rounds, chosen.seconds, str(peer)))
     try:
         load.build()
-        is_whole = measure(record, sides(peer), time.monotonic() + chosen.minutes * 60)
+        more = [earlier(chosen.beside)] if chosen.beside else []
+        is_whole = measure(record, [*sides(peer), *more], time.monotonic() + chosen.minutes * 60)
     except load.LoadFailed as problem:
         print(problem, file=sys.stderr)
         return 1
@@ -60,6 +62,8 @@ def main(arguments: list[str]) -> int:
         is_whole = False
     found = list(goals.reached(record))
     print(f"{page.goals(found)}\n\n{page.details(record)}\n\n{surroundings.machine()}; {surroundings.load()}")
+    if chosen.beside and is_whole:
+        print(f"\n{page.ratios(list(goals.reached(record, 'earlier')), 'earlier')}")
     if not is_whole:
         print(f"\nnot everything was measured {record.wish.rounds} times; --continue goes on", file=sys.stderr)
     if chosen.write:
@@ -69,7 +73,7 @@ def main(arguments: list[str]) -> int:
     return 0
 
 
-def measure(record: Record, both: Sequence[Side], deadline: float) -> bool:
+def measure(record: Record, servers: Sequence[Side], deadline: float) -> bool:
     """Do what the record does not have yet, as long as there is time; whether everything was done."""
     wish = record.wish
     with tempfile.TemporaryDirectory(prefix="backstay-bench-", dir=stores.cache_directory()) as directory:
@@ -78,14 +82,14 @@ def measure(record: Record, both: Sequence[Side], deadline: float) -> bool:
             for session in SESSIONS:
                 wanted = [job for job in session.cells if job in wish.jobs]
                 cells = [cell for job in wanted for cell in session.cells[job]]
-                if all(record.has(number, side.name, cells) for side in both):
+                if all(record.has(number, side.name, cells) for side in servers):
                     continue
                 if time.monotonic() > deadline:
                     return False
                 print(f"round {number + 1} of {wish.rounds}: {', '.join(wanted)}", file=sys.stderr)
-                order = both if number % 2 == 0 else both[::-1]
-                with ExitStack() as servers:
-                    runs = [servers.enter_context(closing(session.run(side, place, wanted))) for side in order]
+                order = servers if number % 2 == 0 else servers[::-1]
+                with ExitStack() as stack:
+                    runs = [stack.enter_context(closing(session.run(side, place, wanted))) for side in order]
                     for turn in zip(*runs, strict=True):
                         for side, (cell, figures) in zip(order, turn, strict=True):
                             record.add(number, side.name, cell, figures)

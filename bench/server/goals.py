@@ -87,12 +87,12 @@ GOALS = (
 )
 
 
-def reached(record: Record) -> Iterator[Reached]:
-    """Every goal of which something was measured."""
+def reached(record: Record, other: str = "theirs") -> Iterator[Reached]:
+    """Every goal of which something was measured, compared with the side `other`."""
     measured = set(record.cells())
     for goal in GOALS:
         found = [
-            Reached(goal, record.median("ours", cell, goal.figure), record.median("theirs", cell, goal.figure))
+            Reached(goal, record.median("ours", cell, goal.figure), record.median(other, cell, goal.figure))
             for cell in goal.cells
             if cell in measured
         ]

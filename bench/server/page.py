@@ -36,11 +36,16 @@ def goals(found: Sequence[Reached]) -> str:
     return _table(heads, [(*_amounts(each), f"{each.goal.required:g}x", *_verdict(each)) for each in found])
 
 
+def ratios(found: Sequence[Reached], other: str) -> str:
+    """Ours, the side that is called `other`, and their ratio."""
+    return _table(("job", "ours", other, "ratio"), [(*_amounts(each), f"{each.ratio:.2f}") for each in found])
+
+
 def first_screen(record: Record, found: Sequence[Reached]) -> str:
     """The head of the page."""
     return _HEAD.format(
         peer=record.wish.peer,
-        table=_table(("job", "ours", "etcd", "ratio"), [(*_amounts(each), f"{each.ratio:.2f}") for each in found]),
+        table=ratios(found, "etcd"),
         chart=CHART.name,
         machine=surroundings.machine(),
         load=surroundings.load(),

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import os
 import time
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
+from unittest.mock import patch
 
 from backstay.testing import Certificates, Etcd
 from bench import measure
@@ -51,7 +53,7 @@ Start = Callable[[Path, Certificates | None, Mapping[str, str]], AbstractContext
 
 @dataclass(frozen=True, slots=True)
 class Side:
-    """`ours` or `theirs`; `start` serves a directory, with flags of etcd's beside the usual ones."""
+    """`ours`, `theirs` or `earlier`; `start` serves a directory, with flags of etcd's beside the usual ones."""
 
     name: str
     start: Start
@@ -75,6 +77,19 @@ def sides(peer: Peer) -> tuple[Side, Side]:
             etcd.stop()
 
     return Side("ours", _ours), Side("theirs", theirs)
+
+
+def earlier(source: str) -> Side:
+    """The backstay in the directory `source`, to see whether a change has made the server slower."""
+
+    @contextmanager
+    def start(directory: Path, files: Certificates | None, flags: Mapping[str, str]) -> Iterator[Served]:
+        with ExitStack() as stack:
+            with patch.dict(os.environ, PYTHONPATH=source):
+                served = stack.enter_context(_ours(directory, files, flags))
+            yield served
+
+    return Side("earlier", start)
 
 
 @contextmanager
