@@ -190,7 +190,7 @@ def test_every_other_member_must_be_accounted_for(
     node.write_manifest("etcd", [*command, peers])
     status, said = refusal(node.root, capsys, "--from", snapshot)
     assert status == ExitStatus.REFUSED
-    assert "etcd on second could continue the old cluster" in said
+    assert "etcd on second could start again and continue the old cluster" in said
     assert "--gone second" in said
     assert sorted(each.stem for each in node.manifests.iterdir()) == sorted(STOP_ORDER)
     assert recover(node.root, "--from", snapshot, "--plan") == 0

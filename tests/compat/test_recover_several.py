@@ -34,7 +34,7 @@ def everything_lost(hosts: Hosts, snapshot: Path) -> None:
     hosts.power_cut()
     hosts.power_on("cp2")
     hosts.wipe("cp1")
-    assert "etcd on cp3 could continue the old cluster" in refused(
+    assert "etcd on cp3 could start again and continue the old cluster" in refused(
         hosts["cp1"], "--from", snapshot, "--gone", "cp2", "--cluster-name", "cp1"
     )
     waiting = recover(hosts["cp2"], "--stand-by")

@@ -81,7 +81,7 @@ def start_etcd(facts: Facts) -> Advice:
     """Start the service that runs etcd. If the service runs or has failed, its log says why etcd does not."""
     etcd, name = facts.installation, KUBELET if facts.is_pod else unit_of(facts)
     if etcd is not None and etcd.container:
-        return suggest(ROUTINE, "sudo docker start {}", etcd.container, note=f"if it ends again: {etcd_log(facts)}")
+        return suggest(ROUTINE, "sudo docker start {}", etcd.container, note=f"if it exits again: {etcd_log(facts)}")
     if facts.is_pod and facts.kubelet_runs:
         if isinstance(facts.log, Log) and not facts.log.last_error:
             return restart(facts)

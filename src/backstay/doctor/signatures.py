@@ -24,7 +24,7 @@ from backstay.host.silent_mounts import WITH_SERVER
 SERVER_REFUSES = declare(
     "server-refuses",
     Severity.ERROR,
-    "k3s or RKE2 ends at each start. Its log names the reason: a setting, its token, its files, or the members of its cluster.",
+    "k3s or RKE2 exits at each start. Its log names the reason: a setting, its token, its files, or the members of its cluster.",
     "run `sudo backstay doctor` on this host, and follow its advice",
 )
 
@@ -298,7 +298,7 @@ OF_KUBELET = (
         "take `cri` out of `disabled_plugins` in containerd's settings, or install a newer containerd", is_about_runtime=True),
     Signature(_FAILS, (".sock: connect: no such file", ".sock: connect: connection refused",
         "Cannot connect to the Docker daemon", "runtime is not running"),
-        "start the container runtime; if it ends again, its journal says why", is_about_runtime=True),
+        "start the container runtime; if it exits again, its journal says why", is_about_runtime=True),
     Signature(_FAILS, ("unknown flag: --",), "delete the flag from /var/lib/kubelet/kubeadm-flags.env or /etc/default/kubelet"),
     Signature(_FAILS, ("client certificate ... expired", "unable to load bootstrap kubeconfig"),
         "move the old kubelet.conf aside, and let `sudo kubeadm init phase kubeconfig kubelet` write a new one"),

@@ -44,7 +44,7 @@ DIRECTORY_NO_LOG = findings.declare(
     "directory-no-log",
     Severity.ERROR,
     "The write-ahead log in `member/wal` is missing, and with it the newest writes. If etcd starts on this directory, it "
-    "loses more writes, or never becomes ready.",
+    "accepts new writes and loses them, or never becomes ready.",
     "do not start etcd on this directory; restore only its database: `backstay snapshot restore DIR/member/snap/db "
     "--skip-hash-check --data-dir NEW`",
 )

@@ -350,7 +350,7 @@ RECORD_INCONSISTENT = findings.declare(
 REVISION_GAP = findings.declare(
     "revision-gap",
     Severity.ERROR,
-    "Revisions are missing, so writes were lost. This happens if the database file is copied while etcd is running.",
+    "Revisions are missing, so writes were lost. This can happen if the database file is copied while etcd is running.",
     _OTHER_SNAPSHOT,
 )
 RECORD_UNUSUAL = findings.declare(

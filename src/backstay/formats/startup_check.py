@@ -22,11 +22,11 @@ from backstay.formats.wal.reader import LOG_ENDS_EARLY
 DATABASE_BEHIND_SNAPSHOT = findings.declare(
     "database-behind-snapshot",
     Severity.ERROR,
-    "The database is older than the newest raft snapshot. This happens after a power cut, or if somebody put an older copy "
-    "back. etcd panics at each start (`failed to recover v3 backend from snapshot`), but the log may still have all the "
-    "newer writes.",
-    "restore from the data directory, which includes the log: `backstay recover --from DIR`, or `backstay snapshot restore "
-    "DIR --data-dir NEW`",
+    "The database is older than the newest raft snapshot (a .snap file, which records how far the database had got). This "
+    "happens after a power cut, or if somebody put an older copy back. etcd panics at each start (`failed to recover v3 "
+    "backend from snapshot`), but the write-ahead log may still have all the newer writes.",
+    "restore from the whole data directory, so that backstay adds the writes from the log to the database: `backstay recover "
+    "--from DIR`, or `backstay snapshot restore DIR --data-dir NEW`",
 )
 
 

@@ -27,8 +27,8 @@ _SUSPICIOUS_RELEASES = ((3, 5, 0), (3, 5, 2))
 BUCKET_MISSING = findings.declare(
     "bucket-missing",
     Severity.WARNING,
-    "The file lacks a bucket that every etcd since 3.4 creates at its first start. etcd will create an empty one, but data "
-    "may be missing.",
+    "The file lacks a bucket (a table in the database) that every etcd since 3.4 creates at its first start. etcd will create "
+    "an empty one, but data may be missing.",
     "find out which program wrote this file, or use another copy of it",
 )
 NOT_ETCD = findings.declare(
@@ -40,13 +40,15 @@ NOT_ETCD = findings.declare(
 BUCKET_UNKNOWN = findings.declare(
     "bucket-unknown",
     Severity.NOTE,
-    "The file has a bucket that no release of etcd uses. etcd ignores the bucket, and does not delete it.",
+    "The file has a bucket (a table in the database) that no release of etcd uses. etcd ignores the bucket, and does not "
+    "delete it.",
     "nothing to do if you know which program created the bucket; otherwise compare this file with another backup",
 )
 ROOT_STRAY = findings.declare(
     "root-stray",
     Severity.ERROR,
-    "The top level of the database has entries that are not buckets, because the file was copied while etcd was writing to it.",
+    "The top level of the database has entries that are not buckets (tables). This is typical for a file that was copied while "
+    "etcd was writing to it.",
     "do not restore this file; save a new one with `backstay snapshot save FILE`, or copy the database while etcd is stopped",
 )
 HOT_COPY = findings.declare(
@@ -81,8 +83,8 @@ COMPACTION_AHEAD = findings.declare(
     Severity.NOTE,
     "The compact revision is higher than the revision of the newest record. This happens if the newest changes were "
     "deletions: the compaction removed their records.",
-    "nothing to do: etcd continues from the compact revision (releases before 3.4.32 and 3.5.14 continue from the revision of "
-    "the newest record)",
+    "nothing to do: etcd continues from the compact revision. Only if the compaction was interrupted, releases before 3.4.32 "
+    "and 3.5.14 continue from a lower revision",
 )
 LEASE_MISSING = findings.declare(
     "lease-missing",
@@ -127,8 +129,8 @@ AUTH_ENABLED = findings.declare(
 CONSISTENT_INDEX_MISSING = findings.declare(
     "consistent-index-missing",
     Severity.WARNING,
-    "The file does not contain the index of the last log entry that etcd applied, so etcd would apply the entries of its "
-    "log twice.",
+    "The file does not contain the index of the last raft entry that etcd applied, so etcd would apply the entries of its "
+    "write-ahead log a second time.",
     "restore the file with `backstay snapshot restore FILE`, which writes a new index; do not copy it into a data directory",
 )
 DOWNGRADE = findings.declare(
@@ -140,15 +142,15 @@ DOWNGRADE = findings.declare(
 RELEASE_SUSPECT = findings.declare(
     "release-suspect",
     Severity.NOTE,
-    "etcd 3.5.0 to 3.5.2 can lose writes on one member in a crash. The file of that member does not show the loss.",
+    "etcd 3.5.0 to 3.5.2 can lose writes on one member in a crash. A check of this file alone cannot detect such a loss.",
     "compare all members with `etcdctl endpoint hashkv --cluster` before you restore this file, and upgrade etcd",
 )
 
 VALUES_SEALED = findings.declare(
     "values-sealed",
     Severity.NOTE,
-    "`backstay serve --encryption-config` encrypted the values. You can restore the snapshot without the encryption keys, but "
-    "you need these keys to read the values.",
+    "`backstay serve --encryption-config` encrypted the values in this snapshot. You can restore the snapshot without the "
+    "encryption keys, but you need these keys to read the values.",
     "do not delete the file with the encryption keys while you keep this snapshot; to test that file, read one value: "
     "`backstay get FILE KEY --encryption-config KEYFILE`",
 )

@@ -32,8 +32,8 @@ from backstay.text.values import compaction_text, size_text
 TRAILER_MISSING = findings.declare(
     "snapshot-trailer-missing",
     Severity.WARNING,
-    "The file has no SHA-256 at its end, so later changes cannot be detected. It is a copy of `member/snap/db`, or an "
-    "incomplete snapshot.",
+    "The file has no SHA-256 at its end, so backstay cannot check whether the file has changed since it was saved. It is a "
+    "copy of `member/snap/db`, or an incomplete snapshot.",
     "use a file from `backstay snapshot save FILE` if you have one; to restore this file, add `--skip-hash-check`",
 )
 TRAILER_WRONG = findings.declare(
@@ -51,7 +51,8 @@ SIZE_ODD = findings.declare(
 REBUILD_DIFFERS = findings.declare(
     "rebuild-differs",
     Severity.ERROR,
-    "As a test, backstay built a new database from this file, but the two have different content.",
+    "As a test, backstay built a new database from this file, but the content of the new database differs from that of the "
+    "file.",
     "do not restore this file; report a bug in backstay, with the file if you may share it",
 )
 

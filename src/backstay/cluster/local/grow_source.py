@@ -103,7 +103,7 @@ def _refuse_old_requests(directory: Path, program: EtcdProgram) -> None:
         raise errors.ETCD_PROGRAM_NEW.error(
             f"etcd {program.version} cannot start with `{directory}`",
             where=str(log_directory),
-            why="the log contains entries of etcd 3.5 or older, which this release does not support",
+            why="the write-ahead log contains entries of etcd 3.5 or older, which this release does not support",
             next_step="specify an etcd 3.6 program with --etcd FILE; or create a directory with a new log, "
             f"`{suggest(OWN, _RESTORE, directory)}`, and start the cluster with --from NEW",
         )

@@ -37,10 +37,11 @@ BACKUP_INVALID = declare(
 BACKUP_AHEAD = declare(
     "backup-ahead",
     Severity.WARNING,
-    "The newest backup has a higher revision than the running etcd. If the backup is of this cluster, etcd has lost its "
-    "data and started again with an empty disk: Kubernetes looks healthy, but its objects are gone.",
-    "list the missing objects with `backstay kube lost --from FILE`, where FILE is the backup; if they are from this "
-    "cluster, restore the backup with `sudo backstay recover --from FILE`",
+    "The newest backup has a higher revision than the running etcd. If the backup is of this cluster, etcd has gone back to an "
+    "earlier state: it started with an empty data directory, or somebody restored an older backup. Kubernetes may look healthy "
+    "although objects are missing.",
+    "list the missing objects with `backstay kube lost --from FILE`, where FILE is the backup; if they are from this cluster "
+    "and you want them back, restore the backup with `sudo backstay recover --from FILE`",
 )
 ON_DATA_DISK = declare(
     "backups-on-data-disk",

@@ -34,8 +34,8 @@ DATABASE_DAMAGED = declare(
     "database-damaged",
     Severity.ERROR,
     "A database of etcd is damaged: etcd panics when it reads the file, or would serve wrong data.",
-    "do not delete the data directory, because its log has the newest writes; `sudo backstay doctor` names the best source for "
-    "a recovery: another member, this member's own files, or a backup",
+    "do not delete the data directory, because its write-ahead log has the newest writes; `sudo backstay doctor` names the "
+    "best source for a recovery: another member, this member's own files, or a backup",
 )
 LOG_EMPTY = declare(
     "log-empty",
@@ -50,7 +50,7 @@ DATA_ELSEWHERE = declare(
     "etcd's settings name a data directory that is missing or nearly empty, but another directory on this host has data. Often "
     "somebody has moved the data without changing --data-dir, or has changed --data-dir without moving the data.",
     "compare the keys of both directories; if the other directory has the data that you need, write its path into --data-dir "
-    "(and into the volume mount); etcd then no longer serves the keys of its present directory",
+    "(and into the volume mount); the keys in the present directory are then no longer visible",
 )
 DATA_UNMOUNTED = declare(
     "data-unmounted",

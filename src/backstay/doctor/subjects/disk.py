@@ -38,7 +38,7 @@ MOUNT_BLOCKS = declare(
     "mount-blocks",
     Severity.ERROR,
     "doctor cannot finish its checks, because it waits for a mounted file system whose server does not answer. If etcd's data "
-    "or settings are on it, etcd waits too.",
+    "or settings are on it, etcd hangs too.",
     "start the server of this file system, or repair the network to it; do not restore a backup, because nothing is lost",
 )
 CHECKS_UNFINISHED = declare(
@@ -109,8 +109,8 @@ FILE_SYSTEM_UNSUITABLE = declare(
 SPACE_REFUSED = declare(
     "space-refused",
     Severity.ERROR,
-    "The file system with etcd's data has free space, but etcd cannot use it: a quota is used up, or btrfs has no space for its "
-    "metadata.",
+    "The file system with etcd's data has free space, but etcd cannot use it: a disk quota is used up, or btrfs has no space "
+    "for its metadata.",
     "raise the quota of the file system, or balance btrfs so that it has unallocated space; then start etcd",
 )
 WRITE_FORBIDDEN = declare(
@@ -138,14 +138,14 @@ DISK_UNMOUNTED = declare(
 LOG_DIRECTORY_MOUNTED = declare(
     "log-directory-mounted",
     Severity.ERROR,
-    "etcd cannot create its write-ahead log. Either --wal-dir is the mount point of a disk or volume, or etcd "
-    "has no permission to write to the parent directory of --wal-dir.",
+    "etcd cannot create its write-ahead log. It prepares the log in a temporary directory beside --wal-dir, and renames that "
+    "directory to --wal-dir. This fails if --wal-dir is a mount point, or if etcd may not write to its parent directory.",
     "set --wal-dir to a new subdirectory of the present --wal-dir",
 )
 SYNC_SLOW = declare(
     "sync-slow",
     Severity.WARNING,
-    "The disk is too slow for etcd: 99 of 100 small writes should be on the disk within 10 ms. Slow writes cause "
+    "The disk is too slow for etcd: more than 1 in 100 small writes takes over 10 ms to reach the disk. Slow writes cause "
     "timeouts and new elections.",
     "put etcd's data on a disk that no other program uses, preferably an SSD whose write cache survives a power cut",
 )

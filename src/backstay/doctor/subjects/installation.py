@@ -67,8 +67,8 @@ SERVER_NOT_RUNNING = declare(
     "server-not-running",
     Severity.ERROR,
     "The k3s or RKE2 server of this host does not run.",
-    "start the server with `sudo systemctl start UNIT`, where UNIT is its systemd unit; if it ends again, "
-    "`journalctl -u UNIT` shows why",
+    "start the server with `sudo systemctl start UNIT`, where UNIT is its systemd unit; if it exits again, `journalctl -u "
+    "UNIT` shows why",
 )
 PERMISSION_MISSING = declare(
     "permission-missing",

@@ -39,7 +39,7 @@ MANIFEST_MISSING = declare(
 KUBELET_FAILS = declare(
     "kubelet-fails",
     Severity.ERROR,
-    "The kubelet, which starts etcd on this host, ends at once or cannot start containers.",
+    "The kubelet, which starts etcd on this host, exits at once or cannot start containers.",
     "correct the problem that the kubelet's log names, then run `sudo systemctl restart kubelet`",
 )
 IMAGE_MISSING = declare(
@@ -58,15 +58,15 @@ POD_NOT_STARTED = declare(
 ENDED_FROM_OUTSIDE = declare(
     "ended-from-outside",
     Severity.ERROR,
-    "Another program ends etcd within minutes of each start. The usual reasons are a failed probe of the kubelet, the start "
+    "Another program stops etcd within minutes of each start. The usual reasons are a failed probe of the kubelet, the start "
     "timeout of systemd, and a wrong cgroup driver.",
-    "read `journalctl -u kubelet`, or the journal of etcd's unit, to see what ends etcd; if a large database starts "
-    "slowly, allow more time in the startup probe or in TimeoutStartSec=",
+    "read `journalctl -u kubelet`, or the journal of etcd's unit, to see what stops etcd; if a large database starts slowly, "
+    "allow more time in the startup probe or in TimeoutStartSec=",
 )
 CGROUPS_UNSUITABLE = declare(
     "cgroups-unsuitable",
     Severity.ERROR,
-    "The Kubernetes server (such as k3s) that runs etcd ends at once, because this host's kernel lacks a cgroup that the "
+    "The Kubernetes server (such as k3s) that runs etcd exits at once, because this host's kernel lacks a cgroup that the "
     "server needs.",
     "add the missing cgroup to the kernel's command line, or boot with cgroup v2; then restart the host",
 )
@@ -158,7 +158,7 @@ def fails(facts: Facts, proof: Finding) -> Advice:
     is_down = "connect" in proof.evidence.lower()
     if runtime := next((name for word, name in _RUNTIMES.items() if is_down and word in proof.evidence), ""):
         return fragment(
-            "{}", control(facts.services, "restart", runtime), note="if it ends again, its journal says why"
+            "{}", control(facts.services, "restart", runtime), note="if it exits again, its journal says why"
         )
     return Decision(proof.remedy, service.kubelet_log(facts))
 

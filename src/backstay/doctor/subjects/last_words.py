@@ -36,8 +36,8 @@ LAST_ERROR = declare(
 SERVER_FAILED = declare(
     "server-failed",
     Severity.ERROR,
-    "k3s or RKE2 ends soon after its start, for a reason that doctor does not know.",
-    "read the lines before this message in the journal of the server",
+    "k3s or RKE2 exits soon after its start, for a reason that doctor does not know.",
+    "in the journal of the server, read the lines before its last error",
 )
 
 _ONLY_EFFECTS = (members.NOBODY_TO_JOIN, tls.CERTIFICATE_REFUSED)

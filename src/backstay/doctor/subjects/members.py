@@ -26,8 +26,9 @@ TWO_CLUSTERS = declare(
     "The control-plane hosts form separate etcd clusters. Either some hosts still run on the old data after a recovery, or "
     "each host has restored a backup without --initial-cluster. An API server that has the addresses of both clusters writes "
     "some objects to one cluster and some to the other.",
-    "on each host with the old data, run `sudo backstay recover --stand-by`, then `sudo backstay recover --join URL --founder "
-    "ID`, with the client address and the id of a member of the recovered cluster",
+    "choose the cluster to keep (after a recovery, the recovered one); keys that exist only in the other cluster are lost. On "
+    "each host of the other cluster, run `sudo backstay recover --stand-by`, then `sudo backstay recover --join URL --founder "
+    "ID`, with the client address and the id of a member of the cluster that you keep",
 )
 CLUSTER_EMPTIED = declare(
     "cluster-emptied",
@@ -35,12 +36,12 @@ CLUSTER_EMPTIED = declare(
     "etcd has created a new, empty cluster, because its disk was emptied: Kubernetes looks healthy, but all its objects "
     "are gone. A backup of the old cluster has far more data.",
     "if the old cluster still works on other hosts, join it: `sudo backstay recover --join URL`. If it does not, run `sudo "
-    "backstay recover` on a host that still has its etcd data, or here if no host has",
+    "backstay recover` on a host that still has the old data. If no host has it, run that command here to restore a backup",
 )
 MEMBER_REMOVED = declare(
     "member-removed",
     Severity.ERROR,
-    "etcd ends soon after each start, because the running cluster no longer lists this member. Somebody has removed the "
+    "etcd exits soon after each start, because the running cluster no longer lists this member. Somebody has removed the "
     "member, or has recovered the cluster without it.",
     "let this host join the cluster again: `sudo backstay recover --join URL`, where URL is the client address of a "
     "running member; the old data is moved to another directory",
@@ -48,9 +49,9 @@ MEMBER_REMOVED = declare(
 MANIFEST_UNSEALED = declare(
     "manifest-unsealed",
     Severity.WARNING,
-    "If this host loses its etcd data, its etcd creates a new, empty cluster beside the running one, and its API server shows "
-    "a Kubernetes without objects. The flag --initial-cluster-state=existing prevents this, but is missing here. kubeadm can "
-    "remove the flag at each upgrade.",
+    "If this host loses its etcd data, its etcd may create a new, empty cluster beside the running one. Its API server then "
+    "shows a Kubernetes without objects. The flag --initial-cluster-state=existing prevents this, but is missing here. kubeadm "
+    "can remove the flag at each upgrade.",
     f"add --{STATE}={EXISTING} to etcd's flags in the manifest or unit, and again after each `kubeadm upgrade`",
 )
 CLUSTER_MISMATCH = declare(
@@ -73,7 +74,7 @@ MEMBER_BEHIND = declare(
     "member-behind",
     Severity.WARNING,
     "etcd does not keep running on this host, while the other members continue. So the data of this member is out of date.",
-    "read the log of etcd on this host; if its data is damaged, copy the data of the other members: `sudo backstay "
+    "read the log of etcd on this host; if its data is damaged, replace it with a copy from the other members: `sudo backstay "
     "recover --join URL`, where URL is the client address of a running member",
 )
 MEMBER_DIFFERS = declare(
@@ -129,15 +130,15 @@ LEARNER_NOT_STARTED = declare(
 MEMBERS_DIFFER_FROM_MANIFEST = declare(
     "members-differ-from-manifest",
     Severity.WARNING,
-    "--initial-cluster in etcd's manifest or unit does not list the same members as the cluster. etcd uses this list only if "
-    "it has lost its data.",
+    "--initial-cluster in etcd's manifest or unit does not list the same members as the cluster. etcd uses this flag only when "
+    "it starts without data.",
     "correct --initial-cluster in etcd's manifest or unit; this is not urgent",
 )
 EVEN_MEMBERS = declare(
     "even-members",
     Severity.NOTE,
-    "The cluster has an even number of voting members. The last member adds no safety: a cluster of 4 survives the "
-    "loss of only one member, just like a cluster of 3.",
+    "The cluster has an even number of voting members. With one member fewer, it would tolerate as many failures: a cluster of "
+    "4 survives the loss of only one member, just like a cluster of 3.",
     "add or remove one member, so that the number is odd",
 )
 MEMBER_DOUBLED = declare(
@@ -146,17 +147,17 @@ MEMBER_DOUBLED = declare(
     "The cluster lists two members with the same name or the same peer address. Often one of them belongs to a host that was "
     "replaced; an upgrade to etcd 3.6 can also bring back a removed member. The cluster now tolerates fewer failures, and new "
     "members may not be able to join.",
-    "`backstay ctl endpoint status --cluster -w table` shows the IDs of the members that run; remove the member whose ID is "
-    "missing there; if both members run, give one of them another --name",
+    "`backstay ctl endpoint status --cluster -w table` shows the IDs of the members that run; if it shows only one of the two, "
+    "remove the other from the cluster; if it shows both, give one of them another --name",
 )
 MEMBER_LIST_DAMAGED = declare(
     "member-list-damaged",
     Severity.ERROR,
-    "etcd panics at each start, because the list of members in its data contradicts its log. This can happen after a restore or a "
-    "reset of the cluster, and through defects of etcd 3.5. The keys and values are not affected.",
+    "etcd panics at each start, because the list of members in its data contradicts its write-ahead log. This can happen after "
+    "a restore or a reset of the cluster, and through defects of etcd 3.5. The keys and values are not affected.",
     "if another member runs, copy its data: `sudo backstay recover --join URL`, where URL is its client address; otherwise run "
-    "`sudo backstay recover --from DIR`, where DIR is the data directory; this keeps all data, and writes a new list of "
-    "members",
+    "`sudo backstay recover --from DIR`, where DIR is the data directory; this keeps all keys with their current values, and "
+    "writes a new list of members",
 )
 PEER_URL_DEFAULT = declare(
     "peer-url-default",

@@ -75,20 +75,20 @@ PEER_SCHEME = declare(
     "peer-scheme",
     Severity.ERROR,
     "The members of etcd cannot talk to each other, because some use http and others use https.",
-    "see whether the cluster's list of members has http or https; on all hosts, use the same scheme in --listen-peer-urls and "
-    "--initial-advertise-peer-urls",
+    "see whether the peer URLs in the cluster's list of members begin with http or https; on all hosts, use that scheme in "
+    "--listen-peer-urls and --initial-advertise-peer-urls",
 )
 OPEN_CLIENT_PORT = declare(
     "open-client-port",
     Severity.ERROR,
-    "etcd's client port can be reached from other hosts and requires no client certificate: anybody on the network can "
-    "read and write everything.",
+    "etcd's client port can be reached from other hosts and requires no client certificate. Unless etcd requires a password, "
+    "anybody on the network can read and write everything.",
     "set --client-cert-auth and --trusted-ca-file in etcd's manifest or unit; until then, block the port in the firewall",
 )
 NO_CLIENT_CERTIFICATE = declare(
     "no-client-certificate",
     Severity.WARNING,
-    "etcd requires no client certificate: every user of this host can read and write everything.",
+    "etcd requires no client certificate. Unless it requires a password, every user of this host can read and write everything.",
     "set --client-cert-auth and --trusted-ca-file in etcd's manifest or unit",
 )
 OTHER_CLIENTS = declare(

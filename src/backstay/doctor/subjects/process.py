@@ -98,15 +98,15 @@ OUT_OF_MEMORY = declare(
 SERVICE_TYPE_WRONG = declare(
     "service-type-wrong",
     Severity.ERROR,
-    "systemd stops etcd after the start timeout, because the Type= in etcd's unit is wrong: systemd waits until the "
-    "program forks or ends, and etcd does neither.",
+    "systemd stops etcd after the start timeout, because the Type= in etcd's unit is wrong: systemd waits until the program "
+    "forks or exits, and etcd does neither.",
     "set Type=notify in etcd's unit, run `sudo systemctl daemon-reload`, then start etcd",
 )
 MEMORY_REFUSED = declare(
     "memory-refused",
     Severity.ERROR,
-    "The kernel refuses to map etcd's database into memory. etcd reserves 10 GiB of virtual memory for the database, although "
-    "it uses far less.",
+    "The kernel refuses to map etcd's database into memory. By default, etcd reserves 10 GiB of virtual memory for the "
+    "database, although it uses far less.",
     "set vm.overcommit_memory to 0 with sysctl, and remove LimitAS= from etcd's unit; then start etcd",
 )
 THREADS_REFUSED = declare(
@@ -120,8 +120,8 @@ PROGRAM_INCOMPATIBLE = declare(
     "program-incompatible",
     Severity.ERROR,
     "The program of etcd does not run on this host: it is built for another processor, or it needs another C library.",
-    "install etcd's official release for the processor of this host, which needs no C library; in a virtual machine, the CPU type "
-    "`host` may help",
+    "install etcd's official release for the processor of this host, which needs no C library; for a virtual machine, it may "
+    "help to choose the CPU type `host` in the hypervisor",
 )
 DEPENDENCY_FAILED = declare(
     "dependency-failed",
@@ -132,22 +132,22 @@ DEPENDENCY_FAILED = declare(
 NOTICE_IGNORED = declare(
     "notice-ignored",
     Severity.ERROR,
-    "systemd ends etcd after the start timeout. etcd has reported that it is ready, but systemd ignores this report, because "
+    "systemd stops etcd after the start timeout. etcd has reported that it is ready, but systemd ignores this report, because "
     "the unit starts etcd through a shell or another program.",
     "set NotifyAccess=all in etcd's unit, run `sudo systemctl daemon-reload`, then start etcd",
 )
 UNIT_COMMAND_FAILED = declare(
     "unit-command-failed",
     Severity.ERROR,
-    "systemd does not start etcd, or ends it again, because another command of its unit fails (ExecStartPre=, ExecStartPost=).",
+    "systemd does not start etcd, or stops it again, because another command of its unit fails (ExecStartPre=, ExecStartPost=).",
     "`systemctl status UNIT` shows the command and its message: remove the cause of its failure, or correct the unit; then "
     "start etcd",
 )
 SOLVED = declare(
     "last-failure-solved",
     Severity.NOTE,
-    "etcd has ended because of a problem that no longer exists, and has not started since.",
-    "start etcd; if it ends again, run `sudo backstay doctor` again",
+    "etcd has exited because of a problem that no longer exists, and has not started since.",
+    "start etcd; if it exits again, run `sudo backstay doctor` again",
 )
 
 

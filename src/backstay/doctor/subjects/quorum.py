@@ -32,8 +32,8 @@ MEMBER_UNREACHABLE = declare(
 NO_QUORUM = declare(
     "no-quorum",
     Severity.ERROR,
-    "etcd runs, but cannot read or write, because it has no leader. To elect a leader, more than half of all members "
-    "must run and reach each other.",
+    "etcd runs, but cannot answer writes or normal (linearizable) reads, because it has no leader. To elect a leader, more "
+    "than half of all members must run and reach each other.",
     "start the other members first; only if their data is lost for good, recover the cluster with `sudo backstay "
     "recover --from SOURCE`, where SOURCE is the data directory of this member or a backup",
 )
@@ -67,11 +67,11 @@ MEMBER_NOT_STARTED = declare(
 MEMBERS_MOVED = declare(
     "members-moved",
     Severity.ERROR,
-    "etcd waits for members at addresses that its settings do not name. Either all hosts have got new addresses, or the data is "
-    "left over from an earlier installation.",
-    "if you need the data, choose one host; run `sudo backstay recover --stand-by --for NAME` on each host, with the member "
-    "name of the chosen host as NAME, and follow the printed steps. If the data is left over, give etcd an empty data "
-    "directory on each host",
+    "etcd waits for the other members at the addresses that are stored in its data, but --initial-cluster names other "
+    "addresses. Either all hosts have got new addresses, or the data is left over from an earlier installation.",
+    "if you need the data, choose the host on which to recover the cluster; run `sudo backstay recover --stand-by --for NAME` "
+    "on each host, with the member name of the chosen host as NAME, and follow the printed steps. If the data is left over, "
+    "give etcd an empty data directory on each host",
 )
 HASHES_DIFFER = declare(
     "hashes-differ",
@@ -85,9 +85,10 @@ ALARM_CORRUPT = declare(
     "alarm-corrupt",
     Severity.ERROR,
     "etcd refuses writes, because its members hold different data (alarm CORRUPT).",
-    "on a host whose member has no alarm, run `sudo backstay snapshot save FILE --skip-other-members`; then run `sudo backstay "
-    "recover --join URL` on the host whose hash differs from the others, with the client address of another member as URL; "
-    "then disarm the alarm",
+    "find the member whose hash differs from the others with `sudo backstay ctl endpoint hashkv --cluster`. On the host of a "
+    "healthy member, run `sudo backstay snapshot save FILE --skip-other-members`. On the host of the differing member, run "
+    "`sudo backstay recover --join URL`, where URL is the client address of a healthy member. Then run `sudo backstay ctl "
+    "alarm disarm`",
 )
 
 

@@ -22,25 +22,25 @@ from backstay.host.discovery import InstallationKind
 FLAG_UNKNOWN = declare(
     "flag-unknown",
     Severity.ERROR,
-    "etcd ends at once, because it is started with a flag that this release does not have.",
+    "etcd exits at once, because it is started with a flag that this release does not have.",
     "in etcd's manifest or unit, delete the flag or use its new name; or start a release that has the flag",
 )
 FLAG_INVALID = declare(
     "flag-invalid",
     Severity.ERROR,
-    "etcd ends at once, because one of its settings has a wrong value or contradicts another setting.",
+    "etcd exits at once, because one of its settings has a wrong value or contradicts another setting.",
     "correct the value in the manifest, unit or settings file, then start etcd",
 )
 FLAG_SET_TWICE = declare(
     "flag-set-twice",
     Severity.ERROR,
-    "etcd ends at once, because a setting is given twice: as a flag and as an ETCD_ variable.",
+    "etcd exits at once, because a setting is given twice: as a flag and as an ETCD_ variable.",
     "delete either the flag or the variable, then start etcd",
 )
 SETTINGS_UNREADABLE = declare(
     "settings-unreadable",
     Severity.ERROR,
-    "etcd ends at once, because its settings file (--config-file) is not valid YAML.",
+    "etcd exits at once, because its settings file (--config-file) is not valid YAML.",
     "correct the error in the settings file, then start etcd",
 )
 OWN_NAME_MISSING = declare(

@@ -103,8 +103,8 @@ CERTIFICATE_NOT_LOADED = declare(
 CLOCK_UNSYNCHRONIZED = declare(
     "clock-unsynchronized",
     Severity.WARNING,
-    "No program synchronizes the clock of this host. If the clock is wrong, valid certificates are refused, and leases "
-    "end early or late.",
+    "No program synchronizes the clock of this host. If the clock is wrong, valid certificates can be refused as expired or "
+    "not yet valid.",
     "install and start chrony or systemd-timesyncd; if `date -u` shows the right time, this can wait until after a recovery",
 )
 

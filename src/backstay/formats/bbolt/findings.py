@@ -10,13 +10,14 @@ _OTHER_COPY = "use another copy of this file, or another backup"
 META_INVALID = findings.declare(
     "bbolt-meta-invalid",
     Severity.WARNING,
-    "One of the two meta pages at the start of the database was overwritten. etcd and backstay use the other one.",
+    "One of the two meta pages at the start of the database was overwritten. etcd and backstay use the other one, which may "
+    "describe a slightly older state of the database.",
     "use another copy of the file if you have one; this file can still be restored",
 )
 FILE_TRUNCATED = findings.declare(
     "bbolt-truncated",
     Severity.ERROR,
-    "The file is shorter than its header says. etcd and its tools crash on such a file with SIGBUS.",
+    "The file is shorter than its header says. etcd and its tools can crash on such a file with SIGBUS.",
     "copy the file again from where it came from: the copy or upload was cut short",
 )
 PAGE_DAMAGED = findings.declare(
@@ -72,7 +73,7 @@ PAGE_LOST = findings.declare(
 BUCKET_DAMAGED = findings.declare(
     "bbolt-bucket-damaged",
     Severity.ERROR,
-    "The header of a bucket cannot be decoded, so the keys in this bucket cannot be read.",
+    "The header of a bucket (a table in etcd's database) cannot be decoded, so the keys in this bucket cannot be read.",
     _OTHER_COPY,
 )
 MORE = findings.declare(

@@ -343,21 +343,21 @@ _RESTORE_SNAPSHOT = (
 LOG_TORN_TAIL = findings.declare(
     "log-torn-tail",
     Severity.WARNING,
-    "The last record of the log is incomplete, because the machine or etcd stopped while writing it. No client got an "
-    "answer for this write; etcd removes the record at its next start.",
+    "The last record of the write-ahead log is incomplete, because the machine or etcd stopped while writing it. etcd removes "
+    "the record at its next start. If other members have committed this write, etcd gets it from them again.",
     "nothing to do; but if the file was copied or changed by hand, use another copy",
 )
 LOG_DAMAGED = findings.declare(
     "log-damaged",
     Severity.ERROR,
-    "A record of the log is damaged, so etcd refuses to start. A crash does not cause such damage. The entries before "
-    "this record are intact.",
+    "A record of the write-ahead log is damaged, so etcd refuses to start. A crash does not usually cause such damage. The "
+    "entries before this record are intact.",
     _RESTORE_SNAPSHOT,
 )
 LOG_GAP = findings.declare(
     "log-gap",
     Severity.ERROR,
-    "Entries are missing in the middle of the log; etcd refuses to start.",
+    "Entries are missing in the middle of the write-ahead log; etcd refuses to start.",
     _RESTORE_SNAPSHOT,
 )
 LOG_ENDS_EARLY = findings.declare(
@@ -371,26 +371,27 @@ LOG_ENDS_EARLY = findings.declare(
 LOG_METADATA_MISMATCH = findings.declare(
     "log-metadata-mismatch",
     Severity.ERROR,
-    "The .wal files of the log belong to different members or clusters: files of two data directories were mixed.",
+    "The files of the write-ahead log (.wal) belong to different members or clusters: files of two data directories were mixed.",
     "move each .wal file back to the data directory that it came from",
 )
 LOG_METADATA_MISSING = findings.declare(
     "log-metadata-missing",
     Severity.ERROR,
-    "The log does not contain the ids of its member and cluster, which etcd needs.",
+    "The write-ahead log does not contain the ids of its member and cluster, which etcd needs.",
     _RESTORE_SNAPSHOT,
 )
 LOG_STATE_MISSING = findings.declare(
     "log-state-missing",
     Severity.WARNING,
-    "The log does not record which of its entries were committed (raft's hard state). No entry is missing, but etcd up to 3.6 "
-    "never becomes ready on such a log. If the cluster has several members, it may never have accepted the last entries.",
+    "The write-ahead log does not record which of its entries were committed (raft's hard state). No entry is missing, but "
+    "etcd up to 3.6 never becomes ready on such a log. In a cluster of several members, the last entries may be writes that "
+    "were never committed.",
     "create a new data directory from this one: `backstay snapshot restore DIR --data-dir NEW`",
 )
 LOG_SEGMENT_MISSING = findings.declare(
     "log-segment-missing",
     Severity.ERROR,
-    "A .wal file of the log is missing; etcd refuses to start.",
+    "A file of the write-ahead log (.wal) is missing; etcd refuses to start.",
     "put the missing file back; if it is lost, restore the newest snapshot that passes `backstay snapshot verify FILE`",
 )
 LOG_SEGMENT_NAME = findings.declare(

@@ -53,11 +53,12 @@ def refuse_living_majority(facts: RecoverFacts) -> None:
             where=url,
             why=f"etcd there is at revision {newest} instead of {facts.source.revision}: the disks were emptied, and etcd "
             "created a new cluster",
-            next_step=f"run `{_vote_here(facts)}` on each of these hosts, then repeat your command here, with the --seen option "
-            f"that each of them printed. Or, to discard their data, add {fragment('--cluster-name {}', facts.cluster_name)}",
+            next_step=f"run `{_vote_here(facts)}` on each of these hosts, which stops etcd there and prints a --seen option; "
+            "then repeat your command here with these options. Or, to discard their data, add "
+            f"{fragment('--cluster-name {}', facts.cluster_name)}",
         )
     raise errors.CLUSTER_HEALTHY.error(
-        f"no data is lost: the cluster still works on {names}",
+        f"backstay does not create a new cluster, because the cluster still works on {names}",
         where=url,
         why="etcd there answers requests that need a majority of the members",
         next_step=f"to keep all data, let this host join the cluster: `{suggest(OWN, 'sudo backstay recover --join {}', url)}`. "
@@ -74,8 +75,8 @@ def _refuse_running(facts: RecoverFacts) -> None:
         raise errors.MEMBERS_RUNNING.error(
             f"members of the old cluster still run: {names}",
             where=client_url_of(facts.running[0].member, facts.etcd),
-            next_step=f"run `{_vote_here(facts)}` on each of these hosts, then repeat your command here, with the --seen option "
-            "that each of them printed. Or, to discard their newest writes, add "
+            next_step=f"run `{_vote_here(facts)}` on each of these hosts, which stops etcd there and prints a --seen option; "
+            "then repeat your command here with these options. Or, to discard their newest writes, add "
             f"{fragment('--cluster-name {}', facts.cluster_name)}",
         )
 
@@ -105,7 +106,7 @@ def _refuse_second_founder(facts: RecoverFacts, gone: set[str]) -> None:
             "every other host"
         )
     raise errors.MEMBERS_UNACCOUNTED.error(
-        f"cannot create a new cluster, because etcd on {', '.join(missing)} could continue the old cluster",
+        f"cannot create a new cluster, because etcd on {', '.join(missing)} could start again and continue the old cluster",
         where=facts.cluster_name,
         why="; ".join(reasons) or "then there would be two clusters with different data",
         next_step=_vote_commands(facts, missing, gone),

@@ -256,7 +256,7 @@ class Reader(Closing):
         except BackstayError as problem:
             if is_running and changed(files.database) != time:
                 raise errors.SOURCE_CHANGED.error(
-                    "etcd has changed its database meanwhile", why=str(problem)
+                    "etcd changed its database while backstay was reading it", why=str(problem)
                 ) from problem
             raise
         reading.why_incomplete = why_incomplete(reading.store, files)

@@ -37,25 +37,26 @@ from backstay.store.touched_keys import Interest
 DATABASE_MISSING = findings.declare(
     "database-missing",
     Severity.WARNING,
-    "The data directory has no database. Its log is complete, so backstay rebuilt all data from the log. etcd can do that only "
-    "if the directory has no raft snapshots; otherwise it refuses to start.",
-    "create a directory with a database: `backstay snapshot restore OLD --data-dir NEW`; and find out why `member/snap/db` "
-    "was deleted",
+    "The data directory has no database. Its write-ahead log is complete, so backstay rebuilt all data from the log. etcd "
+    "itself can do that only if the directory has no raft snapshots; otherwise it refuses to start.",
+    "create a new data directory from this one: `backstay snapshot restore DIR --data-dir NEW`; and find out why "
+    "`member/snap/db` was deleted",
 )
 LOG_ENTRY_UNUSABLE = findings.declare(
     "log-entry-unusable",
     Severity.ERROR,
-    "backstay cannot apply an entry of the log: the entry cannot be decoded, has an unknown request, or needs a record "
-    "that the database does not have. etcd panics on such an entry. Later entries were not read.",
+    "backstay cannot apply an entry of the write-ahead log: the entry cannot be decoded, has an unknown request, or needs a "
+    "record that the database does not have. etcd panics on such an entry. Later entries were not read.",
     "do not delete the directory; restore the newest snapshot that passes `backstay snapshot verify FILE` into a new "
     "directory",
 )
 PASSWORD_LOST = findings.declare(
     "password-lost",
     Severity.WARNING,
-    "A user cannot log in: etcd 3.4 wrote the user's new password into the log as plain text, without the hash that a "
-    "server needs.",
-    "set the password again with `backstay ctl user passwd USER`",
+    "A user of etcd cannot log in after a restore of this data. backstay found the user's new password only in the write-ahead "
+    "log, where etcd 3.4 stores it as plain text. The database needs a hash of the password, and backstay does not compute "
+    "that hash.",
+    "after the restore, set the password again with `backstay ctl user passwd USER`",
 )
 
 

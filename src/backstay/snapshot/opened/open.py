@@ -36,7 +36,7 @@ def open_store(
     if not path.is_dir():
         if adopt_log and lacks_its_log(path):
             raise errors.USAGE.error(
-                f"--adopt-log needs the log, but `{path}` is only the database",
+                f"--adopt-log needs the write-ahead log, but `{path}` is only the database",
                 where="--adopt-log",
                 next_step=f"specify the data directory: {path.absolute().parents[2]}",
             )

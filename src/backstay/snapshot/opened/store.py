@@ -37,8 +37,8 @@ _MOST_NAMED = 5
 LOG_BEYOND_COMMIT = declare(
     "log-beyond-commit",
     Severity.WARNING,
-    "backstay left out the last entries of the log, because this member does not know whether the cluster accepted them. "
-    "Clients may have been told that some of these writes succeeded.",
+    "backstay left out the last entries of the write-ahead log, because this member does not know whether the cluster "
+    "committed them. Clients may have been told that some of these writes succeeded.",
     "if a majority of the members is running, read from a running member instead; if not, and if this directory has the "
     "newest data, add --adopt-log to include the entries",
 )

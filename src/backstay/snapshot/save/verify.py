@@ -32,8 +32,8 @@ _SHOWN = 10
 MEMBER_RELEASE_SUSPECT = findings.declare(
     "member-release-suspect",
     Severity.WARNING,
-    "The member runs etcd 3.5.0, 3.5.1 or 3.5.2, which can lose writes on one member in a crash. The saved file does not "
-    "show such a loss.",
+    "The member runs etcd 3.5.0, 3.5.1 or 3.5.2, which can lose writes on one member in a crash. A check of the saved file "
+    "alone cannot detect such a loss.",
     "compare all members with `etcdctl endpoint hashkv --cluster`, save a snapshot of every member, and upgrade to the "
     "newest 3.5",
 )
